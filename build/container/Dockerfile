@@ -18,8 +18,6 @@ RUN ["raft", "version"]
 
 # A node stores its data in /data/raft/CLUSTER/ID, where commands such as `raft verify` find it.
 ENV XDG_STATE_HOME=/data RAFT_HTTP=0.0.0.0:8080
-# A node has only the options in the container's definition, even if a script or an init starts it.
-ENV RAFT_NO_REMEMBER=on
 WORKDIR /data
 HEALTHCHECK --interval=5s --timeout=4s --start-period=2m CMD ["raft-ready"]
 ENTRYPOINT ["raft"]

@@ -18,6 +18,7 @@ import {
   KEY_FILE_VARIABLE,
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
+  OFF,
   PEERS_VARIABLE,
   readVariable,
 } from "../lookup/variables.ts";
@@ -70,7 +71,7 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
   const { environment } = machine;
   const read = <T>(variable: string, parse: (text: string) => Parsed<T>): T | undefined => {
     const text = readVariable(environment, variable);
-    if (text === "") return undefined;
+    if (text === "" || (text === OFF && variable !== CLUSTER_VARIABLE)) return undefined;
     const parsed = parse(text);
     if (parsed.ok) return parsed.value;
     throw new LookupError(`invalid value ${quoted(text)} in ${variable}: ${parsed.rule}`);
@@ -78,7 +79,8 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
   const nodes = listOwnNodes(machine, hasLiveHolder);
   const search = {
     specifiedCluster: options.cluster ?? read(CLUSTER_VARIABLE, parseCluster) ?? null,
-    specifiedPath: options.keyFile ?? (environment[KEY_FILE_VARIABLE] || null),
+    specifiedPath:
+      options.keyFile ?? read(KEY_FILE_VARIABLE, (value) => ({ ok: true, value })) ?? null,
     listCandidates: () => candidateClusters(nodes, onlyInstalledCluster(machine)),
   };
   const { cluster, key, reloadKey } = chooseCluster(search, machine);

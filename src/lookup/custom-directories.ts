@@ -1,7 +1,8 @@
 /**
  * Records the data directories that this user has chosen with `--data-dir`, so that clients find
- * those nodes too. Each record is a file named `HASH-HOST` that contains "CLUSTER ID PATH". A
- * record is only a hint, and the identity file in the directory says which node is there now.
+ * those nodes too. Each record is a file named `HASH-HOST` that contains "CLUSTER ID PATH", a
+ * null character and the mount point of the directory. A record is only a hint, and the identity
+ * file in the directory says which node is there now.
  */
 
 import { createHash } from "node:crypto";
@@ -10,8 +11,10 @@ import { basename, join } from "node:path";
 import { orNull } from "../os/disk.ts";
 import {
   isDirectory,
+  isSameFile,
   listNames,
   makeDirectory,
+  mountPointOf,
   readSmallFile,
   removeFile,
   writeFileAtomically,
@@ -28,6 +31,8 @@ const HASH_DIGITS = 16;
 export interface DirectoryRecord extends NodeDirectory {
   /** The path of the record itself. */
   readonly file: string;
+  /** The directory at which the disk with the data was mounted. */
+  readonly mountPoint: string;
 }
 
 /**
@@ -37,19 +42,32 @@ export interface DirectoryRecord extends NodeDirectory {
 export function recordCustomDirectory(machine: HostEnvironment, directory: string): void {
   const state = findStateDirectory(machine);
   const identity = readStoredIdentity(directory);
-  if (state === null || identity === null) return;
+  const mountPoint = mountPointOf(directory);
+  if (state === null || identity === null || mountPoint === null) return;
   const { cluster, id } = identity;
   const records = listRecords(machine);
   const existing = records.find((record) => record.directory === directory);
-  if (existing?.cluster === cluster && existing.id === id) return;
+  if (existing?.cluster === cluster && existing.id === id && existing.mountPoint === mountPoint)
+    return;
   const hash = createHash("sha256").update(directory).digest("hex").slice(0, HASH_DIGITS);
   const file = existing?.file ?? join(state, FOLDER_NAME, hash + hostSuffix());
   orNull(() => {
     makeDirectory(join(state, FOLDER_NAME));
-    writeFileAtomically(file, Buffer.from(`${cluster} ${id} ${directory}`));
+    writeFileAtomically(file, Buffer.from(`${cluster} ${id} ${directory}\0${mountPoint}`));
     for (const record of listOwnRecords(machine))
-      if (!isDirectory(record.directory)) removeFile(record.file);
+      if (!isDirectory(record.directory) && !isUnmounted(record)) removeFile(record.file);
   });
+}
+
+/** Deletes the records of a data directory that has been wiped. Ignores failures. */
+export function forgetCustomDirectory(machine: HostEnvironment, directory: string): void {
+  for (const record of listOwnRecords(machine))
+    if (isSameFile(record.directory, directory)) orNull(() => removeFile(record.file));
+}
+
+/** Reports whether no disk is mounted now where the disk of a recorded directory was. */
+export function isUnmounted({ mountPoint }: DirectoryRecord): boolean {
+  return mountPointOf(mountPoint) !== mountPoint;
 }
 
 /** Returns the recorded directories that contain a node now. */
@@ -79,7 +97,8 @@ function listRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
     const text = new TextDecoder().decode(
       orNull(() => readSmallFile(file, MAX_RECORD_BYTES))?.bytes,
     );
-    const [, cluster = "", id, directory] = /^(\S+) (\d+) (.+)$/s.exec(text) ?? [];
-    return directory === undefined ? [] : { file, cluster, id: Number(id), directory };
+    const [, cluster = "", id, directory, mountPoint = ""] =
+      /^(\S+) (\d+) (.+)\0(.+)$/s.exec(text) ?? [];
+    return directory === undefined ? [] : { file, cluster, id: Number(id), directory, mountPoint };
   });
 }

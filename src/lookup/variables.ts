@@ -15,6 +15,26 @@ export const KEY_FILE_VARIABLE = "RAFT_KEY_FILE";
 /** The environment variable with a comma-separated list of nodes to contact. */
 export const PEERS_VARIABLE = "RAFT_PEERS";
 
+/** The value that unsets an option, and so overrides its variable. */
+export const OFF = "off";
+
+/**
+ * The options that have an environment variable. These are all options of `raft up`, and
+ * `--timeout`. The list is here because the library does not load the commands.
+ */
+export const OPTIONS_WITH_VARIABLES: readonly string[] = [
+  ...["id", "local", "size", "voters", "cluster", "peers", "data-dir", "key-file", "listen"],
+  ...["port", "http", "http-token-file", "http-tls", "etcd", "etcd-advertise", "etcd-insecure"],
+  ...["tls-cert", "tls-key", "tls-ca", "ui", "ui-port", "proxy-origin", "detach"],
+  ...["print-systemd-unit", "verbose", "mtu", "heartbeat-interval", "election-timeout"],
+  ...["log-level", "log-format", "timeout"],
+];
+
+/** Returns the environment variable of an option: RAFT_KEY_FILE for `key-file`. */
+export function variableOf(name: string): string {
+  return `RAFT_${name.toUpperCase().replaceAll("-", "_")}`;
+}
+
 /** The environment variable with which `startNode` makes `raft up` read its options from a pipe. */
 export const PROGRAM_VARIABLE = "RAFT_NODE_OF_PROGRAM";
 

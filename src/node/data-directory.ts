@@ -103,6 +103,8 @@ interface DataDirectoryOptions extends DirectoryRequest {
   readonly userHost: string;
   /** True if the node runs with a cluster key. */
   readonly hasKey: boolean;
+  /** True if the node belongs to a cluster of `raft up --local`. A new directory records that. */
+  readonly isLocal?: boolean | undefined;
   readonly storage: StorageEnvironment;
 }
 
@@ -230,7 +232,8 @@ export class DataDirectory {
     this.existingState = existingState;
     this.networkDisk = options.storage.isNetworkDisk(options.path);
     const startMs = options.clock.monotonicMs();
-    this.#saveOrDefer({ requiresKey: options.hasKey });
+    const isLocal = existingState === null && options.isLocal === true ? true : identity.isLocal;
+    this.#saveOrDefer({ requiresKey: options.hasKey, isLocal });
     this.syncMs = options.clock.monotonicMs() - startMs;
   }
 

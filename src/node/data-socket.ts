@@ -65,7 +65,7 @@ export async function openDataSocket(
         ]
       : [
           `cannot listen on UDP port ${preferredPort} of ${host} because it is already in use (EADDRINUSE)`,
-          "Stop the program that uses it, choose another port with --port, or use --port off to let the node pick a free port from 7401 to 7499.",
+          "Stop the program that uses it, choose another port with --port, or omit that option to let the node pick a free port from 7401 to 7499.",
         ];
   throw new StartError("PORT_UNAVAILABLE", summary, { message: `${summary}\n${advice}` });
 }

@@ -41,6 +41,7 @@ export async function startNodeIn(
     userHost,
     // During the rotation to a first key, the node has that key although `auth` is still "none".
     hasKey: options.key.auth === "key" || options.key.previous !== null,
+    isLocal: options.isInLocalCluster,
     suggestions: commandSuggestionsFor(options),
     storage,
   });

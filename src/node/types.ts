@@ -47,7 +47,7 @@ export interface NodeOptions {
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */
   readonly loopbackOnly: boolean;
-  /** True if `raft up --local` runs this node, so that advice must restart it in that way. */
+  /** True in a cluster of `raft up --local`, whose nodes advice must restart in that way. */
   readonly isInLocalCluster?: boolean;
   /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */
   readonly mtuBytes: number | null;

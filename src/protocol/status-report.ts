@@ -362,7 +362,7 @@ export const nodeReport = struct({
   dataDir: nullable(messageText),
   /** The absolute path of the data directory. */
   dataPath: messageText,
-  /** True if `raft up --local` has started the node, and otherwise undefined. */
+  /** True if the node belongs to a cluster of `raft up --local`, and otherwise undefined. */
   isInLocalCluster: optional(bool),
   /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
   awaitedSuccessor: optional(id16),

@@ -25,7 +25,7 @@ export function endpointUrls(
   hasTls: boolean,
   machineHosts: readonly string[],
 ): readonly string[] {
-  // A URL with the other scheme would be useless to clients. The node may have remembered an
+  // A URL with the other scheme would be useless to clients. The node may have been given an
   // `http:` URL before the cluster had a key, when the port was still plain.
   const scheme = hasTls ? "https" : "http";
   if (advertised.length > 0) return advertised.map((url) => url.replace(/^https?/, scheme));

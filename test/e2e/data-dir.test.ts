@@ -2,7 +2,7 @@
  * Tests nodes with a custom `--data-dir`. Every suggested command must include the directory, so
  * that a user who runs the command restarts the existing node instead of an empty one.
  */
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -71,11 +71,6 @@ describe("a node with a custom --data-dir", () => {
     expect(message.join("\n")).toContain(
       `To start these nodes, each in its own terminal:\n${starts}If the cluster runs on other machines`,
     );
-    await fixture.up(2).waitForLine(/using the remembered options --data-dir \S+d2$/);
-    await fixture.node(2).waitForLine(/node\.started/);
-    await fixture.node(2).stop();
-    // Without its options file, the node no longer starts in the remembered directory.
-    rmSync(join(fixture.directory, "work", "d2", ".options.json"));
     const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);
     expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), fixture)).toBe(

@@ -167,11 +167,8 @@ describe("JSON logs", () => {
     ] as const) {
       const { code, stderr } = await fixture.run(args);
       expect(code).toBe(exitCode);
-      // A node of --local that starts by its ID first logs that it stays on loopback.
       const events = parseEvents(stderr.trimEnd().split("\n"));
-      expect(events.filter(({ event }) => event !== "node.options_remembered")).toMatchObject([
-        { event: "process.failed", exitCode },
-      ]);
+      expect(events).toMatchObject([{ event: "process.failed", exitCode }]);
     }
     await local.stop();
   });

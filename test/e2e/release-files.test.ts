@@ -110,7 +110,7 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       expect(await nodePid()).toBe("0\n");
       await host.mustRun(`${install}; ${start}`);
       expect(await read()).toBe("blue\n");
-      // The purge has deleted the options, and a service must not remember them.
+      // The purge has deleted the options.
       expect((await host.run(metrics)).code).not.toBe(0);
 
       await host.mustRun("sudo raft backup backup; sudo dpkg --remove raft");

@@ -41,7 +41,7 @@ describe.skipIf(noProcReason())("the services of raft up", () => {
     const fixture = createFixture();
     fixture.start(["up", "--local", "1", "--http", String((await occupyPort()).port)]);
     const { problem } = await untilReported(fixture, "down");
-    expect(problem).toMatch(/already in use[^]*--http off/);
+    expect(problem).toMatch(/already in use[^]*another --http PORT/);
   });
 
   it("restart with the node's own build after the executable is replaced", async () => {

@@ -311,11 +311,11 @@ describe("raft up --ui", () => {
     const restart = (id: number) => ui.perform({ type: "restart", id });
     expect((await restart(2)).message).toContain("not a node of this local cluster");
 
-    const options = join(data, ".options.json");
-    const intact = readFileSync(options);
-    writeFileSync(options, "{");
-    expect((await restart(1)).message).toMatch(/not restarted.*OPTIONS_CORRUPT/);
-    writeFileSync(options, intact);
+    const identity = join(data, "1", "identity");
+    const intact = readFileSync(identity);
+    writeFileSync(identity, "{");
+    expect((await restart(1)).message).toMatch(/not restarted.*corrupt data/);
+    writeFileSync(identity, intact);
     const results = await Promise.all([restart(1), restart(1)]);
     expect(results.map(({ outcome }) => outcome).sort()).toEqual(["done", "failed"]);
     await fixture.mustRun(["send", "again"]);

@@ -6,6 +6,8 @@ import { quoted } from "../../base/text.ts";
 import {
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
+  OFF,
+  OPTIONS_WITH_VARIABLES,
   readVariable,
 } from "../../lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
@@ -28,7 +30,8 @@ interface OptionText {
 
 /**
  * Reads and validates a command's options and positional arguments. An option that is not on the
- * command line is taken from its environment variable, if it has one.
+ * command line is taken from its environment variable, if it has one. The value "off" unsets
+ * such an option, except `--cluster`, for which it is a valid name.
  *
  * An invalid value does not throw immediately. It is added to `problems`, so that {@link
  * throwIfInvalid} can report all mistakes together.
@@ -39,8 +42,8 @@ export class ArgumentReader {
   readonly problems: string[] = [];
   readonly #arguments: ParsedArguments;
   readonly #environment: Readonly<Record<string, string | undefined>>;
-  /** The options that {@link with} has set, and, as null, those that {@link without} has unset. */
-  #overrides: ReadonlyMap<string, OptionText | null> = new Map();
+  /** The options that {@link with} has set. */
+  #overrides: ReadonlyMap<string, OptionText> = new Map();
 
   constructor(
     parsedArguments: ParsedArguments,
@@ -59,25 +62,32 @@ export class ArgumentReader {
    * @param source - The origin of the value, for error messages.
    */
   with(name: keyof typeof FLAGS, text: string, source: string): ArgumentReader {
-    return this.#copy([[name, { text, label: formatValueLabel(text, source) }]]);
-  }
-
-  /** Returns a copy in which the named options are unset, even if their variables are set. */
-  without(names: readonly (keyof typeof FLAGS)[]): ArgumentReader {
-    return this.#copy(names.map((name) => [name, null]));
+    const copy = new ArgumentReader(this.#arguments, this.#environment);
+    const label = formatValueLabel(text, source);
+    copy.#overrides = new Map([...this.#overrides, [name, { text, label }]]);
+    copy.problems.push(...this.problems);
+    return copy;
   }
 
   /**
    * Reports whether the option is on the command line, as opposed to in the environment or unset.
    */
   isSpecified(name: keyof typeof FLAGS): boolean {
-    if (this.#overrides.has(name)) return this.#overrides.get(name) !== null;
-    return this.isOnCommandLine(name);
+    return !this.isOff(name) && (this.#overrides.has(name) || this.isOnCommandLine(name));
   }
 
-  /** Reports whether the user has typed the option. Values from {@link with} do not count. */
+  /**
+   * Reports whether the user has typed the option, even as "off". Values from {@link with} do not
+   * count.
+   */
   isOnCommandLine(name: keyof typeof FLAGS): boolean {
     return typeof this.#arguments[name] === "string" || this.#isFlagPresent(name);
+  }
+
+  /** Reports whether the option is unset because it, or its variable, has the value "off". */
+  isOff(name: keyof typeof FLAGS): boolean {
+    const canBeOff = name !== "cluster" && OPTIONS_WITH_VARIABLES.includes(name);
+    return canBeOff && this.#findSource(name)?.text === OFF;
   }
 
   /** Reports whether a boolean option is on the command line, or has a value such as "on". */
@@ -158,13 +168,6 @@ export class ArgumentReader {
     if (this.problems.length > 0) throw new UsageError([...new Set(this.problems)]);
   }
 
-  #copy(overrides: readonly (readonly [string, OptionText | null])[]): ArgumentReader {
-    const copy = new ArgumentReader(this.#arguments, this.#environment);
-    copy.#overrides = new Map([...this.#overrides, ...overrides]);
-    copy.problems.push(...this.problems);
-    return copy;
-  }
-
   #isFlagPresent(name: keyof typeof FLAGS): boolean {
     // citty reads --no-wait as the negation of --wait.
     if (name.startsWith("no-")) return this.#arguments[name.slice("no-".length)] === false;
@@ -184,6 +187,10 @@ export class ArgumentReader {
   }
 
   #lookUp(name: keyof typeof FLAGS): OptionText | null {
+    return this.isOff(name) ? null : this.#findSource(name);
+  }
+
+  #findSource(name: keyof typeof FLAGS): OptionText | null {
     const override = this.#overrides.get(name);
     if (override !== undefined) return override;
     const parsedArguments = this.#arguments[name];

@@ -63,9 +63,6 @@ function booleanFlag(description: string, alias?: string) {
   return { type: "boolean" as const, description, ...(alias === undefined ? {} : { alias }) };
 }
 
-/** The value that makes `raft up` forget a remembered option. */
-export const OFF = "off";
-
 /** The TCP port on which etcd clients expect a server. */
 export const DEFAULT_ETCD_PORT = 2_379;
 
@@ -209,9 +206,6 @@ export const FLAGS = {
     "ORIGIN",
     "Origin of a reverse proxy on this machine that may serve the page, such as https://lab.example. The page still needs its token",
     "none",
-  ),
-  "no-remember": booleanFlag(
-    "Use only the options of this start, and remember none. This is automatic if the node is the main process of a container or of a systemd service",
   ),
   detach: booleanFlag(
     "Run the node in the background, print its process ID, and write its output to a file next to the data directory",
@@ -456,11 +450,6 @@ export const ENTRY_TIMEOUT_FLAG = valueFlag(
   "Time to wait for each entry to be acknowledged",
   formatDurationArgument(BENCH.defaultEntryTimeoutMs),
 );
-
-/** Returns the environment variable of an option of `raft up`: RAFT_KEY_FILE for `key-file`. */
-export function variableOf(name: string): string {
-  return `RAFT_${name.toUpperCase().replaceAll("-", "_")}`;
-}
 
 /** The environment variables that supply an option to every command that has it, by option. */
 export const FLAG_VARIABLES: Readonly<Record<string, string>> = {

@@ -6,7 +6,8 @@ import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { DEFAULT_ETCD_PORT, OFF } from "./options.ts";
+import { OFF } from "../../lookup/variables.ts";
+import { DEFAULT_ETCD_PORT } from "./options.ts";
 
 const MAX_ADVERTISED_URLS = 8;
 /** Matches a lowercase HTTP or HTTPS URL that has a host and a port, and nothing else. */

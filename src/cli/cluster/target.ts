@@ -75,7 +75,7 @@ export function readTarget(
     args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
   ];
   // If --key-file names a client key, leave it out of suggested `raft up` commands. A client key
-  // cannot start a node, and the node remembers its own key file anyway.
+  // cannot start a node.
   const namesClientKey = key.node === null && args.isSpecified("key-file");
   const isOnOneMachine = cluster === LOCAL_CLUSTER || args.loopbackOnly();
   const suggestions = new CommandSuggestions(executable, flags.join("")).with({

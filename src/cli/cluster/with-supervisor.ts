@@ -1,6 +1,7 @@
 /** Connects `raft lock`, `raft once` and `raft consume` to the supervisor and to a client. */
 
 import { advice, shellQuote } from "../../diagnostics/format.ts";
+import { OFF } from "../../lookup/variables.ts";
 import { userAtHost } from "../../os/host.ts";
 import { sinceBootMs } from "../../os/posix/boot-clock.ts";
 import { ExecutableLookupError } from "../../os/posix/launch.ts";
@@ -49,7 +50,7 @@ export async function withSupervisor(
   const runner = createRunner(program, file, context);
   // A stopped or unread terminal must not keep this process from renewing the lease.
   const outputStarted = terminal.neverBlock();
-  const peers = args.text("peers");
+  const peers = args.isOff("peers") ? OFF : args.text("peers");
   // cron mails all output, so `raft once` reports progress only to a terminal.
   const isQuiet =
     !program.isBoundToLease && !terminal.stderrIsTerminal && !args.isEnabled("verbose");
@@ -64,6 +65,7 @@ export async function withSupervisor(
     // These variables make raft commands inside the program use the same cluster and key.
     const environment = (): RunOptions["environment"] => ({
       ...clusterVariables(cluster, client.clusterId, machine.environment),
+      ...(args.isOff("key-file") && { RAFT_KEY_FILE: OFF }),
       ...(commandClient.keyPath !== null && { RAFT_KEY_FILE: commandClient.keyPath }),
       ...(peers !== null && { RAFT_PEERS: peers }),
     });

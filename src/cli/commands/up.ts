@@ -12,6 +12,7 @@ import { advice, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
 import { platformPath } from "../../lookup/paths.ts";
+import { OFF, variableOf } from "../../lookup/variables.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import { startSystemNode } from "../../node/system.ts";
@@ -29,7 +30,6 @@ import {
 import { DETACHED_VARIABLE } from "../../os/signals.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { resolveListen } from "../up/listen-address.ts";
-import { variableOf } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   formatSudoAdvice,
@@ -55,17 +55,18 @@ import {
   dropLinesIfBlocked,
   type Logger,
   type LoggerOptions,
+  type LogMessage,
   type LogSettings,
   openLogger,
   readLogSettings,
   shortenPlainLine,
 } from "../output/logger.ts";
 import { protectOutput } from "../ui/secret-output.ts";
+import { belongsToUnit } from "../up/existing-data.ts";
 import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
-import { isLocalChild, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
-import { withManagerDefaults, withVariables } from "../up/option-variables.ts";
-import { type ResolvedOptions, resolveOptions, saveOptions } from "../up/remembered-options.ts";
+import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
+import { withVariables } from "../up/option-variables.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
 import { printUnit } from "../up/service-setup.ts";
@@ -77,7 +78,7 @@ export const upCommand: RaftCommand = {
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
-    "A node remembers --cluster, --data-dir, --key-file, --peers, --listen, --port, --mtu, and --ui, --http and --etcd with their related options and TLS files, so `raft up --id N` brings it back as it was. An option replaces the remembered value. Except for the first two, the value off removes it. An environment variable applies only while it is set, and is never remembered. A node with a cluster key does not remember --etcd-insecure.",
+    "Give a node its options at every start. An option overrides its environment variable, and the value off turns the variable off, as in `--etcd off`.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
   positionals: {
@@ -93,7 +94,6 @@ export const upCommand: RaftCommand = {
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
     ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
     ["up --id 1 --etcd 0.0.0.0:2379", "Serve etcd clients on the network, with mutual TLS"],
-    ["up --id 1 --etcd off", "Restart the node with its remembered options, except --etcd"],
     [
       "up --id 2 --peers 10.0.0.7",
       "Without multicast, find the other nodes through the node at 10.0.0.7",
@@ -108,9 +108,7 @@ export const upCommand: RaftCommand = {
   hasSideEffects: true,
   handlesShutdown: true,
   isServer: true,
-  async run(commandLine, commandContext) {
-    const machine = withManagerDefaults(commandContext.machine, process.pid);
-    const context = { ...commandContext, machine };
+  async run(commandLine, context) {
     const given = withVariables(commandLine, context.machine);
     const logging = readLogSettings(given);
     const format = isLocalChild(context.machine) ? "json" : logging.format;
@@ -118,15 +116,11 @@ export const upCommand: RaftCommand = {
     if (format === "json" && !given.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
     if (isLocalChild(context.machine)) requireSameBuild(context);
-    const resolved = await withListenAddress(given, logging, context);
-    const { args, settings, notice } = resolved;
+    const { args, settings, hasEndedInsecure } = await resolveOptions(given, logging, context);
     // Check all nodes first, so that `--local` starts none of them and `-d` opens no log file.
     for (const { dataDir } of settings.nodes)
       checkDataFormat(dataDir, `use the data directory ${dataDir}`, context.executable);
-    if (args.isEnabled("print-systemd-unit")) {
-      if (notice !== null) context.terminal.printMessage(`The unit is ${notice}`);
-      return printUnit(args, settings, context);
-    }
+    if (args.isEnabled("print-systemd-unit")) return printUnit(args, settings, context);
     const { nodes, isParent } = settings;
     const [{ id, key }] = nodes;
     const source = { node: isParent ? null : id, cluster: key.cluster, showsNode: isParent };
@@ -138,31 +132,38 @@ export const upCommand: RaftCommand = {
     checkSudoUserData(settings, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
-    if (!settings.isChild) logOptions(resolved, logAtAnyLevel);
+    if (hasEndedInsecure) logAtAnyLevel(tlsRequiredWarning(settings));
     // The parent process of `--local` logs the signal for all of its nodes.
     if (!settings.isChild) logSignal(context.signal, log);
-    if (!isParent) return runNode(resolved, log, context);
+    if (!isParent) return runNode(args, settings, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);
   },
 };
 
 /**
- * Resolves the options, and looks up a host name in `--listen`. A unit and the remembered options
- * keep the name, because its address may change.
+ * Validates the options, and applies the two changes that depend on the result. It looks up a host
+ * name in `--listen`, except for a unit, because the address may change. It also ends the
+ * `--etcd-insecure` of a unit that has no `--key-file` although a key exists, because that unit was
+ * generated before the cluster had a key.
  */
-async function withListenAddress(
+async function resolveOptions(
   given: ArgumentReader,
   logging: LogSettings,
   context: CommandContext,
-): Promise<ResolvedOptions> {
-  const resolved = resolveOptions(given, logging, context);
-  const [{ listen }] = resolved.settings.nodes;
-  if (listen === null || resolved.args.isEnabled("print-systemd-unit")) return resolved;
-  const host = await resolveListen(listen, context.signal);
-  if (host === listen) return resolved;
-  const { settings } = resolveOptions(given.with("listen", host, "--listen"), logging, context);
-  return { ...resolved, settings };
+): Promise<{ args: ArgumentReader; settings: UpSettings; hasEndedInsecure: boolean }> {
+  const settings = readUpSettings(given, logging, context);
+  const [node] = settings.nodes;
+  if (given.isEnabled("print-systemd-unit"))
+    return { args: given, settings, hasEndedInsecure: false };
+  const hasNewKey = settings.keyPath !== null && given.text("key-file") === null;
+  const hasEndedInsecure =
+    hasNewKey && given.isEnabled("etcd-insecure") && belongsToUnit(node, context.machine);
+  let args = hasEndedInsecure ? given.with("etcd-insecure", OFF, "--etcd-insecure") : given;
+  const host = node.listen === null ? null : await resolveListen(node.listen, context.signal);
+  if (host !== null && host !== node.listen) args = args.with("listen", host, "--listen");
+  const final = args === given ? settings : readUpSettings(args, logging, context);
+  return { args, settings: final, hasEndedInsecure };
 }
 
 /** Logs which signal has asked this process to shut down, when `signal` is aborted. */
@@ -170,19 +171,6 @@ function logSignal(signal: AbortSignal, log: Logger): void {
   const report = (): void =>
     log({ event: "node.signal_received", message: messageOf(signal.reason) });
   signal.addEventListener("abort", report, { once: true });
-}
-
-/** Logs how the options of this start differ from those that the user has given. */
-function logOptions(
-  { settings, notice, discarded, hasEndedInsecure }: ResolvedOptions,
-  log: Logger,
-): void {
-  if (notice !== null) log({ event: "node.options_remembered", message: notice });
-  if (discarded.length > 0) {
-    const message = `forgetting the options of the previous start: ${discarded.join(" ")}\nA container, a service and a node with --no-remember use only the options that they are given. Add those that the node still needs.`;
-    log({ event: "node.option_ignored", message });
-  }
-  if (hasEndedInsecure) log(tlsRequiredWarning(settings));
 }
 
 /**
@@ -262,7 +250,8 @@ function warnOfOtherClusters(
  * `raft up --local`, because that cluster is running or has a node with the same ID.
  */
 function warnOfLocalCluster(
-  { args, settings }: ResolvedOptions,
+  args: ArgumentReader,
+  settings: UpSettings,
   log: Logger,
   { machine, executable }: CommandContext,
 ): void {
@@ -285,16 +274,16 @@ function warnOfLocalCluster(
 
 /** Starts the node and its services, logs its events, and waits until it stops. */
 async function runNode(
-  resolved: ResolvedOptions,
+  args: ArgumentReader,
+  settings: UpSettings,
   log: Logger,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { settings } = resolved;
   const { nodes, suggestions, isChild, logLevel } = settings;
   if (suggestions.localSize === null) {
     warnOfOtherData(settings, log, context);
     warnOfOtherClusters(settings, log, context);
-    warnOfLocalCluster(resolved, log, context);
+    warnOfLocalCluster(args, settings, log, context);
   }
   const { terminal, signal, clock } = context;
   const [options] = nodes;
@@ -330,7 +319,7 @@ async function runNode(
     { ...options, onEvent, beforeStop, services, keyFile: () => keys.state() },
     context,
   );
-  saveOptions(resolved, log, context);
+  if (options.isInLocalCluster === true && !isChild) log(loopbackNotice(options));
   if (options.dataDirArgument !== null && service === null)
     recordCustomDirectory(context.machine, options.dataDir);
   const { peers, listen, loopbackOnly } = options;
@@ -353,6 +342,12 @@ async function runNode(
   if (!signal.aborted && settings.services.some(({ kind }) => kind === "ui"))
     logPageEnd(log, suggestions);
   return exitCodeAfterShutdown(end);
+}
+
+/** Explains why a node that was started with `--id` does not listen on the network. */
+function loopbackNotice({ id, key }: Pick<NodeOptions, "id" | "key">): LogMessage {
+  const message = `node ${id} accepts no other machines, because cluster "${key.cluster}" was created with --local\nFor a cluster on several machines, choose another name with --cluster NAME.`;
+  return { event: "node.local_only", message };
 }
 
 /** Starts the node. Converts a `StartError` to a `CommandError` that explains the cause. */
@@ -413,11 +408,11 @@ const DUPLICATE_ID_WAIT_MS = 500;
  */
 const STARTUP_TIMEOUT_MS = 30_000;
 /**
- * The routine events of which `raft up -d` shows the first line: the options that the user has not
- * given, the addresses of the services, and the state that the node has reached.
+ * The routine events of which `raft up -d` shows the first line: the restriction to this machine,
+ * the addresses of the services, and the state that the node has reached.
  */
 const SUMMARY_EVENTS: readonly EventName[] = [
-  "node.options_remembered",
+  "node.local_only",
   "http.listening",
   "kv.listening",
   "ui.listening",

@@ -8,8 +8,9 @@ import type { NodeId } from "../../base/types.ts";
 import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { chooseOnlyCluster } from "../../lookup/cluster-choice.ts";
+import { forgetCustomDirectory } from "../../lookup/custom-directories.ts";
 import { absolutePath } from "../../lookup/paths.ts";
-import { CLUSTER_VARIABLE, DEFAULT_CLUSTER } from "../../lookup/variables.ts";
+import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
 import { wipeDirectory, inspectStateMachines } from "../../storage/offline/real-directory.ts";
@@ -32,8 +33,6 @@ import {
 import { withLookupErrors } from "../host/lookup-failure.ts";
 import { saveOldData } from "../host/old-data.ts";
 import { formatStateMachineNames } from "../output/stored-state-machines.ts";
-import { belongsToUnit, formatStartCommand } from "../up/node-choice.ts";
-import { optionsPath, readOptionsFile } from "../up/options-file.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
@@ -41,7 +40,6 @@ export const wipeCommand: RaftCommand = {
   notes: [
     "This permanently deletes the node's log, term, vote and identity on this machine, after confirmation. If no other node has the entries, they are lost.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID` on the machine of any other member. That command works only while the other voters form a quorum.",
-    "The node keeps remembered options such as --peers and --http.",
   ],
   positionals: { usage: "[ID | all]", min: 0, max: 1 },
   args: {
@@ -239,27 +237,8 @@ function wipeNode(node: LocalNode, saveOld: string | null, context: CommandConte
   } finally {
     lock.release();
   }
+  forgetCustomDirectory(context.machine, node.directory);
   terminal.printMessage(
     `Wiped node ${node.id} of cluster "${node.cluster}". If you start it again, it will be a new, empty node.`,
   );
-  for (const line of describeNextStart(node, context)) terminal.printMessage(line);
-}
-
-/** Says which options a wiped node keeps, and which it needs again. */
-function describeNextStart(node: LocalNode, context: CommandContext): readonly string[] {
-  const stored = readOptionsFile(node.directory);
-  if (stored === null || typeof stored === "string" || belongsToUnit(node, context.machine))
-    return [];
-  const lines: string[] = [];
-  const kept = Object.keys(stored.options)
-    .filter((name) => !["cluster", "size", "voters"].includes(name))
-    .map((name) => `--${name}`);
-  if (kept.length > 0)
-    lines.push(
-      `It still remembers ${formatList(kept)}, unless you delete ${optionsPath(node.directory)}.`,
-    );
-  const impliedCluster = context.machine.environment[CLUSTER_VARIABLE] || DEFAULT_CLUSTER;
-  if (node.cluster !== impliedCluster || node.dataDir !== null)
-    lines.push(advice("To start it in the same cluster:", formatStartCommand(node, context)));
-  return lines;
 }

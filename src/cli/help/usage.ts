@@ -2,7 +2,8 @@
  *  that the help cannot name a command or option that does not exist. Performs no I/O. */
 
 import { OFFLOAD_VARIABLE } from "../../os/udp-offload.ts";
-import { FLAG_VARIABLES, FLAGS, type FlagDefinition, variableOf } from "../args/options.ts";
+import { variableOf } from "../../lookup/variables.ts";
+import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../args/options.ts";
 import type { JsonHelp, ListedCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
 import { COMMAND_GROUPS } from "../registry.ts";

@@ -17,7 +17,7 @@ import {
   platformPath,
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
+import { DEFAULT_CLUSTER, OFF } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { localHosts } from "../../os/host.ts";
@@ -25,7 +25,7 @@ import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import { endpointUrls } from "../../service/endpoint.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, DEFAULT_ETCD_PORT, FLAGS, OFF, pickFlags } from "../args/options.ts";
+import { customFlag, DEFAULT_ETCD_PORT, FLAGS, pickFlags } from "../args/options.ts";
 import {
   parseEtcdAddress,
   parseHttpAddress,
@@ -41,6 +41,7 @@ import { isUserDataDirectory, SERVICE_USER, userDataDirectory } from "../host/pa
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
+import { belongsToLocalCluster, checkNoDataIsMissing } from "./existing-data.ts";
 import { portLockPath, readChosenPort } from "./local-etcd-port.ts";
 import {
   checkCredentials,
@@ -56,7 +57,7 @@ export const UP_FLAGS = {
   ...pickFlags("id", "local", "size", "voters"),
   cluster: customFlag(
     "cluster",
-    "Name of the cluster to create or join. If you omit it, raft uses the name that the node remembers, or else the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
+    "Name of the cluster to create or join. If you omit it, raft uses the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
     `"${DEFAULT_CLUSTER}", or "${LOCAL_CLUSTER}" with --local`,
   ),
   ...pickFlags("peers"),
@@ -65,19 +66,19 @@ export const UP_FLAGS = {
     "Directory in which the node stores its data. With --local, each node gets a subdirectory of DIR",
   ),
   ...pickFlags("key-file", "listen", "port", "http", "http-token-file"),
-  "http-tls": rememberedSwitch("http-tls"),
+  "http-tls": switchWithOff("http-tls"),
   etcd: { ...FLAGS.etcd, valueHint: "[[HOST:]PORT]", impliedValue: String(DEFAULT_ETCD_PORT) },
   ...pickFlags("etcd-advertise"),
-  "etcd-insecure": rememberedSwitch("etcd-insecure"),
+  "etcd-insecure": switchWithOff("etcd-insecure"),
   ...pickFlags(...TLS_FILE_FLAGS),
-  ui: rememberedSwitch("ui"),
-  ...pickFlags("ui-port", "proxy-origin", "no-remember", "detach", "print-systemd-unit"),
+  ui: switchWithOff("ui"),
+  ...pickFlags("ui-port", "proxy-origin", "detach", "print-systemd-unit"),
   verbose: customFlag("verbose", "Log every Raft message; the same as --log-level debug"),
   ...pickFlags("mtu", "heartbeat-interval", "election-timeout", "log-level", "log-format"),
 };
 
-/** Returns a boolean option that also takes the value "off", which makes a node forget it. */
-function rememberedSwitch(name: keyof typeof FLAGS) {
+/** Returns a boolean option that also takes the value "off", which overrides its variable. */
+function switchWithOff(name: keyof typeof FLAGS) {
   const type = "string" as const;
   return { ...FLAGS[name], type, valueHint: `[${OFF}]`, defaultText: OFF, impliedValue: "on" };
 }
@@ -138,8 +139,6 @@ export function isLocalChild({ environment }: HostEnvironment): boolean {
 /**
  * Reads and validates the options of `raft up`, and loads the cluster key.
  *
- * @param knownCluster - The cluster of an existing node, which replaces the default name.
- * @param isKeyOff - True if `--key-file off` allows data that requires a key to start without one.
  * @throws {UsageError} If any options are invalid. The message lists all problems.
  * @throws {CommandError} If the key or the location of the data is unusable.
  */
@@ -147,8 +146,6 @@ export function readUpSettings(
   reader: ArgumentReader,
   logging: LogSettings,
   context: CommandContext,
-  knownCluster?: string,
-  isKeyOff = false,
 ): UpSettings {
   const { machine } = context;
   const isChild = isLocalChild(machine);
@@ -169,12 +166,8 @@ export function readUpSettings(
   const page = readPageArguments(reader);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
-  const defaultName = knownCluster ?? (isLocal ? LOCAL_CLUSTER : null);
-  const { cluster, key, keyPath, suggestions } = readTarget(
-    reader,
-    context,
-    defaultName === null ? [] : [defaultName],
-  );
+  const target = readTarget(reader, context, isLocal ? [LOCAL_CLUSTER] : []);
+  const { cluster, key, keyPath, suggestions } = target;
   checkIsNodeKey({ key, suggestions });
   const specifiedDirectory = reader.text("data-dir");
   const directoryId = isLocal ? null : id;
@@ -190,6 +183,8 @@ export function readUpSettings(
   const isCustomDirectory = !isUserDataDirectory(machine, directory, cluster, directoryId);
   const directoryOf = (nodeId: NodeId): string =>
     isLocal ? platformPath(machine).join(directory, String(nodeId)) : directory;
+  const isInLocalCluster =
+    isLocal || (!reader.isOnCommandLine("listen") && belongsToLocalCluster(directory, cluster));
   const settingsOf = (nodeId: NodeId): NodeSettings => ({
     ...flags,
     id: nodeId,
@@ -198,8 +193,8 @@ export function readUpSettings(
     key,
     dataDir: directoryOf(nodeId),
     dataDirArgument: isCustomDirectory ? shellQuote(directoryOf(nodeId), machine.platform) : null,
-    loopbackOnly: isLocal || flags.loopbackOnly,
-    isInLocalCluster: isLocal,
+    ...(isInLocalCluster && { listen: null, loopbackOnly: true }),
+    isInLocalCluster,
     executable: context.executable,
     version: context.version,
   });
@@ -207,7 +202,8 @@ export function readUpSettings(
   const wanted = { ...ports, page, isParent, localDirectory: isChild ? directory : null };
   const nodes: UpSettings["nodes"] = [settingsOf(first), ...others.map(settingsOf)];
   // Check this before the ports, whose advice for a missing key is to create a new one.
-  if (keyPath === null && !isKeyOff) checkNeedsNoKey(nodes, context);
+  if (keyPath === null && !reader.isOff("key-file")) checkNeedsNoKey(nodes, context);
+  checkNoDataIsMissing(nodes, reader, context);
   return {
     nodes,
     isParent,
@@ -222,7 +218,7 @@ export function readUpSettings(
       timingFlags: () => formatTimingFlags(flags.timings),
       hasEtcdPort: etcd !== null,
     }),
-    services: readServices(reader, machine, wanted, { cluster, key, keyPath, suggestions }),
+    services: readServices(reader, machine, wanted, target),
   };
 }
 

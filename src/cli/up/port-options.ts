@@ -69,7 +69,7 @@ export function readPorts(
 }
 
 /** Reports whether the options of `raft up` open the etcd port to other machines. */
-export function hasEtcdOnNetwork(args: ArgumentReader): boolean {
+function hasEtcdOnNetwork(args: ArgumentReader): boolean {
   const address = parseEtcdAddress(args.text("etcd") ?? "");
   return address.ok && !isLoopback(address.value.host);
 }

@@ -13,6 +13,7 @@ import {
 import {
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
+  OFF,
   readVariable,
 } from "../../lookup/variables.ts";
 import { orNull } from "../../os/disk.ts";
@@ -26,7 +27,7 @@ import {
 import { openRealDisk } from "../../os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { type FlagDefinition, type FLAGS, OFF } from "../args/options.ts";
+import type { FlagDefinition, FLAGS } from "../args/options.ts";
 import { parseEtcdAddress, parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
@@ -43,7 +44,6 @@ const UNAVAILABLE_PATH = /^\/(home|root|run|tmp|var\/tmp|dev)\//;
 /** The options of `raft up` that the service's command line omits or sets to another value. */
 const REPLACED_FLAGS = new Set([
   "print-systemd-unit",
-  "no-remember",
   "cluster",
   "data-dir",
   "key-file",
@@ -102,7 +102,7 @@ export async function printUnit(
     dataDirectory,
     ...specifiedSecrets.flatMap(({ flag, to }) => [flag, to]),
   );
-  // `resolveOptions` accepts such data without a key only if the user has given `--key-file off`.
+  // `readUpSettings` accepts such data without a key only if the user has given `--key-file off`.
   if (keyPath === null && !keepsKey && readLocalIdentity(node.dataDir)?.requiresKey === true)
     command.push("--key-file", OFF);
   if (command.some((argument) => printable(argument) !== argument))

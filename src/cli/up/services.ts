@@ -217,7 +217,7 @@ function relayLog(
   const portAdvice =
     service.address === null
       ? ""
-      : `\nTo change the port, restart with another ${option} PORT. To close it, use ${option} off.`;
+      : `\nTo change the port, restart with another ${option} PORT. To close it, omit that option.`;
   /** The messages that were logged since a process last started successfully. */
   const logged = new Set<string>();
   let hasStarted = false;

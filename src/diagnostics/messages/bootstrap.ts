@@ -142,7 +142,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
         ({ initialVoters, nodeIds }) =>
           `${capitalize(formatNodes(nodeIds))} ${nodeIds.length === 1 ? "uses" : "use"} ${initialVotersFlag(initialVoters)}.`,
       ),
-      "Restart the nodes that have the wrong setting, and give them the right one explicitly, because they remember the old one.",
+      "Restart the nodes that have the wrong setting with the right one.",
       others.every((id) => longest.includes(id)) &&
         advice(
           `If ${flag} is right, stop ${formatNodes(others)}, and start ${others.length === 1 ? "it" : "each"} again on its own machine:`,

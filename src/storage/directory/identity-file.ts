@@ -15,6 +15,7 @@ import {
   list,
   nullable,
   nodeId,
+  optional,
   rawText,
   struct,
   DecodeError,
@@ -84,6 +85,8 @@ export const identityFields = struct({
    * run yet. `raft up` then starts it without a key only on request.
    */
   requiresKey: bool,
+  /** True if `raft up --local` has created the node, which then stays on loopback. */
+  isLocal: optional(bool),
   /** The wall-clock time of the node's latest start or clean shutdown. */
   lastUsedMs: finiteNumber,
 });

@@ -124,6 +124,7 @@ export function freshIdentity(options: IdentityOptions): Identity {
     addresses: {},
     port: null,
     requiresKey: false,
+    isLocal: undefined,
     lastUsedMs: options.nowMs,
   };
 }

@@ -250,7 +250,7 @@ export function recover(
   fresh: Pick<InitialMemberOptions, "incarnation" | "nowMs">,
   limits = LOG_LIMITS,
 ): Identity | StoreProblem {
-  const { bootstrapRecord, logIncarnation, cluster, id, requiresKey } = oldIdentity;
+  const { bootstrapRecord, logIncarnation, cluster, id, requiresKey, isLocal } = oldIdentity;
   assert(bootstrapRecord !== null, "cannot recover a node that was never bootstrapped");
   const logId = logIdOf(bootstrapRecord);
   const onFatal = ({ message }: DiskError): void => {
@@ -282,11 +282,8 @@ export function recover(
   }
   const gaps = indexGaps(bootstrapRecord.predecessor).filter(({ from }) => from <= log.lastIndex);
   const member = { ...fresh, cluster, id, requiresKey };
-  const identity = successorIdentity(
-    successorRecordFor(log, log.lastIndex, gaps, member),
-    logIncarnation,
-    member,
-  );
+  const record = successorRecordFor(log, log.lastIndex, gaps, member);
+  const identity = { ...successorIdentity(record, logIncarnation, member), isLocal };
   log.close();
   writeIdentity(disk, identity);
   return identity;

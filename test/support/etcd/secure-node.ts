@@ -35,14 +35,15 @@ export class SecureNode {
     node.port = await freePort();
     mkdirSync(join(node.directory, "raft"));
     await node.fixture.mustRun(["key", "new", "--key-file", node.keyFile]);
-    await node.#up("--size", "1", "--etcd", `0.0.0.0:${node.port}`, ...flags);
+    const options = ["--size", "1", "--etcd", `0.0.0.0:${node.port}`, ...flags];
+    await node.#waitForStore(node.fixture.up(1, ...options));
     return node;
   }
 
-  /** Kills the node, and starts it again with its remembered options. */
+  /** Kills the node, and starts it again with the same options. */
   async restart(): Promise<void> {
     await this.process.kill();
-    await this.#up();
+    await this.#waitForStore(this.fixture.restart(1));
   }
 
   /** Runs `raft key cert` with further options. */
@@ -56,8 +57,8 @@ export class SecureNode {
     return { ...issued, credentials: { ca: ca!, cert: cert!, key: key! } };
   }
 
-  async #up(...flags: string[]): Promise<void> {
-    this.process = this.fixture.up(1, ...flags);
+  async #waitForStore(process: RunningProcess): Promise<void> {
+    this.process = process;
     await waitForText(this.process, /has loaded the store/);
   }
 }

@@ -58,6 +58,7 @@ export const FRESH_IDENTITY = {
   addresses: {},
   port: null,
   requiresKey: false,
+  isLocal: undefined,
   lastUsedMs: 0,
 };
 

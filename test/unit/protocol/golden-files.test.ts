@@ -5,14 +5,8 @@
  */
 
 import { X509Certificate } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import {
-  optionsPath,
-  readOptionsFile,
-  type RememberedFlag,
-  writeOptionsFile,
-} from "../../../src/cli/up/options-file.ts";
 import { formatRequestId, parseRequestId } from "../../../src/client/request-id.ts";
 import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
 import { BlockReader, type SnapshotBlock } from "../../../src/kv/store/snapshot-blocks.ts";
@@ -46,7 +40,6 @@ import {
   SMALL_LIMITS,
   textsIn,
 } from "../../support/storage/log-fixture.ts";
-import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const GOLDEN = new URL("golden-files.txt", import.meta.url).pathname;
 
@@ -122,15 +115,6 @@ function keyFileSample(name: string, value: ClusterKey): Sample {
   };
 }
 
-/** A value for every option. A new option is a type error here. */
-const options: Record<RememberedFlag, string> = {
-  ...{ cluster: "g4", size: "5", voters: "1,2", peers: "10.0.0.7", "key-file": "/etc/raft.key" },
-  ...{ listen: "10.0.0.8", port: "7402", mtu: "1072", http: "8080", "http-token-file": "/etc/t" },
-  ...{ "http-tls": "on", etcd: "2379", "etcd-advertise": "https://a:2379", "etcd-insecure": "on" },
-  ...{ "tls-cert": "/etc/c", "tls-key": "/etc/k", "tls-ca": "/etc/ca", ui: "on" },
-  ...{ "ui-port": "8081", "proxy-origin": "https://b" },
-};
-const storedOptions = { cluster: "g4", id: 2, options };
 const limits = { prefixes: ["/shop/", "a b&\xff"], isReadOnly: true };
 const position = { clientId: "c1".repeat(8).padEnd(32, "0"), firstSequence: 70_000 };
 
@@ -185,19 +169,6 @@ const samples: readonly Sample[] = [
     name: "limits of a certificate",
     write: () => formatLimitsUri(limits),
     check: (recorded) => expect(parseLimits(`URI:${recorded}`)).toEqual(limits),
-  },
-  {
-    name: "remembered options",
-    write() {
-      const directory = temporaryDirectory("options");
-      writeOptionsFile(directory, storedOptions);
-      return readFileSync(`${directory}/.options.json`, "utf8");
-    },
-    check(recorded) {
-      const directory = temporaryDirectory("options");
-      writeFileSync(optionsPath(directory), recorded);
-      expect(readOptionsFile(directory)).toEqual(storedOptions);
-    },
   },
   { name: "cluster ID of a successor", write: () => clusterIdOf(bootstrapRecord) },
   {

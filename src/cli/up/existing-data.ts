@@ -1,0 +1,74 @@
+/** The rules that a node's existing data imposes on `raft up`, whatever options the start has. */
+
+import { dirname, join } from "node:path";
+import { shellQuote } from "../../base/text.ts";
+import { advice } from "../../diagnostics/format.ts";
+import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import { isUnmounted, listOwnRecords } from "../../lookup/custom-directories.ts";
+import { type HostEnvironment, serviceDataDirectory } from "../../lookup/paths.ts";
+import type { NodeOptions } from "../../node/types.ts";
+import { isSameFile, listDirectories } from "../../os/file-system.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { checkDataFormat, readLocalIdentity, readLockState } from "../host/local-nodes.ts";
+
+type NodeLocation = Pick<NodeOptions, "id" | "key" | "dataDir">;
+
+/**
+ * Reports whether `raft up --local` has created the node in `directory`. A node without data counts
+ * too, if it joins such nodes while they run beside it. If one of these nodes listened on the
+ * network, other machines could use the whole cluster through it.
+ */
+export function belongsToLocalCluster(directory: string, cluster: string): boolean {
+  const identity = readLocalIdentity(directory);
+  if (identity !== null) return identity.isLocal === true;
+  const parent = dirname(directory);
+  return listDirectories(parent).some((name) => {
+    const sibling = readLocalIdentity(join(parent, name));
+    const isLocal = sibling?.isLocal === true && sibling.cluster === cluster;
+    return isLocal && readLockState(join(parent, name)) !== null;
+  });
+}
+
+/** Reports whether a systemd unit keeps its data in the directory of this node. */
+export function belongsToUnit(
+  { id, key, dataDir }: NodeLocation,
+  machine: HostEnvironment,
+): boolean {
+  return isSameFile(dataDir, serviceDataDirectory(machine, key.cluster, id));
+}
+
+/**
+ * Refuses to replace a node whose disk may merely not be mounted. The new node would lack the data,
+ * and several such nodes would bootstrap a second cluster.
+ *
+ * @throws {CommandError} `DATA_DIR_MISSING`, with exit code 8.
+ */
+export function checkNoDataIsMissing(
+  nodes: readonly NodeLocation[],
+  args: ArgumentReader,
+  { machine, executable }: CommandContext,
+): void {
+  const namesDirectory = args.text("data-dir") !== null;
+  const namesCluster = args.text("cluster") !== null || args.text("key-file") !== null;
+  for (const record of listOwnRecords(machine)) {
+    const { cluster, id, directory, file } = record;
+    const isMeant = (node: NodeLocation): boolean => {
+      if (node.id !== id || readLocalIdentity(node.dataDir) !== null) return false;
+      // A user who names a directory on a mounted disk has emptied it, and wants a new node.
+      if (namesDirectory) return node.dataDir === directory && isUnmounted(record);
+      const isAnyCluster = !namesCluster && !args.isSpecified("local");
+      return isAnyCluster ? cluster !== LOCAL_CLUSTER : cluster === node.key.cluster;
+    };
+    if (!nodes.some(isMeant) || readLocalIdentity(directory) !== null) continue;
+    if (isSameFile(directory, serviceDataDirectory(machine, cluster, id))) continue;
+    checkDataFormat(directory, `use the data directory ${directory}`, executable);
+    const message = advice(
+      `cannot start node ${id} of cluster "${cluster}", because its data in ${directory} is missing or unreadable (DATA_DIR_MISSING)\n` +
+        "If its disk is not mounted, mount it. If you have moved the data, name its place with --data-dir DIR. To start an empty node instead, first make raft forget that directory:",
+      `${machine.platform === "win32" ? "del" : "rm"} ${shellQuote(file, machine.platform)}`,
+    );
+    throw new CommandError(message, EXIT.rejected);
+  }
+}
