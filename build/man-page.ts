@@ -23,6 +23,7 @@ export async function formatManPage(date: Date): Promise<string> {
     ...formatList(Object.entries(EXIT_MEANINGS)),
     ".SH FILES",
     ...formatList([
+      ["~/.config/raft/raft.env", "Defaults for the environment variables of a user"],
       ["/etc/default/raft", "The options of the services raft-raft-1 to raft-raft-9"],
       ["/etc/raft/CLUSTER/raft.key", "The cluster key of a service"],
       ["/var/lib/raft/CLUSTER/ID", "The data directory of a service"],

@@ -22,6 +22,7 @@ const env = {
   HOME: directory,
   XDG_STATE_HOME: directory,
   LOCALAPPDATA: directory,
+  RAFT_ENV_FILE: "off",
   RAFT_CLUSTER: "smoke",
   RAFT_KEY_FILE: join(directory, "raft.key"),
   RAFT_LOOPBACK: "1",

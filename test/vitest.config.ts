@@ -31,6 +31,7 @@ export const GATE_FILES = [
   "test/e2e/client-key.test.ts",
   "test/e2e/compiler.test.ts",
   "test/e2e/election.test.ts",
+  "test/e2e/env-file.test.ts",
   "test/e2e/etcd-certificates.test.ts",
   "test/e2e/etcd-etcdctl.test.ts",
   "test/e2e/etcd-oracle.test.ts",
@@ -96,6 +97,8 @@ const common = {
   // Bun loads TypeScript itself, with much less CPU time than Vite, but cannot instrument it.
   experimental: { viteModuleRunner: measuresCoverage, nodeLoader: false },
   setupFiles: "test/runner/property-seed.ts",
+  // Tests that run in this environment must not read the developer's own raft.env.
+  env: { RAFT_ENV_FILE: "off" },
   testTimeout: 180_000,
   hookTimeout: 60_000,
 } as const;

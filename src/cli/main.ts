@@ -7,11 +7,13 @@ import { constants } from "node:os";
 import { version } from "../../package.json";
 import { printableJson, quoted, shellQuote } from "../base/text.ts";
 import { advice, labeled } from "../diagnostics/format.ts";
+import { withEnvFile } from "../lookup/env-file.ts";
 import { LookupError } from "../lookup/lookup-error.ts";
-import { currentHost } from "../lookup/paths.ts";
+import { currentHost, type HostEnvironment } from "../lookup/paths.ts";
 import { PROGRAM_VARIABLE } from "../lookup/variables.ts";
 import { systemClock } from "../os/clock.ts";
 import { DiskFailure, isDiskFull } from "../os/disk.ts";
+import { OFFLOAD_VARIABLE } from "../os/host.ts";
 import { createDuplicateDetector, hasLauncher } from "../os/launcher-signals.ts";
 import { checkParentBuild, LOOKUP_ARGUMENT, restoreProcessName } from "../os/same-build.ts";
 import {
@@ -23,6 +25,7 @@ import {
 import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
+import { FLAG_VARIABLES } from "./args/options.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
 import { formatSudoAdvice, type CommandContext, type ListedCommand } from "./command.ts";
@@ -188,12 +191,24 @@ async function runCommand(
     const inspection = inspectOptions(rest, command, context.executable);
     if (inspection.wantsHelp) return print(formatCommandHelp(context.executable, command));
     ownArguments = inspection.ownArguments;
-    return await runStrictly(command, inspection, context.executable, (args) =>
-      runUntilAborted(command, new ArgumentReader(args, machine.environment)),
-    );
+    return await runStrictly(command, inspection, context.executable, (args) => {
+      const host = hostFor(command);
+      const reader = new ArgumentReader(args, host.environment, host.envFile);
+      return runUntilAborted(command, reader, { ...context, machine: host });
+    });
   } catch (error) {
     return reportError(error, invocation, ownArguments);
   }
+}
+
+/** Adds the defaults from `raft.env`, unless the command has no variables, as `raft version`. */
+function hostFor(command: ListedCommand): HostEnvironment {
+  if (!Object.keys(command.args).some((name) => name in FLAG_VARIABLES)) return machine;
+  const host = withEnvFile(machine);
+  // The sockets read this variable from the process.
+  if (host.envFile?.names.includes(OFFLOAD_VARIABLE) === true)
+    process.env[OFFLOAD_VARIABLE] = host.environment[OFFLOAD_VARIABLE];
+  return host;
 }
 
 /**
@@ -201,7 +216,11 @@ async function runCommand(
  * command is still running, unless the command handles its own shutdown. If the standard output of
  * a read-only command is closed, as in `raft log | head`, returns 0.
  */
-function runUntilAborted(command: ListedCommand, args: ArgumentReader): Promise<number> {
+function runUntilAborted(
+  command: ListedCommand,
+  args: ArgumentReader,
+  commandContext: CommandContext,
+): Promise<number> {
   const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
   hasSideEffects = command.hasSideEffects === true && !isReadOnly;
   ignoresHangUp = command.isServer === true && !hasControllingTerminal();
@@ -218,7 +237,7 @@ function runUntilAborted(command: ListedCommand, args: ArgumentReader): Promise<
     );
   // A read-only command has nothing left to do once its standard output is closed.
   if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
-  return Promise.race([command.run(args, context), ...outcomes]);
+  return Promise.race([command.run(args, commandContext), ...outcomes]);
 }
 
 /** Resolves to `result` when `afterMs` milliseconds have passed since `signal` was aborted. */

@@ -7,13 +7,15 @@ import { parsePeers } from "../base/peer-spec.ts";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice } from "../diagnostics/format.ts";
 import { chooseCluster, onlyInstalledCluster } from "../lookup/cluster-choice.ts";
-import { programKeyDirectory } from "../lookup/key-file.ts";
+import { ENV_FILE_NAME, withEnvFile } from "../lookup/env-file.ts";
+import { KEY_FILE_NAME, programDirectory } from "../lookup/key-file.ts";
 import { LookupError, type LookupProblem } from "../lookup/lookup-error.ts";
 import { hasLiveHolder, savedPeerAddresses } from "../lookup/node-directories.ts";
 import { candidateClusters, listOwnNodes, ownLogIds } from "../lookup/own-nodes.ts";
 import { currentHost, type HostEnvironment } from "../lookup/paths.ts";
 import {
   CLUSTER_VARIABLE,
+  formatVariable,
   inheritedClusterId,
   KEY_FILE_VARIABLE,
   LOOPBACK_VARIABLE,
@@ -31,7 +33,7 @@ import { checkOptions, RULES } from "./validation.ts";
 /**
  * Validates the options and, unless they include a key, looks up those that are missing.
  *
- * @param describeHost - Describes the machine. Tests replace it.
+ * @param describeHost - Describes the machine for the search for a file. Tests replace it.
  * @throws {RaftError} `INVALID_ARGUMENT` or `LOOKUP_FAILED`.
  */
 export function resolveConnectOptions(
@@ -50,7 +52,9 @@ export function resolveConnectOptions(
     return { ...options, key };
   }
   try {
-    return lookUp(options, describeHost());
+    const machine = withEnvFile(describeHost(ENV_FILE_NAME));
+    const { executableDirectory } = describeHost(KEY_FILE_NAME);
+    return lookUp(options, { ...machine, executableDirectory });
   } catch (error) {
     if (error instanceof LookupError)
       throw new RaftError("LOOKUP_FAILED", error.message, { advice: adviceFor(error.problem) });
@@ -62,9 +66,9 @@ export function resolveConnectOptions(
   }
 }
 
-function describeProgramHost(): HostEnvironment {
+function describeProgramHost(fileName: string): HostEnvironment {
   const machine = currentHost(null);
-  return { ...machine, executableDirectory: programKeyDirectory(process.argv[1], machine) };
+  return { ...machine, executableDirectory: programDirectory(process.argv[1], fileName, machine) };
 }
 
 function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOptions {
@@ -74,7 +78,8 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     if (text === "" || (text === OFF && variable !== CLUSTER_VARIABLE)) return undefined;
     const parsed = parse(text);
     if (parsed.ok) return parsed.value;
-    throw new LookupError(`invalid value ${quoted(text)} in ${variable}: ${parsed.rule}`);
+    const source = formatVariable(variable, machine.envFile);
+    throw new LookupError(`invalid value ${quoted(text)} for ${source}: ${parsed.rule}`);
   };
   const nodes = listOwnNodes(machine, hasLiveHolder);
   const search = {
@@ -109,6 +114,13 @@ function adviceFor(problem: LookupProblem | null): string | null {
   if (problem === null) return null;
   if (problem.type === "several clusters")
     return `Set the option cluster or RAFT_CLUSTER to ${formatList(problem.names.map(quoted), "or")}.`;
+  if (problem.type === "untrusted env file")
+    return "If you trust the file, replace it with a copy of your own. To ignore it, set RAFT_ENV_FILE=off.";
+  if (problem.type === "writable env file")
+    return advice(
+      "Check its content, and then protect it:",
+      `chmod o-w ${shellQuote(problem.path)}`,
+    );
   return problem.type === "exposed key file"
     ? advice("To restrict it to its owner:", `chmod 600 ${shellQuote(problem.path)}`)
     : "If you trust the file, set the option keyFile or RAFT_KEY_FILE to its path.";

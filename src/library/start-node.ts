@@ -68,7 +68,7 @@ export interface StartOptions {
  * Starts a node in a child process, which also serves the key-value store. Resolves as soon as the
  * node is listening, which may be before the cluster has a leader.
  *
- * Only the options configure the node. It reads no key file and no `RAFT_` variable.
+ * Only the options configure the node. It reads no key file, no `raft.env` and no `RAFT_` variable.
  * If this program exits without calling `stop`, or is killed, the node ends as in a
  * crash. A node that has ended is not restarted, so watch `ended`.
  *

@@ -2,7 +2,7 @@
 
 import { dirname } from "node:path";
 import { isClusterName } from "../base/limits.ts";
-import { messageOf } from "../base/text.ts";
+import { capitalize, messageOf } from "../base/text.ts";
 import {
   isDirectory,
   listDirectories,
@@ -16,12 +16,12 @@ import type { ClusterKey } from "../transport/key.ts";
 import { LookupError } from "./lookup-error.ts";
 import {
   absolutePath,
-  configurationDirectory,
   type HostEnvironment,
   platformPath,
+  searchPaths,
   serviceConfigDirectory,
 } from "./paths.ts";
-import { KEY_FILE_VARIABLE } from "./variables.ts";
+import { formatVariable, KEY_FILE_VARIABLE } from "./variables.ts";
 
 /** The file name under which a key is searched for in the default locations. */
 export const KEY_FILE_NAME = "raft.key";
@@ -70,31 +70,29 @@ function readSpecifiedKey(specifiedPath: string, machine: HostEnvironment): Foun
   } catch (error) {
     const isFromVariable = machine.environment[KEY_FILE_VARIABLE] === specifiedPath;
     if (!isFromVariable || !(error instanceof LookupError)) throw error;
-    const origin = `The environment variable ${KEY_FILE_VARIABLE} names this file.`;
+    const origin = `${capitalize(formatVariable(KEY_FILE_VARIABLE, machine.envFile))} names this file.`;
     throw new LookupError(`${error.message}\n${origin}`, error.problem);
   }
 }
 
 /** Returns the paths that are searched for a key file if none is specified, in search order. */
 export function defaultKeyPaths(machine: HostEnvironment): readonly string[] {
-  const { join } = platformPath(machine);
-  return [machine.executableDirectory, configurationDirectory(machine)]
-    .filter((directory) => directory !== null)
-    .map((directory) => join(directory, KEY_FILE_NAME));
+  return searchPaths(machine, KEY_FILE_NAME);
 }
 
 /**
  * Returns the `executableDirectory` for a program that uses the library. It is the directory of the
- * program's main file if that has a key file, or else the directory of the `raft` command on the
- * PATH, or else null. The working directory is not searched, because it may be untrusted.
+ * program's main file if that has the file `fileName`, or else the directory of the `raft` command
+ * on the PATH, or else null. The working directory is not searched, because it may be untrusted.
  */
-export function programKeyDirectory(
+export function programDirectory(
   mainFile: string | undefined,
+  fileName: string,
   machine: HostEnvironment,
 ): string | null {
   const { delimiter, isAbsolute, join } = platformPath(machine);
   const program = mainFile !== undefined && isAbsolute(mainFile) ? realPath(mainFile) : null;
-  if (program !== null && realPath(join(dirname(program), KEY_FILE_NAME)) !== null)
+  if (program !== null && realPath(join(dirname(program), fileName)) !== null)
     return dirname(program);
   const command = machine.platform === "win32" ? "raft.exe" : "raft";
   for (const directory of (machine.environment["PATH"] ?? "").split(delimiter)) {

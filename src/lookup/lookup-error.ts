@@ -4,7 +4,9 @@
 export type LookupProblem =
   | { readonly type: "several clusters"; readonly names: readonly string[] }
   | { readonly type: "untrusted key file"; readonly path: string }
-  | { readonly type: "exposed key file"; readonly path: string };
+  | { readonly type: "exposed key file"; readonly path: string }
+  | { readonly type: "untrusted env file" }
+  | { readonly type: "writable env file"; readonly path: string };
 
 /** The cluster or its key cannot be determined. The message says why, but gives no advice. */
 export class LookupError extends Error {

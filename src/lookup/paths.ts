@@ -9,18 +9,27 @@ import { homeDirectoryOf } from "../os/host.ts";
 export interface HostEnvironment {
   readonly platform: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The `raft.env` whose defaults `environment` includes, if any. */
+  readonly envFile?: EnvFile;
   /**
    * Returns the home directory of `user`, or of the current user. Throws if the user has none, for
    * example without both HOME and a passwd entry.
    */
   readonly homeDirectory: (user?: string) => string;
-  /** The first directory to search for a key file, or null. For a command, it is the directory of
-   *  the compiled executable. */
+  /** The first directory to search for `raft.key` and `raft.env`, or null. For a command, it is the
+   *  directory of the compiled executable. */
   readonly executableDirectory: string | null;
   readonly workingDirectory: string;
   /** The directory below which /etc/raft and /var/lib/raft are searched for installed services.
    *  If it is undefined, none are searched for. */
   readonly serviceRoot?: string | undefined;
+}
+
+/** A `raft.env` that has been read. */
+export interface EnvFile {
+  readonly path: string;
+  /** The variables that have their values from the file, because the environment lacks them. */
+  readonly names: readonly string[];
 }
 
 /** Describes this machine and process. */
@@ -67,11 +76,18 @@ export function findStateDirectory(machine: HostEnvironment): string | null {
 }
 
 /** Returns the directory for the user's `raft.key`, or null if the user has no home directory. */
-export function configurationDirectory(machine: HostEnvironment): string | null {
+function configurationDirectory(machine: HostEnvironment): string | null {
   if (machine.platform === "win32")
     return raftDirectoryIn(machine, machine.environment["APPDATA"], ["AppData", "Roaming"]);
   if (machine.platform === "darwin") return findStateDirectory(machine);
   return raftDirectoryIn(machine, machine.environment["XDG_CONFIG_HOME"], [".config"]);
+}
+
+/** Returns the paths at which `raft.key` or `raft.env` is searched for, in search order. */
+export function searchPaths(machine: HostEnvironment, fileName: string): readonly string[] {
+  return [machine.executableDirectory, configurationDirectory(machine)]
+    .filter((directory) => directory !== null)
+    .map((directory) => platformPath(machine).join(directory, fileName));
 }
 
 /** Resolves a path that the user specified against the working directory. */

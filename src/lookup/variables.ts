@@ -15,6 +15,9 @@ export const KEY_FILE_VARIABLE = "RAFT_KEY_FILE";
 /** The environment variable with a comma-separated list of nodes to contact. */
 export const PEERS_VARIABLE = "RAFT_PEERS";
 
+/** The environment variable with which a process ignores `raft.env`, if it is "off". */
+export const ENV_FILE_VARIABLE = "RAFT_ENV_FILE";
+
 /** The value that unsets an option, and so overrides its variable. */
 export const OFF = "off";
 
@@ -57,6 +60,13 @@ const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 export function readVariable(environment: Environment, name: string): string {
   const text = environment[name] ?? "";
   return name.endsWith("_PORT") && SERVICE_LINK.test(text) ? "" : text;
+}
+
+/** Names a variable for an error message, together with the file that has set it, if any. */
+export function formatVariable(name: string, envFile: HostEnvironment["envFile"]): string {
+  return envFile?.names.includes(name) === true
+    ? `the variable ${name} in ${envFile.path}`
+    : `the environment variable ${name}`;
 }
 
 /**

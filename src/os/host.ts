@@ -10,6 +10,9 @@ import type { MonotonicMs } from "../base/types.ts";
 import { systemClock } from "./clock.ts";
 import { orNull } from "./disk.ts";
 
+/** The environment variable that disables UDP segmentation offload if it is "off". */
+export const OFFLOAD_VARIABLE = "RAFT_UDP_OFFLOAD";
+
 /** The size limit for an encrypted datagram to this machine, where no network MTU applies. */
 export const LOOPBACK_DATAGRAM_BYTES = 60_000;
 /** The size limit for an encrypted datagram that can cross any LAN without IP fragmentation. */

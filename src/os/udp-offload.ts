@@ -6,9 +6,7 @@
  */
 
 import type * as Ffi from "bun:ffi";
-
-/** The environment variable that disables offload if it is "off". */
-export const OFFLOAD_VARIABLE = "RAFT_UDP_OFFLOAD";
+import { OFFLOAD_VARIABLE } from "./host.ts";
 
 const SOL_UDP = 17;
 const UDP_SEGMENT = 103;

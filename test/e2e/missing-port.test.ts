@@ -22,6 +22,6 @@ describe("raft status", () => {
   it("does not count the ports of --local as those of one member", async () => {
     const fixture = createFixture();
     await fixture.start(["up", "--local", "2", "--http", String(await freePort())]).ready();
-    expect(await fixture.runUntil(["status"], / http /)).not.toContain("Only some members");
+    expect(await fixture.runUntil(["status"], /^http /m)).not.toContain("Only some members");
   });
 });

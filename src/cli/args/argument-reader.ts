@@ -3,7 +3,9 @@
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
 import { type Parsed, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
+import type { HostEnvironment } from "../../lookup/paths.ts";
 import {
+  formatVariable,
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
   OFF,
@@ -42,18 +44,21 @@ export class ArgumentReader {
   readonly problems: string[] = [];
   readonly #arguments: ParsedArguments;
   readonly #environment: Readonly<Record<string, string | undefined>>;
+  readonly #envFile: HostEnvironment["envFile"];
   /** The options that {@link with} has set. */
   #overrides: ReadonlyMap<string, OptionText> = new Map();
 
   constructor(
     parsedArguments: ParsedArguments,
     environment: Readonly<Record<string, string | undefined>>,
+    envFile?: HostEnvironment["envFile"],
   ) {
     this.positionals = parsedArguments._ ?? [];
     // Copy the object, because citty returns a slow proxy that tries every spelling of a name on
     // each access.
     this.#arguments = { ...parsedArguments };
     this.#environment = environment;
+    this.#envFile = envFile;
   }
 
   /**
@@ -62,7 +67,7 @@ export class ArgumentReader {
    * @param source - The origin of the value, for error messages.
    */
   with(name: keyof typeof FLAGS, text: string, source: string): ArgumentReader {
-    const copy = new ArgumentReader(this.#arguments, this.#environment);
+    const copy = new ArgumentReader(this.#arguments, this.#environment, this.#envFile);
     const label = formatValueLabel(text, source);
     copy.#overrides = new Map([...this.#overrides, [name, { text, label }]]);
     copy.problems.push(...this.problems);
@@ -144,7 +149,7 @@ export class ArgumentReader {
     if (text === "") return DISCOVERY_PORT;
     return this.#parse(
       text,
-      formatValueLabel(text, MULTICAST_PORT_VARIABLE),
+      formatValueLabel(text, formatVariable(MULTICAST_PORT_VARIABLE, this.#envFile)),
       parse,
       DISCOVERY_PORT,
     );
@@ -200,7 +205,7 @@ export class ArgumentReader {
     const text = variable === undefined ? undefined : this.#environment[variable];
     return text === undefined || text === ""
       ? null
-      : { text, label: formatValueLabel(text, `the environment variable ${variable}`) };
+      : { text, label: formatValueLabel(text, formatVariable(variable!, this.#envFile)) };
   }
 }
 

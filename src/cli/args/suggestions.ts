@@ -130,7 +130,7 @@ const ADVICE: Guesses = {
     "http --host, http --hostname, http --bind, http --ip, http --address, http --addr, http --listen",
   "The page is served only to this machine; 'help ui over-ssh' shows how to reach it from another one. To name a node's machine, use '--peers HOST'.":
     "ui --host, ui --hostname, ui --bind, ui --ip, ui --address, ui --addr, ui --listen",
-  "To override an environment variable, give its option the value off, as in '--http off' or '--etcd off'.":
+  "To override an environment variable or raft.env, give its option the value off, as in '--http off' or '--etcd off'.":
     "up --no-http, up --no-etcd, up --no-ui, up --no-peers",
   "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":
     "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",

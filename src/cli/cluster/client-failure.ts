@@ -3,6 +3,7 @@
  * about the nodes on this machine.
  */
 
+import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftError, isClusterReplaced } from "../../client/errors.ts";
 import { failureJson } from "../../client/json.ts";
@@ -16,7 +17,7 @@ import {
   formatEntryCount,
   shellQuote,
 } from "../../diagnostics/format.ts";
-import { CLUSTER_VARIABLE, inheritedClusterId } from "../../lookup/variables.ts";
+import { CLUSTER_VARIABLE, formatVariable, inheritedClusterId } from "../../lookup/variables.ts";
 import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
@@ -71,7 +72,7 @@ export function explainClientError(
     // If a local node has this name, the name is not the mistake.
     const origin =
       nodes.length === 0 && context.machine.environment[CLUSTER_VARIABLE] === cluster
-        ? `\nThe environment variable ${CLUSTER_VARIABLE} names cluster "${cluster}".`
+        ? `\n${capitalize(formatVariable(CLUSTER_VARIABLE, context.machine.envFile))} names cluster "${cluster}".`
         : "";
     return withMessage(
       `${text}\n${formatUnreachable(details, summaries, context.argv, suggestions)}${origin}`,

@@ -11,7 +11,7 @@ import { errorReason, explainUnusable } from "../../diagnostics/directory-errors
 import { advice, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
-import { platformPath } from "../../lookup/paths.ts";
+import { type EnvFile, platformPath } from "../../lookup/paths.ts";
 import { OFF, variableOf } from "../../lookup/variables.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
@@ -37,7 +37,7 @@ import {
   type RaftCommand,
   formatCommandLine,
 } from "../command.ts";
-import { CommandError, type ExitCode, exitCodeOf } from "../exit-codes.ts";
+import { CommandError, type ExitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
 import {
   checkDataFormat,
   readInitialVoters,
@@ -78,7 +78,7 @@ export const upCommand: RaftCommand = {
   notes: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
-    "Give a node its options at every start. An option overrides its environment variable, and the value off turns the variable off, as in `--etcd off`.",
+    "A node has only the options of its current start. To avoid typing them, write their variables into a file raft.env, next to the executable or, on Linux, in ~/.config/raft. An option overrides the environment, which overrides the file. The value off restores the default, as in `--etcd off`. See `raft help operations options`.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
   positionals: {
@@ -116,7 +116,11 @@ export const upCommand: RaftCommand = {
     if (format === "json" && !given.isEnabled("print-systemd-unit"))
       openLogger({ ...logging, format, node: null, cluster: null }, context);
     if (isLocalChild(context.machine)) requireSameBuild(context);
-    const { args, settings, hasEndedInsecure } = await resolveOptions(given, logging, context);
+    const { args, settings, hasEndedInsecure } = await resolveOptions(
+      given,
+      logging,
+      context,
+    ).catch((error: unknown) => Promise.reject(withEnvFileNote(error, context.machine.envFile)));
     // Check all nodes first, so that `--local` starts none of them and `-d` opens no log file.
     for (const { dataDir } of settings.nodes)
       checkDataFormat(dataDir, `use the data directory ${dataDir}`, context.executable);
@@ -132,6 +136,8 @@ export const upCommand: RaftCommand = {
     checkSudoUserData(settings, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
+    if (context.machine.envFile !== undefined)
+      logAtAnyLevel(envFileNotice(context.machine.envFile));
     if (hasEndedInsecure) logAtAnyLevel(tlsRequiredWarning(settings));
     // The parent process of `--local` logs the signal for all of its nodes.
     if (!settings.isChild) logSignal(context.signal, log);
@@ -164,6 +170,23 @@ async function resolveOptions(
   if (host !== null && host !== node.listen) args = args.with("listen", host, "--listen");
   const final = args === given ? settings : readUpSettings(args, logging, context);
   return { args, settings: final, hasEndedInsecure };
+}
+
+/** Names the `raft.env` in use, and the variables that come from it. */
+function envFileNotice({ path, names }: EnvFile): LogMessage {
+  const message = `using the defaults in ${path}: ${names.join(", ") || "none apply"}`;
+  return { event: "node.env_file", message, fields: { path } };
+}
+
+/** Names `raft.env` in an error, which may be about an option that the user has not typed. */
+function withEnvFileNote(error: unknown, envFile: EnvFile | undefined): unknown {
+  if (!(error instanceof CommandError) || envFile === undefined) return error;
+  if (error.message.includes(envFile.path)) return error;
+  const note = `\nThis command is ${envFileNotice(envFile).message}.`;
+  if (!(error instanceof UsageError))
+    return new CommandError(error.message + note, error.exitCode, error.details);
+  const { problems, suggestsHelp } = error;
+  return new UsageError([...problems.slice(0, -1), problems.at(-1) + note], suggestsHelp);
 }
 
 /** Logs which signal has asked this process to shut down, when `signal` is aborted. */
@@ -408,10 +431,11 @@ const DUPLICATE_ID_WAIT_MS = 500;
  */
 const STARTUP_TIMEOUT_MS = 30_000;
 /**
- * The routine events of which `raft up -d` shows the first line: the restriction to this machine,
- * the addresses of the services, and the state that the node has reached.
+ * The routine events of which `raft up -d` shows the first line: the settings that the user has not
+ * typed, the addresses of the services, and the state that the node has reached.
  */
 const SUMMARY_EVENTS: readonly EventName[] = [
+  "node.env_file",
   "node.local_only",
   "http.listening",
   "kv.listening",
@@ -463,7 +487,7 @@ async function detach(
     windowsHide: true,
     detached: true,
     stdio: ["ignore", "pipe", file],
-    env: { ...machine.environment, [DETACHED_VARIABLE]: "1", [variableOf("detach")]: "" },
+    env: { ...machine.environment, [DETACHED_VARIABLE]: "1", [variableOf("detach")]: OFF },
   });
   const exited = new Promise<number | null>((resolve) => {
     child.on("error", () => resolve(1));

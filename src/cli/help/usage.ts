@@ -1,8 +1,8 @@
 /** Formats `raft --help` and `raft COMMAND --help` from the declarations that the parser uses, so
  *  that the help cannot name a command or option that does not exist. Performs no I/O. */
 
-import { OFFLOAD_VARIABLE } from "../../os/udp-offload.ts";
-import { variableOf } from "../../lookup/variables.ts";
+import { OFFLOAD_VARIABLE } from "../../os/host.ts";
+import { ENV_FILE_VARIABLE, variableOf } from "../../lookup/variables.ts";
 import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../args/options.ts";
 import type { JsonHelp, ListedCommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
@@ -56,6 +56,10 @@ export function formatMainHelp(
         [
           ...describeVariables(Object.keys(FLAG_VARIABLES)),
           ["RAFT_<OPTION>", "Sets any option of `up`, such as RAFT_HTTP for --http"],
+          [
+            ENV_FILE_VARIABLE,
+            '"off" ignores raft.env, the file with defaults for these variables',
+          ],
           [OFFLOAD_VARIABLE, '"off" disables UDP segmentation offload'],
           ["NO_COLOR", "Disables colored output"],
         ],

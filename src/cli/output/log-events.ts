@@ -26,6 +26,7 @@ export const EVENT_LEVELS = {
   "node.paused": "warn",
   "node.wrong_clock": "warn",
   "node.option_ignored": "warn",
+  "node.env_file": "info",
   "node.local_only": "info",
   "node.id_in_use": "error",
   "process.failed": "error",

@@ -4,6 +4,7 @@ import type { ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { messageOf } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
+import { ENV_FILE_VARIABLE, OFF } from "../../lookup/variables.ts";
 import { spawnSameBuild } from "../../os/same-build.ts";
 import type { LocalClusterControl } from "../../service/pipe.ts";
 import type { CommandContext } from "../command.ts";
@@ -83,7 +84,12 @@ export class NodeProcesses implements LocalClusterControl {
     const child = spawnSameBuild(context, context.argv.toSpliced(1, 0, `--id=${id}`), {
       // The node inherits standard output, on which it tells `raft up -d` that it has started.
       stdio: ["pipe", "inherit", "pipe"],
-      env: { ...context.machine.environment, [CHILD_VARIABLE]: String(process.pid) },
+      // The node gets this process's defaults, even if `raft.env` has changed since its start.
+      env: {
+        ...context.machine.environment,
+        [ENV_FILE_VARIABLE]: OFF,
+        [CHILD_VARIABLE]: String(process.pid),
+      },
       // Ctrl-C reaches only the parent process, which then stops its children in the right order.
       detached: true,
     });

@@ -4,7 +4,7 @@
  */
 
 import type { HostEnvironment } from "../../lookup/paths.ts";
-import { readVariable, variableOf } from "../../lookup/variables.ts";
+import { formatVariable, readVariable, variableOf } from "../../lookup/variables.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAG_VARIABLES, type FLAGS } from "../args/options.ts";
 import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
@@ -25,7 +25,7 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
       const text = readVariable(machine.environment, variable);
       const isAlreadyVisible = args.isOnCommandLine(name) || FLAG_VARIABLES[name] === variable;
       if (text === "" || isAlreadyVisible || excluded.includes(name)) return all;
-      return all.with(name, text, `the environment variable ${variable}`);
+      return all.with(name, text, formatVariable(variable, machine.envFile));
     }, args);
   if (args.isSpecified("local")) excluded.push(...SINGLE_NODE_FLAGS);
   // A node of `--local` gets its `--id` from its parent process, and not from the user.

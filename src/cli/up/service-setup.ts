@@ -133,6 +133,10 @@ export async function printUnit(
   terminal.printMessage("Nothing has been changed. To install and start this service, run:");
   for (const line of commands) terminal.printMessage(`    ${line}`);
   terminal.printMessage(`The service keeps its data in ${dataDirectory}.`);
+  if (machine.envFile !== undefined)
+    terminal.printMessage(
+      `The unit includes the options from ${machine.envFile.path}, and does not read that file.`,
+    );
   for (const { from, to } of copies)
     terminal.printMessage(`The service reads ${to}, which is a copy of ${from}.`);
   return 0;

@@ -8,7 +8,7 @@ import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
-import { LOOPBACK_VARIABLE } from "../../lookup/variables.ts";
+import { ENV_FILE_VARIABLE, LOOPBACK_VARIABLE, OFF } from "../../lookup/variables.ts";
 import type { NodeServices, NodeHandle } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { spawnSameBuild } from "../../os/same-build.ts";
@@ -197,6 +197,7 @@ function spawnService(
       // Clear the environment variables that set options, because the arguments have the final
       // values. An inherited variable could bring back a value that the user has overridden.
       ...Object.fromEntries(Object.values(FLAG_VARIABLES).map((name) => [name, ""])),
+      [ENV_FILE_VARIABLE]: OFF,
       RAFT_LOG_FORMAT: "json",
       RAFT_LOG_LEVEL: logLevel,
       ...(loopbackOnly && { [LOOPBACK_VARIABLE]: "1" }),

@@ -4,6 +4,7 @@ import { dirname } from "node:path/posix";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
+import { ENV_FILE_VARIABLE, OFF } from "../../lookup/variables.ts";
 import { SERVICE_USER } from "../host/paths.ts";
 
 /** The settings from which a node's systemd unit is generated. All paths are absolute. */
@@ -93,6 +94,7 @@ export function formatSystemdUnit(service: SystemdService): string {
     "",
     "[Service]",
     `ExecStart=${command.map((argument) => quote(argument).replaceAll("$", "$$$$")).join(" ")}`,
+    `Environment=${ENV_FILE_VARIABLE}=${OFF}`,
     ...service.environment.map((variable) => `Environment=${quote(variable)}`),
     ...(environmentFile === undefined ? [] : [`EnvironmentFile=-${environmentFile}`]),
     `User=${SERVICE_USER}`,

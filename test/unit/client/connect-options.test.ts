@@ -12,7 +12,7 @@ import {
   generateKey,
   unauthenticatedKey,
 } from "../../../src/index.ts";
-import { programKeyDirectory } from "../../../src/lookup/key-file.ts";
+import { programDirectory } from "../../../src/lookup/key-file.ts";
 import { machineBootId } from "../../../src/os/host.ts";
 import { acquireLock } from "../../../src/storage/directory/lock.ts";
 import { fakeHost } from "../../support/cli/fake-command-context.ts";
@@ -175,7 +175,7 @@ describe("resolveConnectOptions", () => {
     ["RAFT_MULTICAST_PORT", "0"],
   ])("names the variable %s if its value is invalid", (variable, value) => {
     expect(createMachine({ [variable]: value }).resolve).toThrow(
-      lookupFailure(new RegExp(`^invalid value "${value}" in ${variable}: `)),
+      lookupFailure(new RegExp(`^invalid value "${value}" for the environment variable ${variable}: `)),
     );
   });
 
@@ -191,20 +191,38 @@ describe("resolveConnectOptions", () => {
   });
 });
 
-describe("programKeyDirectory", () => {
+describe("resolveConnectOptions with a raft.env", () => {
+  it("uses the file after the options and the environment", () => {
+    const text = "RAFT_CLUSTER=g4\nRAFT_PEERS=lab1\nRAFT_ETCD=on\n";
+    const [plain, overridden] = [createMachine(), createMachine({ RAFT_PEERS: "off" })];
+    for (const machine of [plain, overridden]) machine.write("raft/raft.env", text);
+    expect(plain.resolve()).toMatchObject({ key: { cluster: "g4" }, peers: ["lab1"] });
+    expect(plain.resolve({ cluster: "g5" }).key.cluster).toBe("g5");
+    expect(overridden.resolve().peers).toBeUndefined();
+  });
+
+  it("names an invalid file, unless the options include a key", () => {
+    const { write, resolve } = createMachine();
+    write("raft/raft.env", "RAFT_CLUSTER=a b");
+    expect(() => resolve()).toThrow(/RAFT_CLUSTER in \S+raft\.env/);
+    expect(resolve({ key: generateKey("g4") }).key.cluster).toBe("g4");
+  });
+});
+
+describe("programDirectory", () => {
   it("prefers a key next to the main file to the directory of the raft command", () => {
     const { root, host, write, writeKey } = createMachine();
     const mainFile = join(root, "app", "main.js");
     write("app/main.js", "");
-    expect(programKeyDirectory(mainFile, host)).toBeNull();
+    expect(programDirectory(mainFile, "raft.key", host)).toBeNull();
 
     write("opt/raft", "");
     mkdirSync(join(root, "bin"));
     symlinkSync(join(root, "opt", "raft"), join(root, "bin", "raft"));
     const withCommand = { ...host, environment: { PATH: `${root}/app:${root}/bin` } };
-    expect(programKeyDirectory(mainFile, withCommand)).toBe(join(root, "opt"));
+    expect(programDirectory(mainFile, "raft.key", withCommand)).toBe(join(root, "opt"));
 
     writeKey("app/raft.key", "g4");
-    expect(programKeyDirectory(mainFile, withCommand)).toBe(join(root, "app"));
+    expect(programDirectory(mainFile, "raft.key", withCommand)).toBe(join(root, "app"));
   });
 });

@@ -1,0 +1,113 @@
+/** Finds and reads `raft.env`, which holds defaults for the environment variables. */
+
+import { dirname } from "node:path";
+import { messageOf, quoted } from "../base/text.ts";
+import { isDirectory, readSmallFile, untrustedOwnerOf } from "../os/file-system.ts";
+import { fileSystemTypeOf, isExposed } from "../os/key-file-access.ts";
+import { OFFLOAD_VARIABLE } from "../os/host.ts";
+import { LookupError } from "./lookup-error.ts";
+import { type HostEnvironment, platformPath, searchPaths } from "./paths.ts";
+import {
+  ENV_FILE_VARIABLE,
+  LOOPBACK_VARIABLE,
+  MULTICAST_PORT_VARIABLE,
+  OFF,
+  OPTIONS_WITH_VARIABLES,
+  readVariable,
+  variableOf,
+} from "./variables.ts";
+
+/** The name under which the file is searched for, in the same places as the key file. */
+export const ENV_FILE_NAME = "raft.env";
+
+const MAX_ENV_FILE_BYTES = 65_536;
+/** The permissions with which every user may read or execute a file. */
+const WORLD_READ_MODE = 0o005;
+
+const KNOWN_VARIABLES = new Set([
+  ...OPTIONS_WITH_VARIABLES.map(variableOf),
+  ...[LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE, OFFLOAD_VARIABLE],
+]);
+const PATH_VARIABLE = /_(FILE|DIR)$|^RAFT_TLS_/;
+/** Matches NAME=value. The value is in double quotes, in single quotes, or starts with neither. */
+const ASSIGNMENT = /^(\w+)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s"'].*)?)$/;
+
+/**
+ * Returns the machine with the variables of the first `raft.env` added to its environment. The
+ * environment takes precedence, unless its variable is empty.
+ *
+ * @throws {LookupError} If the file is unreadable or invalid, or if another user may have written
+ *   it.
+ */
+export function withEnvFile(machine: HostEnvironment): HostEnvironment {
+  const { environment } = machine;
+  const setting = readVariable(environment, ENV_FILE_VARIABLE);
+  if (setting === OFF) return machine;
+  if (setting !== "")
+    throw new LookupError(
+      `invalid value ${quoted(setting)} in ${ENV_FILE_VARIABLE}: the only valid value is ${OFF}, which ignores ${ENV_FILE_NAME}`,
+    );
+  for (const path of searchPaths(machine, ENV_FILE_NAME)) {
+    const text = readEnvFile(path, machine);
+    if (text === null) continue;
+    const defaults = [...parseEnvFile(text, path, machine)].filter(
+      ([name, value]) => value !== "" && readVariable(environment, name) === "",
+    );
+    return {
+      ...machine,
+      environment: { ...environment, ...Object.fromEntries(defaults) },
+      envFile: { path, names: defaults.map(([name]) => name) },
+    };
+  }
+  return machine;
+}
+
+/** Returns the text of the file without a byte order mark, or null if there is no such file. */
+function readEnvFile(path: string, { platform }: HostEnvironment): string | null {
+  if (!isDirectory(dirname(path))) return null;
+  let owner: string | null;
+  let file: ReturnType<typeof readSmallFile>;
+  try {
+    owner = untrustedOwnerOf(path);
+    file = owner === null ? readSmallFile(path, MAX_ENV_FILE_BYTES) : null;
+  } catch (error) {
+    throw new LookupError(`cannot read the default options: ${messageOf(error)}`);
+  }
+  if (owner !== null)
+    throw new LookupError(
+      `refusing to use ${path}: it belongs to ${owner} and is in a directory that other users can write to`,
+      { type: "untrusted env file" },
+    );
+  if (file === null) return null;
+  const access = { mode: file.mode & ~WORLD_READ_MODE, fileSystemType: fileSystemTypeOf(path) };
+  if (platform !== "win32" && isExposed(access))
+    throw new LookupError(`refusing to use ${path}: every user of this machine can change it`, {
+      type: "writable env file",
+      path,
+    });
+  return new TextDecoder().decode(file.bytes);
+}
+
+/**
+ * Parses the lines as systemd parses /etc/default/raft, except that a backslash is an ordinary
+ * character, as Windows paths need. `util.parseEnv` would skip a malformed line silently.
+ */
+function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map<string, string> {
+  const variables = new Map<string, string>();
+  for (const [index, line] of text.split("\n").entries()) {
+    if (/^\s*([#;]|$)/.test(line)) continue;
+    const invalid = (reason: string): LookupError =>
+      new LookupError(`invalid line ${index + 1} in ${path}: ${reason}`);
+    const [, name, doubleQuoted, singleQuoted, plain] = ASSIGNMENT.exec(line.trim()) ?? [];
+    if (name === undefined)
+      throw invalid("expected RAFT_NAME=value, or a comment that starts with #");
+    if (!KNOWN_VARIABLES.has(name))
+      throw invalid(`unknown variable ${name}\n'raft up --help' lists the variables.`);
+    const value = doubleQuoted ?? singleQuoted ?? plain ?? "";
+    const isPath = PATH_VARIABLE.test(name) && value !== "" && value !== OFF;
+    if (isPath && !platformPath(machine).isAbsolute(value))
+      throw invalid(`${name} needs an absolute path, without ~ or variables`);
+    variables.set(name, value);
+  }
+  return variables;
+}
