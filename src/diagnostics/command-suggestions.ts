@@ -46,6 +46,13 @@ const DEFAULT_SETTINGS: StartupSettings = {
   packagedServiceOf: () => null,
   isAdminRestricted: false,
 };
+
+/**
+ * The words with which advice asks for a node's other options. A suggested restart has only those
+ * that are known from the cluster and the data directory.
+ */
+export const SAME_OPTIONS = "with the options that it had";
+
 /** The placeholder that the user must replace with the path of a data directory. */
 const DIRECTORY_PLACEHOLDER = "DIR";
 

@@ -6,7 +6,7 @@ import { messageOf } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
-import { CommandSuggestions } from "./command-suggestions.ts";
+import { CommandSuggestions, SAME_OPTIONS } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 
 /** A node ID together with the name of the node's cluster. */
@@ -38,7 +38,7 @@ export function formatIdentityProblem(
   });
   return [
     failed,
-    advice("To start the node that the directory belongs to:", start),
+    advice(`To start the node that the directory belongs to, ${SAME_OPTIONS}:`, start),
     `To start node ${id} of cluster "${cluster}" instead, choose another directory with --data-dir DIR.`,
   ].join("\n");
 }
@@ -57,7 +57,7 @@ export function formatCorruption(
 export function rejoinAdvice(wipe: string, up: string, replace: string): string {
   return [
     advice(
-      "If the other voters do not form a quorum, do not delete this data, because it may be the only copy of some entries.\nIf they do form a quorum, wipe this node and start it again, so that it can copy the log from them:",
+      `If the other voters do not form a quorum, do not delete this data, because it may be the only copy of some entries.\nIf they do form a quorum, wipe this node and start it again ${SAME_OPTIONS}, so that it can copy the log from them:`,
       wipe,
       up,
     ),
@@ -88,7 +88,7 @@ export function formatFileRemoved(
   return [
     `${path}/${file} was deleted or replaced while the node was running`,
     advice(
-      "The node has stopped, because it can no longer store entries safely. Start it again:",
+      `The node has stopped, because it can no longer store entries safely. Start it again ${SAME_OPTIONS}:`,
       suggestions.up(id),
     ),
     advice(

@@ -5,14 +5,15 @@ import { diskReserveBytes, MAX_MEMBERS } from "../base/limits.ts";
 import { formatList, formatNodes } from "../base/lists.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
-import { type CommandSuggestions, idOf, isOneToN } from "./command-suggestions.ts";
+import { type CommandSuggestions, idOf, isOneToN, SAME_OPTIONS } from "./command-suggestions.ts";
 import { advice, formatHost, lines, onHost, type PeerName, formatSize } from "./format.ts";
 
 /** The way to stop a node that runs in a terminal. */
 export const CTRL_C = "Ctrl-C";
 
 /** The sentence before the command that starts the nodes of `up --local`. */
-export const START_LOCAL_SENTENCE = "To start the nodes that are not running:";
+export const START_LOCAL_SENTENCE =
+  "To start the nodes that are not running, with the options that they had:";
 
 /**
  * Explains how to restart an unreachable node. `stopped` is true if the node is known to have been
@@ -28,10 +29,13 @@ export function restartAdvice(
     return advice(START_LOCAL_SENTENCE, suggestions.up(peer));
   // `up --local` starts only the initial members.
   const start = suggestions.forLocal(null).up(peer);
-  if (stopped) return advice(`To start node ${peer.id} again, run this ${onHost(peer)}:`, start);
+  // A service has its options in its unit.
+  const options = start.startsWith("sudo systemctl ") ? "" : `, ${SAME_OPTIONS}`;
+  if (stopped)
+    return advice(`To start node ${peer.id} again, run this ${onHost(peer)}${options}:`, start);
   const isRemote = peer.address === null || !isLoopback(peer.address.host);
   return lines(
-    advice(`If node ${peer.id} is stopped, start it ${onHost(peer)}:`, start),
+    advice(`If node ${peer.id} is stopped, start it ${onHost(peer)}${options}:`, start),
     isRemote && `If node ${peer.id} is running, check the network.`,
   );
 }
@@ -120,7 +124,7 @@ export function wipeAdvice(
   suggestions: CommandSuggestions,
 ): string {
   return advice(
-    `${purpose}, ${formatStopClause(location)}, delete its data (including its copy of the log), and start it again. Run the following on ${location.machine}:`,
+    `${purpose}, ${formatStopClause(location)}, delete its data (including its copy of the log), and start it again ${SAME_OPTIONS}. Run the following on ${location.machine}:`,
     ...stopCommands(location),
     suggestions.wipe(location.node),
     suggestions.up(location.node),

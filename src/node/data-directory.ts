@@ -20,6 +20,7 @@ import {
   formatUnusable,
   errorReason,
 } from "../diagnostics/directory-errors.ts";
+import { SAME_OPTIONS } from "../diagnostics/command-suggestions.ts";
 import { advice } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import {
@@ -566,7 +567,7 @@ export class DataDirectory {
     const { path, id, suggestions } = this.#options;
     if (problem === "refused") {
       const next = advice(
-        "Do not delete any files in the data directory. After you have fixed the problem, start the node again:",
+        `Do not delete any files in the data directory. After you have fixed the problem, start the node again ${SAME_OPTIONS}:`,
         suggestions.up(id),
       );
       return `cannot open the data directory ${path}: ${reason}\n${next}`;

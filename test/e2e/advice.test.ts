@@ -53,7 +53,7 @@ describe("the advice that client commands print", () => {
     await Promise.all(fixture.nodes.map((node) => node.kill()));
     await expectAdvice(
       fixture,
-      /each in its own terminal:\n.* up --id 1 .*\n.* up --id 2 .*\n.* up --id 3 /,
+      /each in its own terminal, .*:\n.* up --id 1 .*\n.* up --id 2 .*\n.* up --id 3 /,
     );
   });
 

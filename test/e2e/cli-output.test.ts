@@ -113,12 +113,12 @@ describe("the output of raft up", () => {
       "this node has no leader and cannot reach a quorum (2 of 3 voters are needed; nodes 2 and 3 are unreachable)",
       PARTITION_CAVEAT,
       "node 2 has not responded yet",
-      "If node 2 is stopped, start it on A.B.C.D:",
+      "If node 2 is stopped, start it on A.B.C.D, with the options that it had:",
       "./raft up --id 2",
     ]);
     const { stdout } = await fixture.run(["status"]);
     expect(stdout).toMatch(
-      /Node 2 has not responded yet\.\n.* on 127\.0\.0\.1:\n[^]*Node 3 has not responded yet\.\n.* on 127/,
+      /Node 2 has not responded yet\.\n.* on 127\.0\.0\.1, .*:\n[^]*Node 3 has not responded yet\.\n.* on 127/,
     );
   });
 
@@ -130,7 +130,7 @@ describe("the output of raft up", () => {
     const unreachableLines = (id: number) => [
       `node ${id} has not responded since HH:MM:SS`,
       "2 of 3 voters are reachable, which is the minimum for a quorum.",
-      `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
+      `If node ${id} is stopped, start it on HOST (A.B.C.D), with the options that it had:`,
       `./raft up --id ${id}`,
     ];
     await fixture.node(failingId).kill();
@@ -156,7 +156,7 @@ describe("the output of raft up", () => {
       /^this node has no leader and cannot reach a quorum \(2 of 3 voters are needed; nodes \d and \d are unreachable\)$/,
       PARTITION_CAVEAT,
       /^node \d has not responded since HH:MM:SS$/,
-      /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\):$/,
+      /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\), with the options that it had:$/,
       /^\.\/raft up --id \d$/,
     ]);
     const sendArgs = ["send", "nowhere", "--timeout", "2s"];
@@ -228,7 +228,7 @@ describe("the output of raft status", () => {
     const unreachableAdvice = (id: number) => [
       "",
       `Node ${id} has not responded since HH:MM:SS.`,
-      `If node ${id} is stopped, start it on HOST (A.B.C.D):`,
+      `If node ${id} is stopped, start it on HOST (A.B.C.D), with the options that it had:`,
       `./raft up --id ${id}`,
     ];
     const guide = (condition: string, section: string) => [

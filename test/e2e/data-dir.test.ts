@@ -44,7 +44,7 @@ describe("a node with a custom --data-dir", () => {
       expect(status).toMatch(new RegExp(`^ *${id} +${role} `, "m"));
       expect(normalizeLines(status.trimEnd().split("\n").slice(-6, -3), fixture)).toEqual([
         `Node ${id} ${phrase} HH:MM:SS.`,
-        expect.stringContaining(" on HOST (A.B.C.D):"),
+        expect.stringContaining(" on HOST (A.B.C.D), with the options that it had:"),
         `./raft up --id ${id} --data-dir HERE/d${id} ${timings}`,
       ]);
       fixture.start(suggestedUpArgs(status));
@@ -69,7 +69,7 @@ describe("a node with a custom --data-dir", () => {
       );
     const starts = [1, 2, 3].map((id) => `./raft up --id ${id} --data-dir HERE/d${id}\n`).join("");
     expect(message.join("\n")).toContain(
-      `To start these nodes, each in its own terminal:\n${starts}If the cluster runs on other machines`,
+      `To start these nodes, each in its own terminal, with the options that they had:\n${starts}If the cluster runs on other machines`,
     );
     const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);
@@ -101,7 +101,7 @@ describe("a node with a custom --data-dir", () => {
     await fixture.node(2).stop();
     const stopped = await expectFailure(fixture, other, 8, /^/);
     expect(normalizeOutput(stopped, fixture)).toBe(
-      "error: cannot use the data directory HERE/d2: it belongs to node 2\n To start the node that the directory belongs to:\n ./raft up --id 2 --data-dir HERE/d2\n " +
+      "error: cannot use the data directory HERE/d2: it belongs to node 2\n To start the node that the directory belongs to, with the options that it had:\n ./raft up --id 2 --data-dir HERE/d2\n " +
         'To start node 7 of cluster "raft" instead, choose another directory with --data-dir DIR.',
     );
     await fixture.start(suggestedUpArgs(stopped)).ready();

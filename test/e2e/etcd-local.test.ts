@@ -110,7 +110,8 @@ describe.skipIf(noProcReason() ?? noEtcdReason())(
         await fixture.mustRun(["stop", String(next), ...how]);
         const put = async () => (await etcdctl("put", "color", "blue")).code === 0;
         await until("the port accepts a write", put, TAKEOVER_TIMEOUT_MS);
-        await fixture.start(["up", "--local", "3"]).waitForLine(/kv\.serving/);
+        const restarted = fixture.start(["up", "--local", "3", "--etcd", "0.0.0.0:0"]);
+        await restarted.waitForLine(/kv\.serving/);
       }
     });
 

@@ -115,7 +115,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     await waitForText(node, /no longer trusted: [1-9]/);
     await watch.kill();
     await node.stop();
-    await waitForText(up(), /has loaded the store/);
+    await waitForText(fixture.restart(1), /has loaded the store/);
     expect(await curl(...flagsOf({ ...oldFiles, ca: newFiles.ca }), `${url}/version`)).toBe(0);
     expect(await curl(...flagsOf(newFiles), ...named)).toBe(200);
   });
@@ -150,8 +150,9 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     await finishRotation();
     await until("the plain connection is closed", () => socket.destroyed);
     expect(await curl(...plain)).toBe(400);
+    await waitForText(node, /--etcd-insecure no longer applies[^]*Remove that option/);
     await node.stop();
-    await waitForText(up(), /--etcd-insecure no longer applies[^]*has loaded the store/);
+    await waitForText(up("--etcd", address), /has loaded the store/);
     expect(await curl(...plain)).toBe(400);
     expect(await curl(...flagsOf(await issue("app")), ...PUT, `${url}/v3/kv/put`)).toBe(200);
   });
@@ -251,14 +252,15 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     const { fixture, directory, port, up, key } = await createMachine();
     const tokenFile = join(directory, "token");
     writeFileSync(tokenFile, "s3cret", { mode: 0o600 });
-    const keyless = up("--http", `0.0.0.0:${await freePort()}`, "--http-token-file", tokenFile);
+    const http = ["--http", `0.0.0.0:${await freePort()}`, "--http-token-file", tokenFile];
+    const keyless = up(...http);
     await waitForText(keyless, /requires a token, but raft's own commands can read and write/);
     await keyless.ready();
     await key("rotate");
     await keyless.stop();
     const { cert, key: keyPath, ca } = writeCredentials(directory, await serverOf(KEY_A));
     const files = [`--tls-cert=${cert}`, `--tls-key=${keyPath}`, `--tls-ca=${ca}`];
-    await up("--etcd", `0.0.0.0:${port}`, ...files).ready();
+    await up("--etcd", `0.0.0.0:${port}`, ...files, ...http).ready();
     const warning = /bypass .* etcd port of node 1 and the HTTP port[^]*Authentication: none/;
     await until("the status warns", async () => warning.test(await fixture.mustRun(["status"])));
   });

@@ -7,7 +7,7 @@ import { formatList, formatNodes } from "../../base/lists.ts";
 import { MIN_DISCOVERY_MS } from "../../client/failures.ts";
 import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../client/types.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { type CommandSuggestions, SAME_OPTIONS } from "../../diagnostics/command-suggestions.ts";
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, abbreviateList } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
@@ -133,7 +133,9 @@ function formatNextSteps(
   const startCommands = [...new Set(stopped)];
   const nodes = stopped.length > 1 ? "these nodes" : "this node";
   const where = startCommands.length > 1 ? ", each in its own terminal" : "";
-  if (startCommands.length > 0) steps.push(advice(`To start ${nodes}${where}:`, ...startCommands));
+  const options = stopped.length > 1 ? "with the options that they had" : SAME_OPTIONS;
+  if (startCommands.length > 0)
+    steps.push(advice(`To start ${nodes}${where}, ${options}:`, ...startCommands));
   else if (hasNodeKey && !isTimeoutTooShort && !isCauseKnown && localNodes.length === 0)
     steps.push(advice("If no node is running yet, start one:", suggestions.upNew(1)));
   if (!isCauseKnown && !localNodes.some(({ isSuspended }) => isSuspended)) {

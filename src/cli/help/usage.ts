@@ -56,10 +56,7 @@ export function formatMainHelp(
         [
           ...describeVariables(Object.keys(FLAG_VARIABLES)),
           ["RAFT_<OPTION>", "Sets any option of `up`, such as RAFT_HTTP for --http"],
-          [
-            ENV_FILE_VARIABLE,
-            '"off" ignores raft.env, the file with defaults for these variables',
-          ],
+          [ENV_FILE_VARIABLE, '"off" ignores raft.env, the file with defaults for these variables'],
           [OFFLOAD_VARIABLE, '"off" disables UDP segmentation offload'],
           ["NO_COLOR", "Disables colored output"],
         ],

@@ -6,7 +6,11 @@ import { formatList } from "../../base/lists.ts";
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../../base/types.ts";
 import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";
 import type { SurveyedNode } from "../../client/survey.ts";
-import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import {
+  clusterFlag,
+  type CommandSuggestions,
+  SAME_OPTIONS,
+} from "../../diagnostics/command-suggestions.ts";
 import { formatHost, type PeerName, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { localHosts } from "../../os/host.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
@@ -181,7 +185,11 @@ function formatRemoval(
   // another cluster.
   for (const node of findRejoiningNodes(kept, removed)) {
     const action = kept.members.includes(node.id) ? "replace" : "add";
-    step(node, `start node ${node.id} again with an empty data directory`, suggestions.up(node));
+    step(
+      node,
+      `start node ${node.id} again ${SAME_OPTIONS}, and an empty data directory`,
+      suggestions.up(node),
+    );
     step(
       keptNode,
       `make node ${node.id} a member of cluster ${keptId}`,

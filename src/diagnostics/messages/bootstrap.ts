@@ -145,7 +145,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       "Restart the nodes that have the wrong setting with the right one.",
       others.every((id) => longest.includes(id)) &&
         advice(
-          `If ${flag} is right, stop ${formatNodes(others)}, and start ${others.length === 1 ? "it" : "each"} again on its own machine:`,
+          `If ${flag} is right, stop ${formatNodes(others)}, and start ${others.length === 1 ? "it" : "each"} again on its own machine, with the other options that it had:`,
           ...others.map((id) => suggestions.forLocal(null).up(id, ` ${flag}`)),
         ),
     );

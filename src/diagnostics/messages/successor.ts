@@ -4,6 +4,7 @@
  */
 
 import type { ClusterId, LogIndex, NodeId } from "../../base/types.ts";
+import { SAME_OPTIONS } from "../command-suggestions.ts";
 import {
   advice,
   formatEntryCount,
@@ -113,7 +114,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
       // The command that adds the node is not known yet, because only a wiped node can learn
       // whether the successor cluster has a member with the same ID.
       advice(
-        `To move node ${id} to cluster ${newId}, delete its data, including its log, and start it again. The node then prints the command that adds it as a member:`,
+        `To move node ${id} to cluster ${newId}, delete its data, including its log, and start it again ${SAME_OPTIONS}. The node then prints the command that adds it as a member:`,
         suggestions.wipe(id),
         suggestions.up(id),
       ),
@@ -136,7 +137,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
       `Do not start node ${peer.id} with the data of cluster ${shortId(successor)}. Both clusters have the same name, and clients refuse to work while both are running.`,
       `If the data that node ${peer.id} had in this cluster still exists, start the node with that data.`,
       advice(
-        `Otherwise, delete the node's data, including the log of cluster ${shortId(successor)}, and start it again. The wipe command shows the data directory and asks for confirmation. To save the data first, add --save-old DIR. Run the following ${onHost(peer, false)}:`,
+        `Otherwise, delete the node's data, including the log of cluster ${shortId(successor)}, and start it again ${SAME_OPTIONS}. The wipe command shows the data directory and asks for confirmation. To save the data first, add --save-old DIR. Run the following ${onHost(peer, false)}:`,
         suggestions.wipe(peer),
         suggestions.up(peer),
       ),

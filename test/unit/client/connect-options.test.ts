@@ -175,7 +175,9 @@ describe("resolveConnectOptions", () => {
     ["RAFT_MULTICAST_PORT", "0"],
   ])("names the variable %s if its value is invalid", (variable, value) => {
     expect(createMachine({ [variable]: value }).resolve).toThrow(
-      lookupFailure(new RegExp(`^invalid value "${value}" for the environment variable ${variable}: `)),
+      lookupFailure(
+        new RegExp(`^invalid value "${value}" (in|for the environment variable) ${variable}: `),
+      ),
     );
   });
 

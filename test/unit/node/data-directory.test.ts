@@ -122,7 +122,7 @@ describe("DataDirectory", () => {
           code: "DATA_CORRUPT",
           message:
             `/data/${name} was deleted or replaced while the node was running\n` +
-            "The node has stopped, because it can no longer store entries safely. Start it again:\n    ./raft up --id 1 --data-dir data\n" +
+            "The node has stopped, because it can no longer store entries safely. Start it again with the options that it had:\n    ./raft up --id 1 --data-dir data\n" +
             'Then, to add it to cluster "raft" again, ' +
             "run this on the machine of any other member:\n" +
             "    ./raft members replace 1",
@@ -165,7 +165,7 @@ describe("DataDirectory", () => {
     const directory = open(disk);
     disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
     expect(() => directory.becomeMember(BOOTSTRAP_RECORD)).toThrow(
-      /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again:\n {4}\.\/raft up --id 1 --data-dir data$/,
+      /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again with the options that it had:\n {4}\.\/raft up --id 1 --data-dir data$/,
     );
   });
 

@@ -47,7 +47,9 @@ describe("raft status with an unreachable cluster", () => {
   it("suggests starting a stopped local node only if that node is a cluster member", async () => {
     const text = await statusError(homeWith([{ id: 2, ...BOOTSTRAPPED_FIELDS }, { id: 4 }]));
     expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
-    expect(text).toContain("To start this node:\n    ./raft up --id 2 --cluster g4");
+    expect(text).toContain(
+      "To start this node, with the options that it had:\n    ./raft up --id 2 --cluster g4",
+    );
     expect(text).not.toMatch(/node 4/i);
     const alone = await statusError(homeWith([{ id: 4 }]));
     expect(alone).not.toContain("is not running");
