@@ -56,3 +56,6 @@ export const CLIENT_CERTIFICATE_LIFETIME_MS = 3_653 * 86_400_000;
  * the delay of a message, or the drift of a clock that is not synchronized.
  */
 export const CLOCK_WARNING_MS = 300_000;
+
+/** The maximum number of IP addresses that the file `lock.holder` lists besides a node's first. */
+export const MAX_OTHER_HOSTS = 16;

@@ -25,14 +25,9 @@ export function formatDirectoryLocked(
   const inUse = `${failed}data directory ${path} is in use`;
   if (holder === null)
     return `${inUse} by another process\nThe process cannot be identified. Try again after it has exited.`;
-  const { host, address, pid, sinceMs } = holder;
-  if (isOnAnotherMachine(holder)) {
-    const holderMachine = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
-    const shared = `${inUse} on another machine, ${holderMachine}\nThe two machines share this directory, for example as part of a network home directory.`;
-    return action === undefined
-      ? `${shared}\n${advice("Each machine needs its own node ID. To start a different node on this machine:", suggestions.up(id + 1))}`
-      : `${shared}\nStop the node on that machine first.`;
-  }
+  if (isOnAnotherMachine(holder))
+    return formatOtherMachine(holder, path, action ?? { id, suggestions });
+  const { pid, sinceMs } = holder;
   const isRequestedNode = owner.id === id && owner.cluster === cluster;
   const node = `node ${owner.id} of cluster "${owner.cluster}"`;
   const subject = isRequestedNode ? `${failed}${node}` : `${inUse} by ${node}, which`;
@@ -46,6 +41,26 @@ export function formatDirectoryLocked(
     advice("To see its status:", `${suggestions.executable} status${flag}`),
     advice("To stop it:", `${suggestions.executable} stop ${owner.id}${flag}`),
   ].join("\n");
+}
+
+/** The node that the user tried to start. */
+export type NodeToStart = Pick<DirectoryRequest, "id" | "suggestions">;
+
+/**
+ * Explains that a process on another machine uses the data directory `path`.
+ *
+ * @param intent - What the user tried to do, such as "recover", or the node to start.
+ */
+export function formatOtherMachine(
+  { host, address }: LockHolder,
+  path: string,
+  intent: string | NodeToStart,
+): string {
+  const holderMachine = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
+  const shared = `data directory ${path} is in use on another machine, ${holderMachine}\nThe two machines share this directory, for example as part of a network home directory.`;
+  return typeof intent === "string"
+    ? `cannot ${intent}: ${shared}\nStop the node on that machine first.`
+    : `${shared}\n${advice("Each machine needs its own node ID. To start a different node on this machine:", intent.suggestions.up(intent.id + 1))}`;
 }
 
 /**

@@ -5,7 +5,7 @@
 
 import { assert } from "../base/assert.ts";
 import { type Address, formatAddress, parseAddress, splitUserHost } from "../base/hosts.ts";
-import { MAX_MEMBERS, diskReserveBytes } from "../base/limits.ts";
+import { MAX_MEMBERS, MAX_OTHER_HOSTS, diskReserveBytes } from "../base/limits.ts";
 import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
   formatCorruption,
@@ -130,11 +130,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     const acquired = storage.lock(path, holder);
     if (!acquired.ok) {
       const owner = tryReadIdentity(storage.openDisk(path)) ?? options;
-      throw new StartError(
-        "DATA_DIR_LOCKED",
-        `data directory ${path} is in use by another process`,
-        { message: acquired.explain(options, owner) },
-      );
+      throw lockedError(path, acquired.explain(options, owner));
     }
     lock = acquired.lock;
     const disk = storage.openDisk(path);
@@ -149,6 +145,12 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
     const summary = formatUnusable(path, errorReason(path, error));
     throw new StartError("DATA_DIR_UNUSABLE", summary, { message: text, cause: error });
   }
+}
+
+/** Returns the error for a data directory that another process uses, as `message` explains. */
+export function lockedError(path: string, message: string): StartError {
+  const summary = `data directory ${path} is in use by another process`;
+  return new StartError("DATA_DIR_LOCKED", summary, { message });
 }
 
 function checkSupported(reason: string | null, { path, suggestions }: DirectoryRequest): void {
@@ -206,7 +208,7 @@ export class DataDirectory {
   #isDirty = false;
   #isWriting = false;
   /** The address to add to the lock file once the disk has space again, or null. */
-  #deferredAddress: Address | null = null;
+  #deferredAddress: Pick<LockHolder, "address" | "node"> | null = null;
   #nextCheckMs: MonotonicMs = 0;
   /**
    * The last known disk space, or null if it is unknown. `recordBytes` is the log size that
@@ -377,13 +379,15 @@ export class DataDirectory {
 
   /**
    * Adds this node's address to the lock file, so that other commands can name it in their
-   * messages.
+   * messages, and so that commands on other machines can check whether the node still runs.
    */
-  recordAddressInLock(address: Address): void {
-    this.#lock.updateHolder({ address: formatAddress(address) });
+  recordAddressInLock(address: Address, otherHosts: readonly string[], bootId: string): void {
+    const node = { bootId, otherHosts: otherHosts.slice(0, MAX_OTHER_HOSTS) };
+    const changes = { address: formatAddress(address), node };
+    this.#lock.updateHolder(changes);
     // If the identity file is still unsaved at startup, the disk is full, so the write to the lock
     // file may have failed too. Remember the address in order to write it again later.
-    this.#deferredAddress = this.#isDirty ? address : null;
+    this.#deferredAddress = this.#isDirty ? changes : null;
   }
 
   /**
@@ -404,8 +408,10 @@ export class DataDirectory {
     }
     this.#queryDiskSpace();
     if (this.#isWriting) return;
-    if (!this.#isDirty && this.#deferredAddress !== null)
-      this.recordAddressInLock(this.#deferredAddress);
+    if (!this.#isDirty && this.#deferredAddress !== null) {
+      this.#lock.updateHolder(this.#deferredAddress);
+      this.#deferredAddress = null;
+    }
     // Also rewrite the identity file from memory if it is corrupt, because the next start would
     // fail.
     if (!this.#isDirty && readIdentity(this.#disk)?.ok !== false) return;

@@ -61,7 +61,7 @@ export async function startNodeIn(
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;
     const { address } = node;
-    directory.recordAddressInLock(address);
+    directory.recordAddressInLock(address, node.otherHosts, bootId);
     emit(startedEvent(options, directory, dataSocket, node));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;

@@ -1,7 +1,7 @@
 /** Runs a node on this machine's clock, disk and network. The simulator never loads this file. */
 
 import type { CallbackRunner } from "../base/types.ts";
-import { formatDirectoryLocked } from "../diagnostics/lock-errors.ts";
+import { formatDirectoryLocked, formatOtherMachine } from "../diagnostics/lock-errors.ts";
 import { systemDiscovery } from "../discovery/system.ts";
 import { systemClock } from "../os/clock.ts";
 import { queryDiskSpace } from "../os/disk-space.ts";
@@ -19,9 +19,11 @@ import { acquireLock } from "../storage/directory/lock.ts";
 import { unsupportedReasonOf } from "../storage/offline/real-directory.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
 import { openUdpSocket } from "../transport/udp-socket.ts";
+import { lockedError } from "./data-directory.ts";
 import type { NodeEnvironment } from "./environment.ts";
+import { findRemoteHolder } from "./remote-holder.ts";
 import { startNodeIn } from "./start.ts";
-import type { NodeOptions, NodeHandle } from "./types.ts";
+import { commandSuggestionsFor, type NodeOptions, type NodeHandle } from "./types.ts";
 
 const NO_FULL_SYNC_TEXT =
   "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
@@ -31,7 +33,13 @@ const NO_FULL_SYNC_TEXT =
  *
  * @throws {StartError} If the data directory or the UDP port cannot be used.
  */
-export function startSystemNode(options: NodeOptions): Promise<NodeHandle> {
+export async function startSystemNode(options: NodeOptions): Promise<NodeHandle> {
+  const { id, dataDir: path } = options;
+  const holder = await findRemoteHolder(path);
+  if (holder !== null) {
+    const suggestions = commandSuggestionsFor(options);
+    throw lockedError(path, formatOtherMachine(holder, path, { id, suggestions }));
+  }
   return startNodeIn(systemEnvironment, options);
 }
 

@@ -38,8 +38,7 @@ export async function runRecovery<Node>(
 
   const before = await observeCluster(client, cluster);
   if (before.type === "has leader") return before;
-  const survivors = host
-    .findSurvivors(before.status)
+  const survivors = (await host.findSurvivors(before.status))
     .filter(({ data }) => (data.lastIndex ?? 0) > 0)
     .toSorted((a, b) => compareLogs(a.data, b.data));
   const [best] = survivors;

@@ -27,7 +27,7 @@ export interface RecoveryHost<Node> {
   /** The limits with which the nodes wrote their logs. */
   readonly limits: LogLimits;
   /** Returns the bootstrapped nodes of the cluster whose data is on this machine. */
-  findSurvivors(status: ClusterStatus | null): readonly Survivor<Node>[];
+  findSurvivors(status: ClusterStatus | null): Promise<readonly Survivor<Node>[]>;
   network(): HostNetwork;
   /** Called before the entire log of the best survivor is read, which can take minutes. */
   onVerifying(remaining: RemainingNodes<Node>): void;

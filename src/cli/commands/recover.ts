@@ -48,6 +48,7 @@ import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
   checkDataFormat,
+  checkNoRemoteHolder,
   tryInspect,
   lockDataDirectory,
   type LocalNode,
@@ -199,6 +200,7 @@ function createHost(
       context.signal.throwIfAborted();
       const stopOptions = { commandClient, status, localNodes: [node], context };
       if (node.lock !== null) await stopNode(node.id, false, stopOptions);
+      await checkNoRemoteHolder([node.directory], "recover");
       const lock = lockDataDirectory(node.directory, clock);
       try {
         const disk = openRealDisk(node.directory, false);
@@ -214,12 +216,12 @@ function createHost(
  * Returns the bootstrapped nodes of the cluster on this machine. If `dataDir` is null, the search
  * covers the default data directories and any directories that running nodes report.
  */
-function findSurvivors(
+async function findSurvivors(
   cluster: string,
   dataDir: string | null,
   status: ClusterStatus | null,
   { machine, executable }: CommandContext,
-): readonly Survivor<LocalNode>[] {
+): Promise<readonly Survivor<LocalNode>[]> {
   const findRunningElsewhere = (defaultNodes: readonly LocalNode[]): readonly LocalNode[] => {
     const reportedDirectories = status?.reports.flatMap((report) => report.dataDir ?? []);
     const running = filterRunningNodes(findLocalNodes(machine, reportedDirectories), cluster);
@@ -233,6 +235,8 @@ function findSurvivors(
       ? [...defaultNodes, ...findRunningElsewhere(defaultNodes)]
       : [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })];
   const named = nodes.flatMap((node) => (node?.cluster === cluster ? node : []));
+  const directories = named.map(({ directory }) => directory);
+  await checkNoRemoteHolder(directories, "recover");
   const survivors = named.flatMap((node) => {
     const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;

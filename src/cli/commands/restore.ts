@@ -46,6 +46,7 @@ import { type CommandContext, formatCommandLine, type RaftCommand } from "../com
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import {
   checkDataFormat,
+  checkNoRemoteHolder,
   tryInspect,
   defaultDataDirectory,
   readLocalIdentity,
@@ -155,19 +156,14 @@ async function restoreCluster(
     if (to !== null) checkBackupReaches(from, to, context);
     throw nameInUseError(cluster, sameNameClusters, suggestions);
   }
-  if (!args.loopbackOnly() && connectedInterfaces().length === 0)
-    terminal.printMessage(
-      labeled(
-        "warning",
-        `${describeMissingNetwork()}, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
-      ),
-    );
+  if (!args.loopbackOnly()) warnIfOffline(cluster, context);
   const directory =
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
   if (isDefault) checkNoPackagedService(machine, cluster, id, directory);
   const node = { id, dataDir: isDefault ? null : directory };
   checkDataFormat(directory, `restore into ${directory}`, context.executable);
+  await checkNoRemoteHolder([directory, absolutePath(machine, from)], "restore");
   const lock = lockDataDirectory(directory, clock);
   let identity: Identity | null = null;
   let sourceLastIndex: LogIndex;
@@ -218,6 +214,17 @@ async function restoreCluster(
   if (keyPath === null && identity.requiresKey)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
   return 0;
+}
+
+/** Warns if this machine has no network on which to look for the original cluster. */
+function warnIfOffline(cluster: string, { terminal }: CommandContext): void {
+  if (connectedInterfaces().length === 0)
+    terminal.printMessage(
+      labeled(
+        "warning",
+        `${describeMissingNetwork()}, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
+      ),
+    );
 }
 
 /**

@@ -40,6 +40,7 @@ import {
 import { CommandError, type ExitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
 import {
   checkDataFormat,
+  checkNoRemoteHolder,
   readInitialVoters,
   readLockState,
   readLocalIdentity,
@@ -479,6 +480,7 @@ async function detach(
     };
     if (localNode.lock !== null)
       throw directoryInUseError(localNode, context.executable, requested);
+    await checkNoRemoteHolder([directory], { id, suggestions: settings.suggestions });
   }
   const { file, before } = openLogFile(logFile, directory, context);
   const [command = "", ...selfArgs] = context.selfCommand;

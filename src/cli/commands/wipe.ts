@@ -21,6 +21,7 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
 import {
+  checkNoRemoteHolder,
   tryInspect,
   lockDataDirectory,
   readLocalIdentity,
@@ -92,12 +93,16 @@ export const wipeCommand: RaftCommand = {
         8,
       );
     }
+    const directories = nodes.map(({ directory }) => directory);
+    await checkNoRemoteHolder(directories, "wipe the data");
     if (!args.isEnabled("yes")) {
       const rejoining = describeRejoining(nodes, context.executable);
       const saving = saveOld === null ? [] : describeSaving(saveOld, context);
       for (const line of [...nodes.flatMap(describeNode), ...rejoining, ...saving])
         context.terminal.printMessage(line);
       if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
+      // A node may have started while the prompt was waiting.
+      await checkNoRemoteHolder(directories, "wipe the data");
     }
     for (const node of nodes) wipeNode(node, saveOld, context);
     return 0;

@@ -10,8 +10,10 @@ import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-sugge
 import { formatUnsupportedData, type NodeOfCluster } from "../../diagnostics/directory-errors.ts";
 import {
   formatDirectoryLocked,
+  formatOtherMachine,
   isOnAnotherMachine,
   formatSuspended,
+  type NodeToStart,
 } from "../../diagnostics/lock-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { listCustomDirectories } from "../../lookup/custom-directories.ts";
@@ -23,6 +25,7 @@ import {
   type HostEnvironment,
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
+import { findRemoteHolder } from "../../node/remote-holder.ts";
 import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
 import { orNull, toDiskError } from "../../os/disk.ts";
 import { checkAccess, isReadable, isSameFile, listDirectories } from "../../os/file-system.ts";
@@ -309,7 +312,28 @@ export function checkDataFormat(directory: string, action: string, executable: s
 }
 
 /**
- * Locks a data directory, so that no node can start while this command changes the directory.
+ * Refuses data directories whose nodes run on other machines, even if the file system does not show
+ * their locks. Queries all nodes concurrently, and takes up to 2 s.
+ *
+ * @param intent - Completes "cannot ...", for example "recover", or is the node to start.
+ * @throws {CommandError} With exit code 8 if one of the nodes replies.
+ */
+export async function checkNoRemoteHolder(
+  directories: readonly string[],
+  intent: string | NodeToStart,
+): Promise<void> {
+  const holders = await Promise.all(directories.map(findRemoteHolder));
+  for (const [index, holder] of holders.entries())
+    if (holder !== null)
+      throw new CommandError(
+        formatOtherMachine(holder, directories[index]!, intent),
+        EXIT.rejected,
+      );
+}
+
+/**
+ * Locks a data directory, so that no node can start while this command changes the directory. Call
+ * {@link checkNoRemoteHolder} immediately before.
  *
  * @throws {CommandError} With exit code 8 if another process holds the lock.
  * @throws {DiskFailure} If the lock file cannot be written.

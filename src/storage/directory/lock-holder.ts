@@ -4,11 +4,16 @@
  */
 
 import { join } from "node:path";
+import { MAX_OTHER_HOSTS } from "../../base/limits.ts";
 import {
   uint,
   finiteNumber,
   fromJson,
+  id16,
+  ipv4,
+  list,
   nullable,
+  optional,
   struct,
   text,
   type ValueOf,
@@ -38,10 +43,17 @@ export const holderFields = struct({
   machineBootId: nullable(text(MAX_HOLDER_BYTES)),
   /** The wall-clock time at which the holder started. */
   sinceMs: finiteNumber,
+  /**
+   * The values with which another machine checks whether the holder still runs: the boot ID in the
+   * node's beacons, and its further IP addresses. They are missing while `address` is empty.
+   */
+  node: optional(struct({ bootId: id16, otherHosts: list(ipv4, MAX_OTHER_HOSTS) })),
 });
 
+type HolderFields = ValueOf<typeof holderFields>;
+
 /** A description of the process that holds the lock on a data directory. */
-export type LockHolder = ValueOf<typeof holderFields>;
+export type LockHolder = Omit<HolderFields, "node"> & Partial<Pick<HolderFields, "node">>;
 
 /** Reads the holder file, which a crash leaves behind. Returns null if it is missing or invalid. */
 export function readStoredHolder(directory: string): LockHolder | null {

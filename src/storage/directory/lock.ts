@@ -212,7 +212,7 @@ function hasCode(thrown: unknown, code: string): boolean {
 
 /** Writes the holder file. Ignores a full disk, because this process may be about to free space. */
 function writeHolder(directory: string, holder: LockHolder): void {
-  const text = `${JSON.stringify(toJsonValue(holderFields, holder))}\n`;
+  const text = `${JSON.stringify(toJsonValue(holderFields, { ...holder, node: holder.node }))}\n`;
   try {
     writeFileAtomically(join(directory, HOLDER_FILE), new TextEncoder().encode(text));
   } catch (thrown) {

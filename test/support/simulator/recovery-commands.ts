@@ -28,7 +28,7 @@ export async function recoverOn(
     clock: { wallMs: () => Math.floor(machine.wallClockOffsetMs + cluster.nowMs) },
     entropy: entropyOf(cluster.randomStream(`recovery ${cluster.clients.length}`)),
     limits: cluster.plan.limits,
-    findSurvivors: () => {
+    findSurvivors: async () => {
       const data = inspectDisk(disk);
       if (!data?.identity?.bootstrapRecord) return [];
       return [{ node: machine, identity: data.identity, data, disk, isRunning: machine.running }];

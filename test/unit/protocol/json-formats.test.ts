@@ -253,10 +253,12 @@ describe("the file lock.holder, which names the process that uses a data directo
     address: "10.0.0.7:7401",
     machineBootId: "other-boot",
     sinceMs: 1_700_000_000_000,
+    node: { bootId: "ab".repeat(16), otherHosts: ["10.0.1.7"] },
   };
   const text = [
     '{"user":"ana","host":"lab-07","pid":4711,"address":"10.0.0.7:7401",',
-    '"machineBootId":"other-boot","sinceMs":1700000000000}\n',
+    '"machineBootId":"other-boot","sinceMs":1700000000000,',
+    `"node":{"bootId":"${"ab".repeat(16)}","otherHosts":["10.0.1.7"]}}\n`,
   ].join("");
 
   it("is written and read in the JSON format that other releases use", () => {

@@ -1,0 +1,60 @@
+/**
+ * Finds out whether a node on another machine uses a data directory. The lock cannot tell if the
+ * file system keeps locks local to each machine, as NFS does with the option `nolock`.
+ */
+
+import { type Address, isLoopback, parseAddress } from "../base/hosts.ts";
+import { decodeDiscovery, encodeQuery } from "../discovery/beacon.ts";
+import { sleep, systemClock } from "../os/clock.ts";
+import { randomId, systemEntropy } from "../os/entropy.ts";
+import { localHosts, machineBootId } from "../os/host.ts";
+import { type LockHolder, readStoredHolder } from "../storage/directory/lock-holder.ts";
+import { openUdpSocket } from "../transport/udp-socket.ts";
+
+/** The interval between two queries to the holder. There are several, in case a datagram is
+ *  lost. */
+const QUERY_INTERVAL_MS = 100;
+/** The number of unanswered queries after which the holder counts as stopped. They take 2 s. */
+const MAX_QUERIES = 20;
+
+/**
+ * Queries the node that the holder file of a data directory names, if it is on another machine.
+ * Changes no file. Call it before locking the directory, because that replaces the holder file.
+ *
+ * @returns The holder if it has replied, and otherwise null.
+ */
+export async function findRemoteHolder(directory: string): Promise<LockHolder | null> {
+  const holder = readStoredHolder(directory);
+  const address = parseAddress(holder?.address ?? "");
+  if (holder?.node === undefined || address === null) return null;
+  // Between the processes of one machine, the lock always works.
+  if (holder.machineBootId !== null && holder.machineBootId === machineBootId()) return null;
+  const addresses = [address.host, ...holder.node.otherHosts]
+    .filter((host) => !isLoopback(host) && !localHosts(false).includes(host))
+    .map((host) => ({ host, port: address.port }));
+  if (addresses.length === 0 || !(await isReplying(holder.node.bootId, addresses))) return null;
+  return { ...holder, pid: null };
+}
+
+/**
+ * Reports whether the node process with `bootId` replies to a discovery query at one of the
+ * addresses. A node replies to such a query whatever the sender's cluster and key.
+ */
+async function isReplying(bootId: string, addresses: readonly Address[]): Promise<boolean> {
+  const replied = new AbortController();
+  const onDatagram = (datagram: Uint8Array): void => {
+    const reply = decodeDiscovery(datagram);
+    if (typeof reply !== "string" && reply.type === "beacon" && reply.beacon.bootId === bootId)
+      replied.abort();
+  };
+  const opened = await openUdpSocket({ host: "0.0.0.0", port: 0, onDatagram });
+  if (!opened.ok) return false;
+  const senderId = randomId(systemEntropy);
+  const query = encodeQuery({ senderId, interface: "0.0.0.0", method: "unicast", beacon: null });
+  for (let sent = 0; sent < MAX_QUERIES && !replied.signal.aborted; sent++) {
+    for (const address of addresses) opened.socket.send(query, address);
+    await sleep(systemClock, QUERY_INTERVAL_MS, replied.signal);
+  }
+  await opened.socket.close();
+  return replied.signal.aborted;
+}

@@ -1,0 +1,94 @@
+/** Tests a home directory that several machines share, and whose file locks are local to each. */
+import { randomUUID } from "node:crypto";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import type { RunOptions } from "../support/e2e/process-fixture.ts";
+
+const IN_USE = /data directory \S+ is in use on another machine, /;
+
+/**
+ * Returns the options with which `visitor` runs a command on the data directories of `owner`. The
+ * two machines have the same host name, but different boot IDs.
+ */
+function shareHome(owner: LanHost, visitor: LanHost): RunOptions {
+  const bootId = join(visitor.directory, "boot_id");
+  writeFileSync(bootId, randomUUID());
+  const script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"';
+  return {
+    env: { XDG_STATE_HOME: owner.env["XDG_STATE_HOME"]! },
+    wrapper: ["sh", "-c", script, bootId],
+  };
+}
+
+/** Hides the lock of a running node from other processes, which now lock a new file. */
+function hideLock(host: LanHost, id: number): void {
+  rmSync(join(host.dataDirOf(id), "lock"));
+}
+
+function readHolderFile(host: LanHost, id: number): string {
+  return readFileSync(join(host.dataDirOf(id), "lock.holder"), "utf8");
+}
+
+describe.skipIf(noLanReason !== null)("a shared home directory without file locks", () => {
+  it("refuses to change the data of a node that runs on another machine", async () => {
+    const [owner, visitor] = createLan(2) as [LanHost, LanHost];
+    const options = shareHome(owner, visitor);
+    for (const host of [owner, visitor]) host.dropMulticastAndBroadcast();
+    // The visitor has neither this key nor any other way to discover the node.
+    owner.env["RAFT_KEY_FILE"] = join(owner.directory, "raft.key");
+    await owner.mustRun(["key", "new"]);
+    await owner.up(1, "--size", "1", "--listen", owner.address).ready();
+    await owner.mustRun(["send", "one"]);
+    const backup = join(owner.directory, "backup");
+    await owner.mustRun(["backup", backup]);
+    hideLock(owner, 1);
+    const holder = readHolderFile(owner, 1);
+    const directory = owner.dataDirOf(1);
+    owner.setPacketLoss(30);
+    for (const command of [
+      "wipe all --yes",
+      "wipe 1",
+      `wipe --data-dir ${directory} --yes`,
+      "up --id 1 --key-file off",
+      "up --id 1 --key-file off -d",
+      `up --id 1 --key-file off --cluster other --data-dir ${directory}`,
+      `restore ${backup} --id 1 --cluster other --data-dir ${directory} --save-old old`,
+      `restore ${directory} --id 2 --cluster other`,
+      "recover --yes --timeout 1s",
+    ]) {
+      const { code, stderr } = await visitor.run(command.split(" "), options);
+      expect(stderr, command).toMatch(IN_USE);
+      expect(code, command).toBe(8);
+      expect(readHolderFile(owner, 1), command).toBe(holder);
+    }
+    expect(existsSync(`${directory}.log`)).toBe(false);
+    expect(await owner.mustRun(["log"])).toContain("one");
+  });
+
+  it("wipes no node if one of them runs, and finds that node at its second address", async () => {
+    const [owner, visitor] = createLan(2) as [LanHost, LanHost];
+    const options = shareHome(owner, visitor);
+    for (const host of [owner, visitor]) host.addNatInterface();
+    await owner.bootstrap(3);
+    await owner.node(1).stop();
+    await owner.node(2).kill();
+    hideLock(owner, 3);
+    const { stderr } = await visitor.run(["wipe", "all", "--yes"], options);
+    expect(stderr).toMatch(IN_USE);
+    for (const id of [1, 2, 3])
+      expect(existsSync(join(owner.dataDirOf(id), "identity"))).toBe(true);
+  });
+
+  it("takes over the data of a crashed node, although another node has its address", async () => {
+    const [owner, visitor] = createLan(2) as [LanHost, LanHost];
+    const options = shareHome(owner, visitor);
+    await owner.up(1, "--size", "1").ready();
+    await owner.mustRun(["send", "one"]);
+    await owner.node(1).kill();
+    await owner.up(1, "--size", "1", "--cluster", "other", "--data-dir", "other").ready();
+    await visitor.start(["up", "--id", "1"], options).ready();
+    expect(await visitor.mustRun(["log"])).toContain("one");
+  });
+});
