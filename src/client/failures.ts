@@ -7,7 +7,7 @@ import { formatNodes } from "../base/lists.ts";
 import { isError } from "../base/realm.ts";
 import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
-import { diagnoseDiscovery } from "../diagnostics/discovery-problems.ts";
+import { diagnoseDiscovery, formatResolvedNames } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { asParagraph, formatCount, PARTITION_CAVEAT } from "../diagnostics/format.ts";
 import { formatUnreachableSince } from "../diagnostics/messages/availability.ts";
@@ -141,7 +141,7 @@ export function unreachableError(
       ? ""
       : `\nAnother cluster with that name runs at ${unrelated.address.host}. It was ignored, because your data on this machine does not belong to it.`;
   const summary = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}${note}`;
-  return new RaftError("UNREACHABLE", summary, {
+  return new RaftError("UNREACHABLE", [summary, ...formatResolvedNames(report)].join("\n"), {
     details,
     requestId: name,
     hint:

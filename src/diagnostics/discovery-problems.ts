@@ -3,8 +3,9 @@
  * both a node that has no peers and a client that gets no response. Performs no I/O.
  */
 
-import { isLoopback } from "../base/hosts.ts";
+import { ipv4Number, isLoopback } from "../base/hosts.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
+import { formatList } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import { relativeVersion } from "../discovery/beacon.ts";
 import type { DiscoveryReport } from "../discovery/discovery.ts";
@@ -13,6 +14,9 @@ import { fingerprintOf, formatKeyTag, hasKeyTag, type ClusterKey } from "../tran
 import type { Diagnostic } from "./diagnostics.ts";
 import type { InitialVotersGroup } from "./messages/bootstrap.ts";
 import type { KeyMismatchDiagnostic } from "./messages/network.ts";
+
+/** The maximum number of host names, and of addresses of one name, that a message lists. */
+const MAX_LISTED_LOOKUPS = 5;
 
 /**
  * Returns the problems that discovery has detected, with the most specific cause first.
@@ -36,6 +40,29 @@ export function diagnoseDiscovery(
     ...diagnostics,
     ...report.problems.map((text): Diagnostic => ({ type: "discovery failed", text })),
   ];
+}
+
+/**
+ * Returns a sentence for each host name in `--peers` that says which addresses it resolved to. The
+ * addresses are sorted, so that the text stays the same if a name server rotates them.
+ */
+export function formatResolvedNames({ resolved }: DiscoveryReport): readonly string[] {
+  const sentences = resolved.map(({ name, hosts }) => {
+    const sorted = hosts.toSorted((a, b) => ipv4Number(a) - ipv4Number(b));
+    const listed = abbreviate(sorted, (count) => `${count} more`);
+    return `The peer "${name}" resolved to ${formatList(listed)}.`;
+  });
+  return abbreviate(sentences, (count) => `${count} more names were resolved.`);
+}
+
+/** Replaces the end of a long list with one item. That item stands for at least two others. */
+function abbreviate(
+  items: readonly string[],
+  formatRest: (count: number) => string,
+): readonly string[] {
+  if (items.length <= MAX_LISTED_LOOKUPS) return items;
+  const listed = items.slice(0, MAX_LISTED_LOOKUPS - 1);
+  return [...listed, formatRest(items.length - listed.length)];
 }
 
 /**

@@ -44,6 +44,8 @@ export interface DiscoveryReport {
    * which suggests that a firewall blocks multicast.
    */
   readonly multicastBlocked: readonly string[];
+  /** The host names in `--peers` that have been resolved, each with its latest IP addresses. */
+  readonly resolved: readonly { readonly name: string; readonly hosts: readonly string[] }[];
   /**
    * Messages for the user, for example about a host name that cannot be resolved or a discovery
    * port that cannot be opened.
@@ -123,9 +125,10 @@ export class Discovery {
   readonly #decodeLimiter = new TokenBucket(DECODE_BURST, DECODE_PER_SECOND);
   readonly #replyLimiter = new HostRateLimiter();
   readonly #multicastProbe = new MulticastProbe();
+  /** The lookups by host name. `hosts` is the result of the last successful lookup, if any. */
   readonly #lookups = new Map<
     string,
-    { readonly isResolved: boolean; readonly nextLookupMs: number }
+    { readonly hosts: readonly string[]; readonly nextLookupMs: number }
   >();
   /** The addresses to query by unicast, keyed by "host:port". */
   readonly #addresses = new Map<string, Address>();
@@ -222,7 +225,8 @@ export class Discovery {
     const interfaces = this.#lan?.interfaces() ?? [];
     const nowMs = this.#options.now();
     const problem = this.#lan?.problem ?? null;
-    const unresolved = [...this.#lookups].filter(([, { isResolved }]) => !isResolved);
+    const lookups = [...this.#lookups].map(([name, { hosts }]) => ({ name, hosts }));
+    const unresolved = lookups.filter(({ hosts }) => hosts.length === 0);
     return {
       interfaces,
       methods: (["multicast", "broadcast", "peers", "remembered"] as const).filter((method) =>
@@ -231,10 +235,11 @@ export class Discovery {
       discovered: this.#discovered.list(nowMs, interfaces),
       multicastBlocked:
         problem === null ? this.#multicastProbe.blockedInterfaces(interfaces, nowMs) : [],
+      resolved: lookups.filter(({ hosts }) => hosts.length > 0),
       problems: [
         ...(problem === null ? [] : [problem]),
         ...this.#specifiedPeers.problems,
-        ...unresolved.map(([name]) => `cannot resolve the peer "${name}" to an IPv4 address`),
+        ...unresolved.map(({ name }) => `cannot resolve the peer "${name}" to an IPv4 address`),
       ],
     };
   }
@@ -337,12 +342,12 @@ export class Discovery {
       ({ nextLookupMs }) => nextLookupMs === Infinity,
     );
     if (running.length >= MAX_CONCURRENT_LOOKUPS) return;
-    const wasResolved = known?.isResolved ?? false;
-    this.#lookups.set(name, { isResolved: wasResolved, nextLookupMs: Infinity });
+    const previous = known?.hosts ?? [];
+    this.#lookups.set(name, { hosts: previous, nextLookupMs: Infinity });
     const handleResult = (resolved: readonly string[]): void => {
       const nextLookupMs = this.#options.now() + LOOKUP_INTERVAL_MS;
       const hosts = [...new Set(resolved)].slice(0, MAX_PEERS);
-      this.#lookups.set(name, { isResolved: wasResolved || hosts.length > 0, nextLookupMs });
+      this.#lookups.set(name, { hosts: hosts.length > 0 ? hosts : previous, nextLookupMs });
       if (this.#lan === null) return;
       for (const peer of this.#specifiedPeers.peers)
         if (peer.host === name) this.#addAddresses(hosts.flatMap((host) => expandPeer(peer, host)));

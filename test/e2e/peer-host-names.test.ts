@@ -56,6 +56,14 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
     await client.mustRun(["send", "without the first address", "--peers", "cluster"]);
   });
 
+  it("appear with their addresses in the messages of a client and of a waiting node", async () => {
+    const [machine] = createLan(1) as [LanHost];
+    machine.setHostNames({ lab: ["10.77.0.9", "10.77.0.8"] });
+    const resolved = /The peer "lab" resolved to 10\.77\.0\.8 and 10\.77\.0\.9\./;
+    await expectFailure(machine, ["status", "--peers", "lab", "--timeout", "3s"], 3, resolved);
+    await machine.up(1, "--peers", "lab").waitForLine(resolved);
+  });
+
   it("let nodes behind firewalls connect as soon as DNS starts to resolve the names", async () => {
     const [first, second] = createLan(2) as [LanHost, LanHost];
     for (const machine of [first, second]) {

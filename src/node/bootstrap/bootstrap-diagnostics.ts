@@ -3,9 +3,14 @@
  * results of discovery. Performs no I/O.
  */
 
+import { formatNodes } from "../../base/lists.ts";
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import { groupByInitialVoters, diagnoseDiscovery } from "../../diagnostics/discovery-problems.ts";
+import {
+  groupByInitialVoters,
+  diagnoseDiscovery,
+  formatResolvedNames,
+} from "../../diagnostics/discovery-problems.ts";
 import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
@@ -110,8 +115,21 @@ export function diagnoseBootstrap(
     ...diagnoseOtherClusters(waitingFor, discovery, key),
   ];
   // Do not suggest a firewall problem if there is no network, which the node has already reported.
-  if (diagnostics.length > 0 || localHost === null) return diagnostics;
-  return [{ type: "undiscovered", ids: waitingFor, localHost }];
+  if (diagnostics.length === 0 && localHost !== null)
+    diagnostics.push({ type: "undiscovered", ids: waitingFor, localHost });
+  const isCauseKnown = fromPeers.length > 0 || mismatches.length > 0;
+  return isCauseKnown ? diagnostics : [...diagnostics, ...diagnoseLookups(waitingFor, discovery)];
+}
+
+/** Says at which addresses the host names in `--peers` have led to none of the missing nodes. */
+function diagnoseLookups(
+  waitingFor: readonly NodeId[],
+  discovery: DiscoveryReport,
+): readonly Diagnostic[] {
+  if (discovery.resolved.length === 0) return [];
+  const heading = `cannot reach ${formatNodes(waitingFor)} at the addresses from --peers`;
+  const text = [heading, ...formatResolvedNames(discovery)].join("\n");
+  return [{ type: "discovery failed", text }];
 }
 
 /**

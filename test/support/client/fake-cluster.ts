@@ -321,6 +321,7 @@ export class FakeCluster {
           .filter((node) => node.reachesClient && node.alive)
           .map(({ id }) => this.discoveredNodeOf(id)),
         multicastBlocked: [],
+        resolved: [],
         problems: [],
       }),
       close: () => Promise.resolve(),

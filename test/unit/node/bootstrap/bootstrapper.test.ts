@@ -108,7 +108,7 @@ function setUp(
   };
   const diagnose = (...discovered: readonly DiscoveredNode[]) =>
     bootstrapper.diagnose(
-      { interfaces: [], methods: [], discovered, multicastBlocked: [], problems: [] },
+      { interfaces: [], methods: [], discovered, multicastBlocked: [], resolved: [], problems: [] },
       time.iterationMs,
     );
   return {

@@ -23,6 +23,7 @@ const EMPTY_REPORT: DiscoveryReport = {
   methods: ["multicast"],
   discovered: [],
   multicastBlocked: [],
+  resolved: [],
   problems: [],
 };
 
@@ -67,6 +68,23 @@ describe("diagnoseBootstrap", () => {
     const text = "no IPv4 address is known for nosuchhost (--peers)";
     expect(diagnose(newNode(1), EMPTY_REPORT)).toEqual([UNDISCOVERED]);
     expect(diagnose(newNode(1), { ...EMPTY_REPORT, problems: [text] })).toEqual([
+      { type: "discovery failed", text },
+    ]);
+  });
+
+  it("lists a limited number of the names in --peers and of their addresses, in a stable order", () => {
+    const hosts = [12, 11, 10, 9, 8, 7].map((number) => `10.0.0.${number}`);
+    const resolved = "abcdefg".split("").map((name, at) => ({ name, hosts: hosts.slice(at % 6) }));
+    const text = [
+      "cannot reach nodes 2 and 3 at the addresses from --peers",
+      'The peer "a" resolved to 10.0.0.7, 10.0.0.8, 10.0.0.9, 10.0.0.10 and 2 more.',
+      'The peer "b" resolved to 10.0.0.7, 10.0.0.8, 10.0.0.9, 10.0.0.10 and 10.0.0.11.',
+      'The peer "c" resolved to 10.0.0.7, 10.0.0.8, 10.0.0.9 and 10.0.0.10.',
+      'The peer "d" resolved to 10.0.0.7, 10.0.0.8 and 10.0.0.9.',
+      "3 more names were resolved.",
+    ].join("\n");
+    expect(diagnose(newNode(1), { ...EMPTY_REPORT, resolved })).toEqual([
+      UNDISCOVERED,
       { type: "discovery failed", text },
     ]);
   });
