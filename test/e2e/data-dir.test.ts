@@ -73,9 +73,8 @@ describe("a node with a custom --data-dir", () => {
     );
     const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);
-    expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), fixture)).toBe(
-      `starting with an empty data directory, although HERE/d2 contains data of node 2 of cluster "raft"\n` +
-        " To use that data, stop this node and run:\n ./raft up --id 2 --data-dir HERE/d2",
+    expect(normalizeOutput(empty.lines.slice(0, 4).join("\n"), fixture)).toMatch(
+      /^starting node 2 of cluster "raft" with an empty log.*\n.*\n Node 2 .*\n \.\/raft up --id 2 .*--data-dir HERE\/d2$/,
     );
     await empty.stop();
     // The new processes have never connected to node 2, so they do not know its data directory.

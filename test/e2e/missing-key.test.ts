@@ -152,9 +152,8 @@ describe("raft restore on a machine without the cluster's key file", () => {
     await expectFailure(fresh, start, 8, KEY_MISSING);
 
     copyFileSync(keyPath(lost), keyPath(fresh));
-    const empty = fresh.up(1);
-    await waitForText(empty, /data of node 1 of cluster "raft"\n.*\n.* up --id 1 --cluster raft$/m);
-    await empty.stop();
+    const choice = /Node 1 of cluster "raft" .*\n.* up --id 1 --cluster raft$/m;
+    await expectFailure(fresh, ["up", "--id", "1"], 8, choice);
     await fresh.start(start).ready();
     expect(await fresh.mustRun(["log", "--raw", "--cluster", "raft"])).toBe("precious\n");
   });

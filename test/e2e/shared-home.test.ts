@@ -81,6 +81,15 @@ describe.skipIf(noLanReason !== null)("a shared home directory without file lock
       expect(existsSync(join(owner.dataDirOf(id), "identity"))).toBe(true);
   });
 
+  it("does not list a node that runs on another machine among the stopped nodes", async () => {
+    const [owner, visitor] = createLan(2) as [LanHost, LanHost];
+    await owner.bootstrap(1);
+    hideLock(owner, 1);
+    const node = visitor.start(["up", "--id", "2"], shareHome(owner, visitor));
+    await node.waitForLine(/node\.started/);
+    expect(node.lines.join("\n")).not.toContain("storage.other_data_found");
+  });
+
   it("takes over the data of a crashed node, although another node has its address", async () => {
     const [owner, visitor] = createLan(2) as [LanHost, LanHost];
     const options = shareHome(owner, visitor);

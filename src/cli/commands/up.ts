@@ -6,7 +6,7 @@
 import { spawn } from "node:child_process";
 import { formatAddress } from "../../base/hosts.ts";
 import { messageOf, printable, shellQuote } from "../../base/text.ts";
-import { CommandSuggestions, serviceNameOf } from "../../diagnostics/command-suggestions.ts";
+import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
@@ -68,6 +68,7 @@ import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withVariables } from "../up/option-variables.ts";
+import { checkOtherData } from "../up/other-data.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
 import { printUnit } from "../up/service-setup.ts";
@@ -135,6 +136,7 @@ export const upCommand: RaftCommand = {
     const warning = args.isEnabled("ui") ? protectOutput("stderr") : null;
     if (warning !== null) log({ event: "ui.log_readable", message: warning });
     checkSudoUserData(settings, context);
+    await checkOtherData(args, settings, log, context);
     if (args.isEnabled("detach")) return detach(settings, log, context);
     dropLinesIfBlocked(options, context);
     if (context.machine.envFile !== undefined)
@@ -224,52 +226,6 @@ function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void
 }
 
 /**
- * Warns if a node starts with an empty default data directory although this machine has data for
- * the same node elsewhere. The user probably meant to continue with that data.
- */
-function warnOfOtherData(
-  { nodes, suggestions }: UpSettings,
-  log: Logger,
-  { machine }: CommandContext,
-): void {
-  const [{ id, key, dataDir, dataDirArgument }] = nodes;
-  if (dataDirArgument !== null || readLocalIdentity(dataDir) !== null) return;
-  const other = findLocalNodes(machine).find(
-    (node) => node.id === id && node.cluster === key.cluster && node.directory !== dataDir,
-  );
-  if (other === undefined) return;
-  const message = advice(
-    `starting with an empty data directory, although ${other.directory} contains data of node ${id} of cluster "${key.cluster}"\n` +
-      "To use that data, stop this node and run:",
-    suggestions.up(other),
-  );
-  log({ event: "storage.other_data_found", message, fields: { dataDir: other.directory } });
-}
-
-/** Warns if a node without a log starts while this machine has a log for the same node ID under
- *  another cluster name. Adding or removing a key file changes the default name. */
-function warnOfOtherClusters(
-  { nodes }: UpSettings,
-  log: Logger,
-  { machine, executable }: CommandContext,
-): void {
-  const [{ id, key, dataDir, dataDirArgument }] = nodes;
-  if (dataDirArgument !== null || readInitialVoters(dataDir) !== null) return;
-  for (const other of findLocalNodes(machine)) {
-    const { cluster, directory, lock } = other;
-    if (other.id !== id || cluster === key.cluster || lock !== null) continue;
-    // `warnOfLocalCluster` covers the nodes of `raft up --local`.
-    if (cluster === LOCAL_CLUSTER || readInitialVoters(directory) === null) continue;
-    const message = advice(
-      `starting node ${id} of cluster "${key.cluster}" with an empty log, although ${directory} contains data of node ${id} of cluster "${cluster}"\n` +
-        "If you meant to use that data, stop this node and run:",
-      new CommandSuggestions(executable).withExplicitCluster(cluster).up(other),
-    );
-    log({ event: "storage.other_data_found", message, fields: { dataDir: directory } });
-  }
-}
-
-/**
  * Warns if a new node of the default cluster starts although the user may mean the cluster of
  * `raft up --local`, because that cluster is running or has a node with the same ID.
  */
@@ -304,11 +260,7 @@ async function runNode(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { nodes, suggestions, isChild, logLevel } = settings;
-  if (suggestions.localSize === null) {
-    warnOfOtherData(settings, log, context);
-    warnOfOtherClusters(settings, log, context);
-    warnOfLocalCluster(args, settings, log, context);
-  }
+  if (suggestions.localSize === null) warnOfLocalCluster(args, settings, log, context);
   const { terminal, signal, clock } = context;
   const [options] = nodes;
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;

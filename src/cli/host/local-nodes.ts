@@ -33,7 +33,7 @@ import { userAtHost, machineBootId } from "../../os/host.ts";
 import { openRealDisk } from "../../os/real-disk.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
-import { tryReadIdentity } from "../../storage/directory/identity.ts";
+import { readIdentity, tryReadIdentity } from "../../storage/directory/identity.ts";
 import type { LockHolder } from "../../storage/directory/lock-holder.ts";
 import { acquireLock, type DirectoryLock, lockHolder } from "../../storage/directory/lock.ts";
 import type { Inspection } from "../../storage/offline/inspect.ts";
@@ -168,7 +168,8 @@ export function checkTreeAccess(directory: string, levels: number): void {
 /**
  * Returns the nodes in the default and the recorded locations, and those in or near the working
  * directory. The search covers two levels of subdirectories, which is the layout of
- * `raft up --local N --data-dir DIR`.
+ * `raft up --local N --data-dir DIR`. Outside the default locations, it omits a copy on which no
+ * node has run, such as one from `--save-old`, so that no message suggests starting it.
  *
  * @param reportedDirectories - More directories to check. Nodes report these paths in their status,
  *   so the paths may belong to other machines.
@@ -193,10 +194,13 @@ export function findLocalNodes(
   ]
     .filter((directory) => !includesDirectory(defaultNodes, directory))
     .flatMap((directory) => {
-      const identity = readLocalIdentity(directory);
-      if (identity === null) return [];
-      const { cluster, id } = identity;
-      return [{ cluster, id, directory, dataDir: directory, lock: readLockState(directory) }];
+      const read = orNull(() => readIdentity(openRealDisk(directory, false)));
+      if (read?.ok !== true) return [];
+      const { cluster, id } = read.identity;
+      const lock = readLockState(directory);
+      return read.isCopy && lock === null
+        ? []
+        : [{ cluster, id, directory, dataDir: directory, lock }];
     });
   const distinct = found.filter(
     ({ directory }, at) => !includesDirectory(found.slice(0, at), directory),

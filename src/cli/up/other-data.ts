@@ -1,0 +1,115 @@
+/** Keeps an empty node from hiding the data that this machine has under another ID, name or
+ *  path. */
+
+import { formatNodes } from "../../base/lists.ts";
+import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
+import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import type { HostEnvironment } from "../../lookup/paths.ts";
+import { findRemoteHolder } from "../../node/remote-holder.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { type CommandContext, formatCommandLine } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import {
+  filterRunningNodes,
+  findLocalNodes,
+  type LocalNode,
+  readInitialVoters,
+  readLocalIdentity,
+  tryInspect,
+} from "../host/local-nodes.ts";
+import type { Logger } from "../output/logger.ts";
+import type { NodeSettings, UpSettings } from "./node-options.ts";
+
+/** The maximum number of stopped nodes that a message lists. */
+const MAX_LISTED_NODES = 9;
+
+/**
+ * Warns of this machine's stopped nodes that have data, if the nodes that are about to start have
+ * none. The user may have meant to continue with that data.
+ *
+ * @throws {CommandError} With exit code 8 if this start would create a data directory although a
+ *   stopped node has the same ID, and the user has named neither a cluster nor a directory.
+ */
+export async function checkOtherData(
+  args: ArgumentReader,
+  { nodes, isParent, isChild, keyPath }: UpSettings,
+  log: Logger,
+  context: CommandContext,
+): Promise<void> {
+  if (isChild || !nodes.every(isEmpty)) return;
+  const [{ id, key, dataDir }] = nodes;
+  const stopped = await findStoppedNodes(nodes[0], context.machine);
+  if (stopped[0] === undefined) return;
+  const subject = `${formatNodes(nodes.map((node) => node.id))} of cluster "${key.cluster}"`;
+  // A key file contains the name of its cluster.
+  const namesCluster =
+    args.text("cluster") !== null || (args.text("key-file") !== null && keyPath !== null);
+  const isChosen = isParent || namesCluster || args.text("data-dir") !== null;
+  const sameId = stopped.filter((node) => node.id === id);
+  if (!isChosen && sameId.length > 0 && readLocalIdentity(dataDir) === null) {
+    const message = lines(
+      `cannot tell which node ${id} to start, because this machine has data for a node ${id} elsewhere`,
+      "To continue with that data, start its node with the options that it had.",
+      ...formatNodeList(sameId, context),
+      advice(
+        `To start a new, empty ${subject} instead:`,
+        `${formatCommandLine(context)} --cluster ${key.cluster}`,
+      ),
+    );
+    throw new CommandError(message, EXIT.rejected);
+  }
+  // The background process logs the warning, and `raft up -d` then shows it.
+  if (args.isEnabled("detach")) return;
+  const message = lines(
+    `starting ${subject} with an empty log, although this machine has other data`,
+    "If you meant that data, stop this command, and start its node with the options that it had.",
+    ...formatNodeList(stopped, context),
+  );
+  log({ event: "storage.other_data_found", message, fields: { dataDir: stopped[0].directory } });
+}
+
+/** Reports whether a node has no data yet, or has never been part of a bootstrapped cluster. */
+function isEmpty({ dataDir }: NodeSettings): boolean {
+  const identity = readLocalIdentity(dataDir);
+  return identity === null ? tryInspect(dataDir) === null : identity.bootstrapRecord === null;
+}
+
+/**
+ * Returns the stopped nodes that belong to a bootstrapped cluster. Those with the ID of the new
+ * node come first, and then those of its cluster.
+ */
+async function findStoppedNodes(
+  { id, key }: NodeSettings,
+  machine: HostEnvironment,
+): Promise<readonly LocalNode[]> {
+  const all = findLocalNodes(machine);
+  // It is normal to try the demo before starting a real cluster. The user may mean a node of the
+  // demo only if that node is missing while the others run.
+  const isDemoRunning = filterRunningNodes(all, LOCAL_CLUSTER).length > 0;
+  const unlocked = all
+    .filter((node) => node.cluster !== LOCAL_CLUSTER || (isDemoRunning && node.id === id))
+    .filter(({ lock, directory }) => lock === null && readInitialVoters(directory) !== null);
+  const holders = await Promise.all(unlocked.map(({ directory }) => findRemoteHolder(directory)));
+  const rank = (node: LocalNode): number =>
+    node.id === id ? 0 : node.cluster === key.cluster ? 1 : 2;
+  return unlocked.filter((_, at) => holders[at] === null).toSorted((a, b) => rank(a) - rank(b));
+}
+
+/** Describes each node's data, with the command that starts the node. */
+function formatNodeList(
+  nodes: readonly LocalNode[],
+  { executable }: CommandContext,
+): readonly string[] {
+  const listed = nodes.slice(0, MAX_LISTED_NODES).map((node) => {
+    const { entries = null, lastUsedMs = null } = tryInspect(node.directory) ?? {};
+    const size = entries === null ? "an unreadable log" : formatEntryCount(entries);
+    const used = lastUsedMs === null ? "" : `, and was last used ${formatDayAndTime(lastUsedMs)}`;
+    return advice(
+      `Node ${node.id} of cluster "${node.cluster}" has ${size}${used}:`,
+      new CommandSuggestions(executable).withExplicitCluster(node.cluster).up(node),
+    );
+  });
+  const omitted = nodes.length - listed.length;
+  return omitted === 0 ? listed : [...listed, `Stopped nodes that are not listed: ${omitted}.`];
+}
