@@ -24,7 +24,7 @@ describe("raft.env", () => {
     const { fixture, path } = createMachine(...lines);
     const { stderr } = await fixture.run(["up"]);
     onTestFinished(async () => void (await fixture.run(["stop", "2"])));
-    expect(stderr).toContain(`using the defaults in ${path}: `);
+    expect(stderr).toContain(`using the defaults in ${path}: RAFT_CLUSTER, RAFT_ID`);
     expect(await fixture.runUntil(["status"], /healthy: cluster "g4"/)).toContain(`:${http}`);
   });
 

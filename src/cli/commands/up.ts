@@ -322,7 +322,7 @@ async function runNode(
 
 /** Explains why a node that was started with `--id` does not listen on the network. */
 function loopbackNotice({ id, key }: Pick<NodeOptions, "id" | "key">): LogMessage {
-  const message = `node ${id} accepts no other machines, because cluster "${key.cluster}" was created with --local\nFor a cluster on several machines, choose another name with --cluster NAME.`;
+  const message = `node ${id} accepts no other machines, because cluster "${key.cluster}" was created with --local\nFor a cluster on several machines, choose another name with --cluster NAME, or first wipe all nodes of this one.`;
   return { event: "node.local_only", message };
 }
 
@@ -436,12 +436,15 @@ async function detach(
   }
   const { file, before } = openLogFile(logFile, directory, context);
   const [command = "", ...selfArgs] = context.selfCommand;
+  // The background process reads `raft.env` itself, so that it can say what comes from there.
+  const unset = Object.fromEntries((machine.envFile?.names ?? []).map((name) => [name, ""]));
+  const environment = { ...machine.environment, ...unset };
   const child = spawn(command, [...selfArgs, ...withoutDetach(context.argv)], {
     argv0: process.argv0,
     windowsHide: true,
     detached: true,
     stdio: ["ignore", "pipe", file],
-    env: { ...machine.environment, [DETACHED_VARIABLE]: "1", [variableOf("detach")]: OFF },
+    env: { ...environment, [DETACHED_VARIABLE]: "1", [variableOf("detach")]: OFF },
   });
   const exited = new Promise<number | null>((resolve) => {
     child.on("error", () => resolve(1));
