@@ -11,8 +11,7 @@ import { localHosts, machineBootId } from "../os/host.ts";
 import { type LockHolder, readStoredHolder } from "../storage/directory/lock-holder.ts";
 import { openUdpSocket } from "../transport/udp-socket.ts";
 
-/** The interval between two queries to the holder. There are several, in case a datagram is
- *  lost. */
+/** The interval between the queries to the holder, which are repeated in case one is lost. */
 const QUERY_INTERVAL_MS = 100;
 /** The number of unanswered queries after which the holder counts as stopped. They take 2 s. */
 const MAX_QUERIES = 20;
@@ -21,19 +20,29 @@ const MAX_QUERIES = 20;
  * Queries the node that the holder file of a data directory names, if it is on another machine.
  * Changes no file. Call it before locking the directory, because that replaces the holder file.
  *
- * @returns The holder if it has replied, and otherwise null.
+ * @returns The holder if it has replied, or a process that has taken the directory in the meantime.
+ *   Otherwise null.
  */
 export async function findRemoteHolder(directory: string): Promise<LockHolder | null> {
-  const holder = readStoredHolder(directory);
+  const holder = readRemoteHolder(directory);
   const address = parseAddress(holder?.address ?? "");
   if (holder?.node === undefined || address === null) return null;
-  // Between the processes of one machine, the lock always works.
-  if (holder.machineBootId !== null && holder.machineBootId === machineBootId()) return null;
   const addresses = [address.host, ...holder.node.otherHosts]
     .filter((host) => !isLoopback(host) && !localHosts(false).includes(host))
     .map((host) => ({ host, port: address.port }));
-  if (addresses.length === 0 || !(await isReplying(holder.node.bootId, addresses))) return null;
-  return { ...holder, pid: null };
+  if (addresses.length === 0) return null;
+  if (await isReplying(holder.node.bootId, addresses)) return holder;
+  // A third machine may have waited for the same silent holder, and finished first.
+  const latest = readRemoteHolder(directory);
+  return latest?.sinceMs === holder.sinceMs ? null : latest;
+}
+
+/** Returns the holder, unless it is on this machine, between whose processes the lock works. */
+function readRemoteHolder(directory: string): LockHolder | null {
+  const holder = readStoredHolder(directory);
+  if (holder === null) return null;
+  const isLocal = holder.machineBootId !== null && holder.machineBootId === machineBootId();
+  return isLocal ? null : { ...holder, pid: null };
 }
 
 /**

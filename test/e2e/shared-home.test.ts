@@ -81,6 +81,22 @@ describe.skipIf(noLanReason !== null)("a shared home directory without file lock
       expect(existsSync(join(owner.dataDirOf(id), "identity"))).toBe(true);
   });
 
+  it("refuses if another node takes the directory while the previous holder is queried", async () => {
+    const [owner, visitor] = createLan(2) as [LanHost, LanHost];
+    await owner.up(1, "--size", "1").ready();
+    await owner.node(1).kill();
+    // Stand in for the crashed node, and replace its holder file when the first query arrives.
+    const holder = { ...JSON.parse(readHolderFile(owner, 1)), sinceMs: Date.now() } as object;
+    const path = join(owner.dataDirOf(1), "lock.holder");
+    const script = `require("node:dgram").createSocket("udp4")
+      .on("message", () => require("node:fs").writeFileSync(...process.argv.slice(1)))
+      .bind(7401, () => console.log("listening"))`;
+    const standIn = owner.start(["-e", script, path, JSON.stringify(holder)], { program: "node" });
+    await standIn.waitForLine(/listening/);
+    const wipe = ["wipe", "--data-dir", owner.dataDirOf(1), "--yes"];
+    expect((await visitor.run(wipe, shareHome(owner, visitor))).stderr).toMatch(IN_USE);
+  });
+
   it("does not list a node that runs on another machine among the stopped nodes", async () => {
     const [owner, visitor] = createLan(2) as [LanHost, LanHost];
     await owner.bootstrap(1);
