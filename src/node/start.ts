@@ -61,7 +61,9 @@ export async function startNodeIn(
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;
     const { address } = node;
-    directory.recordAddressInLock(address, node.otherHosts, bootId);
+    const hosts = options.listen === null ? env.localHosts(options.loopbackOnly) : [];
+    const otherHosts = hosts.filter((host) => host !== address.host);
+    directory.recordAddressInLock(address, otherHosts, bootId);
     emit(startedEvent(options, directory, dataSocket, node));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;

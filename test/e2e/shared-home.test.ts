@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import type { RunOptions } from "../support/e2e/process-fixture.ts";
 
 const IN_USE = /data directory \S+ is in use on another machine, /;
@@ -79,6 +79,15 @@ describe.skipIf(noLanReason !== null)("a shared home directory without file lock
     expect(stderr).toMatch(IN_USE);
     for (const id of [1, 2, 3])
       expect(existsSync(join(owner.dataDirOf(id), "identity"))).toBe(true);
+  });
+
+  it("records every address of the machine, also one on which the node has no peer", async () => {
+    const [owner, peer] = createLan(2) as [LanHost, LanHost];
+    owner.joinOtherNetwork("192.168.5.2/24");
+    await bootstrapLan([owner, peer]);
+    await owner.node(1).stop();
+    await owner.up(1).ready();
+    expect(readHolderFile(owner, 1)).toContain("192.168.5.2");
   });
 
   it("refuses if another node takes the directory while the previous holder is queried", async () => {
