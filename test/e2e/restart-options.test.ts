@@ -61,6 +61,17 @@ describe("raft up", () => {
     await expectLoopback();
   });
 
+  it("does not give up a node's key because of a variable", async () => {
+    const fixture = createFixture();
+    const keyFile = join(fixture.directory, "other.key");
+    await fixture.mustRun(["key", "new", "--key-file", keyFile]);
+    await fixture.up(1, "--size", "1", "--key-file", keyFile).ready();
+    await fixture.node(1).stop();
+    const node = fixture.start(["up", "--id", "1"], { env: { RAFT_KEY_FILE: "off" } });
+    await node.waitForLine(/CLUSTER_KEY_MISSING|node\.started/);
+    expect(node.lines.join("\n")).toContain("CLUSTER_KEY_MISSING");
+  });
+
   it("ends the --etcd-insecure of a systemd unit that is older than the key", async () => {
     const fixture = createFixture();
     const dataDir = join(fixture.directory, "var/lib/raft", fixture.cluster, "1");

@@ -201,8 +201,10 @@ export function readUpSettings(
   const [first = id, ...others] = isParent ? initialVoters : [id];
   const wanted = { ...ports, page, isParent, localDirectory: isChild ? directory : null };
   const nodes: UpSettings["nodes"] = [settingsOf(first), ...others.map(settingsOf)];
+  // A variable cannot waive the key, because it would look harmless until the key goes missing.
+  const waivesKey = reader.isOff("key-file") && reader.isOnCommandLine("key-file");
   // Check this before the ports, whose advice for a missing key is to create a new one.
-  if (keyPath === null && !reader.isOff("key-file")) checkNeedsNoKey(nodes, context);
+  if (keyPath === null && !waivesKey) checkNeedsNoKey(nodes, context);
   checkNoDataIsMissing(nodes, reader, context);
   return {
     nodes,
