@@ -61,6 +61,19 @@ describe("raft up", () => {
     await expectLoopback();
   });
 
+  it("keeps a node of --local on loopback after a wipe, and with --listen off", async () => {
+    const fixture = createFixture();
+    const demo = fixture.start(["up", "--local", "2"]);
+    await fixture.waitUntilHealthy();
+    await demo.stop();
+    await fixture.mustRun(["wipe", "2", "--yes"]);
+    for (const flags of ["--id 2", "--id 1 --listen off"]) {
+      const node = fixture.start(["up", ...flags.split(" ")], { env: { RAFT_LOOPBACK: "" } });
+      await node.waitForLine(/starting node/);
+      expect(node.lines.join("\n")).toMatch(/starting node . .* on 127\.0\.0\.1:/);
+    }
+  });
+
   it("does not give up a node's key because of a variable", async () => {
     const fixture = createFixture();
     const keyFile = join(fixture.directory, "other.key");

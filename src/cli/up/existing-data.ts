@@ -11,14 +11,14 @@ import { isSameFile, listDirectories } from "../../os/file-system.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { checkDataFormat, readLocalIdentity, readLockState } from "../host/local-nodes.ts";
+import { checkDataFormat, readLocalIdentity } from "../host/local-nodes.ts";
 
 type NodeLocation = Pick<NodeOptions, "id" | "key" | "dataDir">;
 
 /**
  * Reports whether `raft up --local` has created the node in `directory`. A node without data counts
- * too, if it joins such nodes while they run beside it. If one of these nodes listened on the
- * network, other machines could use the whole cluster through it.
+ * too, if such nodes of its cluster are beside it. If one of these nodes listened on the network,
+ * other machines could use the whole cluster through it.
  */
 export function belongsToLocalCluster(directory: string, cluster: string): boolean {
   const identity = readLocalIdentity(directory);
@@ -26,8 +26,7 @@ export function belongsToLocalCluster(directory: string, cluster: string): boole
   const parent = dirname(directory);
   return listDirectories(parent).some((name) => {
     const sibling = readLocalIdentity(join(parent, name));
-    const isLocal = sibling?.isLocal === true && sibling.cluster === cluster;
-    return isLocal && readLockState(join(parent, name)) !== null;
+    return sibling?.isLocal === true && sibling.cluster === cluster;
   });
 }
 

@@ -183,8 +183,8 @@ export function readUpSettings(
   const isCustomDirectory = !isUserDataDirectory(machine, directory, cluster, directoryId);
   const directoryOf = (nodeId: NodeId): string =>
     isLocal ? platformPath(machine).join(directory, String(nodeId)) : directory;
-  const isInLocalCluster =
-    isLocal || (!reader.isOnCommandLine("listen") && belongsToLocalCluster(directory, cluster));
+  const namesAddress = reader.isOnCommandLine("listen") && !reader.isOff("listen");
+  const isInLocalCluster = isLocal || (!namesAddress && belongsToLocalCluster(directory, cluster));
   const settingsOf = (nodeId: NodeId): NodeSettings => ({
     ...flags,
     id: nodeId,
