@@ -2,20 +2,21 @@
  * Passes the addresses of this node's peers on to the other peers, so that one reachable node is
  * enough to find all nodes on a network without multicast.
  *
- * A hint is dialed once and is never stored. It therefore cannot go stale, or displace an address
- * from `--peers` or from an earlier connection. As with a beacon, only the handshake decides which
- * process is at an address.
+ * The receiver dials a hint when it arrives, and never stores it. A hint therefore needs no expiry,
+ * and cannot displace an address from `--peers` or from an earlier connection. The sender repeats
+ * its hints with each keep-alive. As with a beacon, only the handshake decides which process is at
+ * an address.
  */
 
-import { type Address, formatAddress, isLoopback } from "../base/hosts.ts";
+import { type Address, formatAddress, isLoopback, nearestHosts } from "../base/hosts.ts";
 import type { BootId, MonotonicMs } from "../base/types.ts";
 import { HostRateLimiter } from "../discovery/rate-limiter.ts";
 import type { AddressHint } from "../protocol/frames.ts";
+import type { NodeHello } from "../protocol/hello.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
 import type { NodeConnection } from "../transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import type { Peers } from "./peers.ts";
 
 /** The dependencies of `AddressHints`. */
 export interface AddressHintsDependencies {
@@ -24,7 +25,6 @@ export interface AddressHintsDependencies {
   /** Returns the IP addresses of this machine. */
   readonly localHosts: () => readonly string[];
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "dial">;
-  readonly peers: Pick<Peers, "addressOf">;
   readonly directory: Pick<DataDirectory, "clusterId">;
 }
 
@@ -74,19 +74,28 @@ export class AddressHints {
   }
 
   /** Returns the hint that tells `receiver` where `subject` is, or null if it should get none. */
-  #hintAbout(subject: NodeConnection, receiver: NodeConnection): AddressHint | null {
-    const { peers, directory } = this.#deps;
-    // One wrong `--peers` must not connect all nodes of two clusters that have the same name.
-    const clusterIds = new Set(
-      [directory, subject.remote.hello, receiver.remote.hello].flatMap(
-        ({ clusterId }) => clusterId ?? [],
-      ),
-    );
-    if (subject === receiver || clusterIds.size > 1) return null;
-    const { bootId } = subject.remote.identity;
-    if (this.#isLocal(receiver.remote.address)) return { bootId, address: subject.remote.address };
-    const address = peers.addressOf(subject.remote);
-    return isLoopback(address.host) ? null : { bootId, address };
+  #hintAbout(
+    { remote: subject }: NodeConnection,
+    { remote: receiver }: NodeConnection,
+  ): AddressHint | null {
+    if (!this.#mayIntroduce(subject.hello, receiver.hello)) return null;
+    const { bootId } = subject.identity;
+    const { address } = subject;
+    if (!this.#isLocal(address) || this.#isLocal(receiver.address)) return { bootId, address };
+    // A node on this machine responds at each of its addresses, but the receiver may reach only one.
+    const hosts = subject.hello.addresses.flatMap(({ host }) => (isLoopback(host) ? [] : host));
+    const [host] = nearestHosts(hosts, [receiver.address.host]);
+    return host === undefined ? null : { bootId, address: { host, port: address.port } };
+  }
+
+  /**
+   * Reports whether two nodes should connect. One wrong `--peers` must not connect all nodes of two
+   * groups that use the same cluster name. Two processes with one ID would even make one exit.
+   */
+  #mayIntroduce(a: NodeHello, b: NodeHello): boolean {
+    const isOursOrNew = ({ clusterId }: NodeHello): boolean =>
+      clusterId === null || clusterId === this.#deps.directory.clusterId;
+    return a.id !== b.id && (a.clusterId === b.clusterId || (isOursOrNew(a) && isOursOrNew(b)));
   }
 
   #responsiveNodes(nowMs: MonotonicMs): readonly NodeConnection[] {

@@ -136,7 +136,7 @@ function createFoundation(
   const outgoing = new OutgoingRequests(endpoint);
   const peers = new Peers({ options, userHost, localHosts, socket, endpoint, directory, core });
   const { bootId } = self;
-  const addressHints = new AddressHints({ bootId, localHosts, endpoint, peers, directory });
+  const addressHints = new AddressHints({ bootId, localHosts, endpoint, directory });
   const diagnostics = new DiagnosticTracker();
   return {
     receiveWindowBytes,

@@ -137,8 +137,8 @@ export class Peers {
     this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
     // Do not save the address of a different cluster with the same name, because this node should
     // not dial it after a restart. Nor may another process with a member's ID displace its address.
-    const isOtherProcess = incarnation !== null && incarnation !== hello.incarnation;
-    if (!this.isForeign(hello) && !isOtherProcess) directory.rememberAddress(hello.id, address);
+    const isOtherDirectory = incarnation !== null && incarnation !== hello.incarnation;
+    if (!this.isForeign(hello) && !isOtherDirectory) directory.rememberAddress(hello.id, address);
     this.#addressBook.add(address);
   }
 

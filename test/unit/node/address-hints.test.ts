@@ -1,7 +1,7 @@
 /** Tests which addresses a node passes on, and which hints it dials. */
 
 import { describe, expect, it } from "vitest";
-import { externalAddress, formatAddress } from "../../../src/base/hosts.ts";
+import { formatAddress } from "../../../src/base/hosts.ts";
 import { AddressHints, type AddressHintsDependencies } from "../../../src/node/address-hints.ts";
 import type { NodeConnection } from "../../../src/transport/types.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
@@ -21,7 +21,12 @@ function connectionOf(
   const addresses = advertised.map((other) => ({ host: other, port }));
   const hello = helloOf({ id, bootId: `boot ${id}`, addresses, clusterId: clusterId });
   const remote = { kind: "node", identity: hello, hello, address: { host, port } };
-  return { remote, rttMs: 0.2, lastContactMs: NOW_MS, unansweredSinceMs: Infinity } as NodeConnection;
+  return {
+    remote,
+    rttMs: 0.2,
+    lastContactMs: NOW_MS,
+    unansweredSinceMs: Infinity,
+  } as NodeConnection;
 }
 
 /** Creates the `AddressHints` of node 1, which runs on 10.0.0.1. */
@@ -33,9 +38,6 @@ function setUp(connections: readonly NodeConnection[], clusterId: string | null 
       bootId: "boot 1",
       localHosts: () => LOCAL_HOSTS,
       directory: { clusterId },
-      peers: {
-        addressOf: ({ address, hello }) => externalAddress(address, hello.addresses, LOCAL_HOSTS),
-      },
       endpoint: {
         nodes: () => connections,
         dial: (address) => void dialed.push(formatAddress(address)),
@@ -84,10 +86,21 @@ describe("AddressHints.maybeShare", () => {
     ];
     const connections = [ours, theirs, connectionOf(4)];
     expect(setUp(connections, "a").share()).toEqual({ 2: ["10.0.0.4:7404"], 4: ["10.0.0.2:7402"] });
-    expect(setUp(connections).share()).toMatchObject({
-      2: ["10.0.0.4:7404"],
-      3: ["10.0.0.4:7404"],
-    });
+    expect(setUp(connections).share()).toEqual({});
+  });
+
+  it("introduces the members of one cluster even if this node has been wiped", () => {
+    const members = [2, 3].map((id) => connectionOf(id, undefined, undefined, "a"));
+    expect(setUp(members).share()).toEqual({ 2: ["10.0.0.3:7403"], 3: ["10.0.0.2:7402"] });
+  });
+
+  it("does not introduce two processes that have the same ID", () => {
+    expect(setUp([connectionOf(2), connectionOf(2, "10.0.0.22")]).share()).toEqual({});
+  });
+
+  it("names a node on this machine by the address that is nearest to the receiver", () => {
+    const local = connectionOf(2, "127.0.0.1", ["10.0.2.15", ...LOCAL_HOSTS]);
+    expect(setUp([local, connectionOf(3)]).share()[3]).toEqual(["10.0.0.1:7402"]);
   });
 });
 
