@@ -1,8 +1,7 @@
-/** Keeps an empty node from hiding the data that this machine has under another ID, name or
- *  path. */
+/** Keeps an empty node from hiding data that this machine has under another ID, name or path. */
 
 import { formatNodes } from "../../base/lists.ts";
-import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions, SAME_OPTIONS } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
@@ -29,7 +28,7 @@ const MAX_LISTED_NODES = 9;
  * none. The user may have meant to continue with that data.
  *
  * @throws {CommandError} With exit code 8 if this start would create a data directory although a
- *   stopped node has the same ID, and the user has named neither a cluster nor a directory.
+ *   stopped node has the same ID, and the user has not chosen between the two.
  */
 export async function checkOtherData(
   args: ArgumentReader,
@@ -45,12 +44,15 @@ export async function checkOtherData(
   // A key file contains the name of its cluster.
   const namesCluster =
     args.text("cluster") !== null || (args.text("key-file") !== null && keyPath !== null);
-  const isChosen = isParent || namesCluster || args.text("data-dir") !== null;
-  const sameId = stopped.filter((node) => node.id === id);
+  const isChosen = isParent || args.text("data-dir") !== null || args.isOnCommandLine("cluster");
+  // A cluster name from a variable or a key file does not tell two nodes of that cluster apart.
+  const sameId = stopped.filter(
+    (node) => node.id === id && (!namesCluster || node.cluster === key.cluster),
+  );
   if (!isChosen && sameId.length > 0 && readLocalIdentity(dataDir) === null) {
     const message = lines(
       `cannot tell which node ${id} to start, because this machine has data for a node ${id} elsewhere`,
-      "To continue with that data, start its node with the options that it had.",
+      `To continue with that data, start its node ${SAME_OPTIONS}.`,
       ...formatNodeList(sameId, context),
       advice(
         `To start a new, empty ${subject} instead:`,
@@ -63,7 +65,7 @@ export async function checkOtherData(
   if (args.isEnabled("detach")) return;
   const message = lines(
     `starting ${subject} with an empty log, although this machine has other data`,
-    "If you meant that data, stop this command, and start its node with the options that it had.",
+    `If you meant that data, stop the new nodes on all machines, and start its node ${SAME_OPTIONS}.`,
     ...formatNodeList(stopped, context),
   );
   log({ event: "storage.other_data_found", message, fields: { dataDir: stopped[0].directory } });
