@@ -82,6 +82,24 @@ describe("raft up with an empty data directory", () => {
   });
 });
 
+describe("raft recover", () => {
+  it("does not choose between two clusters that have the same name", async () => {
+    const fixture = createFixture();
+    for (const id of [1, 2]) {
+      await fixture.up(id, "--voters", String(id)).ready();
+      await fixture.mustRun(["send", `from node ${id}`]);
+      await fixture.node(id).stop();
+    }
+    const recover = ["recover", "--yes", "--timeout", "1s"];
+    await expectFailure(fixture, recover, 8, /different clusters[^]*Node 1 in[^]*Node 2 in/);
+    const directory = ["--data-dir", fixture.dataDirOf(1)];
+    expect(await fixture.mustRun(["log", "--offline", fixture.dataDirOf(1)])).toContain(
+      "from node 1",
+    );
+    await fixture.mustRun([...recover, ...directory]);
+  });
+});
+
 describe("a copy from --save-old", () => {
   it("is suggested neither by raft up nor by a command that reaches no node", async () => {
     const fixture = await createMachineWithData();

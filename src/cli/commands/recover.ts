@@ -25,7 +25,7 @@ import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { systemEntropy } from "../../os/entropy.ts";
 import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
-import { clusterIdOf } from "../../protocol/cluster-id.ts";
+import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
 import { successorStartIndex } from "../../protocol/successor.ts";
 import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../recovery/checks.ts";
 import { runRecovery } from "../../recovery/recover.ts";
@@ -250,7 +250,27 @@ async function findSurvivors(
   if (survivors.length === 0)
     for (const { directory } of named)
       checkDataFormat(directory, `recover ${directory}`, executable);
+  checkSameLog(survivors, cluster);
   return survivors;
+}
+
+/**
+ * Refuses to choose among the logs of unrelated clusters with the same name, because their terms
+ * and indexes say nothing about which one the user wants.
+ */
+function checkSameLog(survivors: readonly Survivor<LocalNode>[], cluster: string): void {
+  const logIds = survivors.map(
+    ({ identity: { bootstrapRecord: record } }) => record && logIdOf(record),
+  );
+  if (new Set(logIds).size <= 1) return;
+  const lines = [
+    `cannot recover: this machine has data of different clusters that are named "${cluster}"`,
+    ...survivors.map(
+      ({ node, data }) => `Node ${node.id} in ${node.directory}: ${formatLogEnd(data)}.`,
+    ),
+    "Choose one with --data-dir DIR. To see a node's entries: raft log --offline DIR",
+  ];
+  throw new CommandError(lines.join("\n"), 8);
 }
 
 function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {
