@@ -43,7 +43,7 @@ export interface ShutdownDependencies {
   readonly clock: Clock;
   readonly socket: Pick<UdpSocket, "close">;
   readonly endpoint: Pick<Endpoint, "connections" | "send" | "flush">;
-  readonly peers: Pick<Peers, "findFreeId" | "isAnyMemberConnected">;
+  readonly peers: Pick<Peers, "findFreeId" | "isForeign" | "isAnyMemberConnected">;
   readonly directory: Pick<DataDirectory, "identity" | "close" | "abandon">;
   readonly scheduler: Pick<LoopScheduler, "schedule" | "stop">;
   readonly description: Pick<SelfDescription, "hello">;
@@ -154,6 +154,7 @@ export class Shutdown {
       sinceMs,
       freeId,
       isBootstrapped: record !== null,
+      hasOtherLog: directory.identity.member && peers.isForeign(remote),
       replacement: judgeReplacement(description.hello(), remote),
     } as const;
     emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });

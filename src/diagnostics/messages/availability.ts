@@ -3,6 +3,7 @@
  * quorum.
  */
 
+import { isLoopback } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { majorityOf } from "../../raft/membership.ts";
@@ -141,6 +142,11 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
           diagnostic.suspended === null
             ? restartAdvice(diagnostic.peer, diagnostic.stopped, suggestions)
             : asSentences(`node ${diagnostic.peer.id} is ${diagnostic.suspended}`),
+          // The saved address may be that of the machine on which the node ran last week.
+          diagnostic.sinceMs === null &&
+            diagnostic.suspended === null &&
+            !isLoopback(diagnostic.peer.address?.host ?? "") &&
+            "If it has moved and the network has no multicast, give it a running node's address with --peers.",
         ),
 
   stalled: ({ peer, stalledMs, cause }, { suggestions }) => {

@@ -7,7 +7,7 @@ import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
-import type { CommandSuggestions } from "../command-suggestions.ts";
+import { type CommandSuggestions, SAME_OPTIONS } from "../command-suggestions.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
 import {
@@ -87,6 +87,8 @@ export interface IdInUseDiagnostic {
    * True if the cluster has been bootstrapped, so that a node with `freeId` must be added to it.
    */
   readonly isBootstrapped: boolean;
+  /** True if the local node is a member of another cluster than the other node is. */
+  readonly hasOtherLog: boolean;
   /** The certainty that the other node has replaced this one, or null if it has not. */
   readonly replacement: "certain" | "possible" | null;
 }
@@ -240,12 +242,21 @@ function startOverAdvice(
 }
 
 function formatIdInUse(
-  { peer, sinceMs, freeId, isBootstrapped }: IdInUseDiagnostic,
+  { peer, sinceMs, freeId, isBootstrapped, hasOtherLog }: IdInUseDiagnostic,
   { cluster, suggestions }: MessageContext,
 ): string {
-  return lines(
+  const heading = lines(
     `node ${peer.id} of cluster "${cluster}" is already running`,
     `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
+  );
+  // Another ID or cluster name would start an empty node, and leave this node's log behind.
+  if (hasOtherLog)
+    return lines(
+      heading,
+      `That node belongs to a different cluster with the same name. To continue with this node's data, stop all nodes of that cluster, and start this node again ${SAME_OPTIONS}.`,
+    );
+  return lines(
+    heading,
     advice(
       "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
       suggestions.upInCluster(peer.id, "NAME"),

@@ -279,8 +279,18 @@ const EXAMPLES: readonly Diagnostic[] = [
     sinceMs: localTime(14, 5),
     freeId: 4,
     isBootstrapped: true,
+    hasOtherLog: false,
     replacement,
   })),
+  {
+    type: "id in use",
+    peer: LAB_NODES[1],
+    sinceMs: localTime(14, 5),
+    freeId: 4,
+    isBootstrapped: true,
+    hasOtherLog: true,
+    replacement: null,
+  },
   // The message must suggest --size if that can select the node, and otherwise --voters.
   { type: "not initial member", id: 4, initialVoters: [1, 2, 3] },
   { type: "not initial member", id: 17, initialVoters: [1, 2, 3] },
