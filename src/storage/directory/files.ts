@@ -39,9 +39,10 @@ export function isNodeFile(name: string): boolean {
 
 /**
  * Matches other names that may exist in a new data directory: the lock files, hidden files, the
- * system folders in the root of a disk, and the raft executable with its key.
+ * system folders in the root of a disk, and the raft executable with its key and its `raft.env`.
  */
-const IGNORED_NAMES = /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key)?$/;
+const IGNORED_NAMES =
+  /^lock|^\.|^lost\+found$|^System Volume Information$|^raft(\.exe|\.key|\.env)?$/;
 
 /**
  * Returns the name of a file that is unrelated to raft, if there is any. A node refuses to
