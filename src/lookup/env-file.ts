@@ -100,7 +100,9 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
       new LookupError(`invalid line ${index + 1} in ${path}: ${reason}`);
     const [, name, doubleQuoted, singleQuoted, plain] = ASSIGNMENT.exec(line.trim()) ?? [];
     if (name === undefined)
-      throw invalid("expected RAFT_NAME=value, or a comment that starts with #");
+      throw invalid(
+        `expected RAFT_NAME=value, or a comment that starts with #, but found ${quoted(line.trim())}`,
+      );
     if (!KNOWN_VARIABLES.has(name))
       throw invalid(`unknown variable ${name}\n'raft up --help' lists the variables.`);
     const value = doubleQuoted ?? singleQuoted ?? plain ?? "";
