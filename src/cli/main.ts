@@ -201,7 +201,7 @@ async function runCommand(
   }
 }
 
-/** Adds the defaults from `raft.env`, unless the command has no variables, as `raft version`. */
+/** Adds the defaults from `raft.env`, unless the command has no variables, like `raft version`. */
 function hostFor(command: ListedCommand): HostEnvironment {
   if (!Object.keys(command.args).some((name) => name in FLAG_VARIABLES)) return machine;
   const host = withEnvFile(machine);

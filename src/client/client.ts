@@ -129,12 +129,12 @@ export class RaftClient extends AdminClient {
    *
    * Without the option `key`, the call finds the cluster and its key as the `raft` commands do. It
    * reads RAFT_CLUSTER, RAFT_KEY_FILE and RAFT_PEERS from the environment or else from `raft.env`,
-   * searches for `raft.key`, and checks which
-   * cluster has running or stopped nodes on this machine. Options take precedence.
+   * searches for `raft.key`, and checks which cluster has running or stopped nodes on this machine.
+   * Options take precedence.
    *
    * @throws {RaftError} `LOOKUP_FAILED` if a variable or one of those files is unusable, or if
-   * several
-   *   clusters have nodes here and none is named. `SOCKET_FAILED` if no socket can be opened.
+   *   several clusters have nodes here and none is named. `SOCKET_FAILED` if no socket can be
+   *   opened.
    *
    * @example
    * const client = await RaftClient.connect();

@@ -47,7 +47,7 @@ export interface NodeOptions {
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */
   readonly loopbackOnly: boolean;
-  /** True in a cluster of `raft up --local`, whose nodes advice must restart in that way. */
+  /** True if `raft up --local` has created the cluster. Suggested restarts then use `--local`. */
   readonly isInLocalCluster?: boolean;
   /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */
   readonly mtuBytes: number | null;

@@ -291,7 +291,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
   });
 
   // This test must be the last, because it takes two servers away.
-  it("no longer lists a node that runs with --etcd off, or that was removed", async () => {
+  it("no longer lists a node that runs without --etcd, or that was removed", async () => {
     const waitForMembers = (names: string) =>
       until(
         `the members are ${names}`,
@@ -302,7 +302,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
             .join() === names,
       );
     await fixture.node(2).stop("SIGTERM");
-    fixture.up(2, "--etcd", "off");
+    fixture.up(2);
     await waitForMembers("node-1,node-3");
     await fixture.mustRun(["members", "remove", "3"]);
     await waitForMembers("node-1");

@@ -51,7 +51,7 @@ describe.skipIf(noLanReason !== null).concurrent("nodes on a LAN without multica
     await waiting.waitForLine(/--peers/, 40_000);
     const advice = waiting.lines.filter((line) => line.includes("--peers"));
     expect(advice).toHaveLength(1);
-    const [, hosts] = /--peers (\S+)/.exec(advice[0]!)!;
+    const [, hosts] = /--peers (\d\S+)/.exec(advice[0]!)!;
     await Promise.all(others.map((machine) => machine.up(machine.id, "--peers", hosts!).ready()));
     await waiting.kill();
     await others[0]!.mustRun(["send", "without node 1"]);

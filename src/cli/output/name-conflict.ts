@@ -185,11 +185,7 @@ function formatRemoval(
   // another cluster.
   for (const node of findRejoiningNodes(kept, removed)) {
     const action = kept.members.includes(node.id) ? "replace" : "add";
-    step(
-      node,
-      `start node ${node.id} again ${SAME_OPTIONS}, and an empty data directory`,
-      suggestions.up(node),
-    );
+    step(node, `start the now empty node ${node.id} again ${SAME_OPTIONS}`, suggestions.up(node));
     step(
       keptNode,
       `make node ${node.id} a member of cluster ${keptId}`,

@@ -1,6 +1,6 @@
 /**
  * Runs the node of a program that has called `startNode`. Unlike an ordinary `raft up`, this
- * process gets its settings and its key through a pipe, remembers nothing, and logs nothing.
+ * process gets its settings and its key through a pipe, and logs nothing.
  */
 
 import { assert } from "../../base/assert.ts";

@@ -50,7 +50,7 @@ export function tlsRequiredWarning({
   suggestions,
 }: Pick<ClusterTarget, "suggestions">): LogMessage {
   const message = advice(
-    "--etcd-insecure no longer applies, because the cluster now has a key\nRemove that option, because it may apply again at the next start.\nThe etcd port requires mutual TLS. To create the files for a client:",
+    "--etcd-insecure no longer applies, because the cluster now has a key\nRemove that option, because it can open the port again at the next start.\nThe etcd port requires mutual TLS. To create the files for a client:",
     suggestions.command("key cert NAME"),
   );
   return { event: "tls.required", message };

@@ -191,10 +191,10 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     lines(
       `${machine} does not receive its own multicast packets on ${interfaceAddress}`,
       "Its firewall is probably dropping them, which prevents the automatic discovery of nodes.",
-      // Such a firewall lets a node's datagrams in only after this node has dialed that node.
+      // A node needs addresses on both sides, because such a firewall admits only replies.
       self === 0
         ? `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`
-        : `Allow ${PORTS} in the firewall. If you may not, give this node all other machines as its peers, and start every other node with --peers ${interfaceAddress}`,
+        : `Allow ${PORTS} in the firewall. If you may not, add the other machines to this node's --peers, and start every other node with --peers ${interfaceAddress}`,
     ),
 
   "discovery failed": ({ text }) => text,
