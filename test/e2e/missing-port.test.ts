@@ -11,9 +11,13 @@ describe("raft status", () => {
     fixture.up(2, "--etcd", "0");
     fixture.up(3);
     await fixture.waitUntilHealthy();
-    const status = await fixture.runUntil(["status", "--check"], /--etcd: it is on for nodes/);
+    const status = await fixture.runUntil(
+      ["status", "--check"],
+      /^(?=[^]*--etcd: it is on for nodes)(?=[^]*--http: it is on)/,
+    );
     expect(status).toMatch(/serve --etcd: it is on for nodes 1\D+2, and off for node 3\./);
     expect(status).toMatch(/serve --http: it is on for node 1, and off for nodes 2\D+3\./);
+    await fixture.mustRun(["status", "--check"]);
 
     await fixture.node(3).stop();
     expect(await fixture.runUntil(["status"], /degraded/)).not.toContain("serve --etcd");
