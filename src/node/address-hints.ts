@@ -82,7 +82,7 @@ export class AddressHints {
     const { bootId } = subject.identity;
     const { address } = subject;
     if (!this.#isLocal(address) || this.#isLocal(receiver.address)) return { bootId, address };
-    // A node on this machine responds at each of its addresses, but the receiver may reach only one.
+    // A local node responds at each of its addresses, but the receiver may reach only one.
     const hosts = subject.hello.addresses.flatMap(({ host }) => (isLoopback(host) ? [] : host));
     const [host] = nearestHosts(hosts, [receiver.address.host]);
     return host === undefined ? null : { bootId, address: { host, port: address.port } };
