@@ -69,7 +69,7 @@ describe("raft up", () => {
     await fixture.mustRun(["wipe", "2", "--yes"]);
     for (const flags of ["--id 2", "--id 1 --listen off"]) {
       const node = fixture.start(["up", ...flags.split(" ")], { env: { RAFT_LOOPBACK: "" } });
-      await node.waitForLine(/starting node/);
+      await node.waitForLine(/node\.started/);
       expect(node.lines.join("\n")).toMatch(/starting node . .* on 127\.0\.0\.1:/);
     }
   });

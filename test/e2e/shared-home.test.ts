@@ -96,11 +96,11 @@ describe.skipIf(noLanReason !== null)("a shared home directory without file lock
     await owner.node(1).kill();
     // Stand in for the crashed node, and replace its holder file when the first query arrives.
     const holder = { ...JSON.parse(readHolderFile(owner, 1)), sinceMs: Date.now() } as object;
-    const path = join(owner.dataDirOf(1), "lock.holder");
+    const write = [join(owner.dataDirOf(1), "lock.holder"), JSON.stringify(holder)];
     const script = `require("node:dgram").createSocket("udp4")
-      .on("message", () => require("node:fs").writeFileSync(...process.argv.slice(1)))
+      .on("message", () => require("node:fs").writeFileSync(...${JSON.stringify(write)}))
       .bind(7401, () => console.log("listening"))`;
-    const standIn = owner.start(["-e", script, path, JSON.stringify(holder)], { program: "node" });
+    const standIn = owner.start(["-e", script], { program: process.execPath });
     await standIn.waitForLine(/listening/);
     const wipe = ["wipe", "--data-dir", owner.dataDirOf(1), "--yes"];
     expect((await visitor.run(wipe, shareHome(owner, visitor))).stderr).toMatch(IN_USE);
