@@ -198,8 +198,8 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "lease-without-grace-after-election",
     description: "A new leader expires a lease before its holder has reconnected.",
     file: "src/kv/leases/lessor.ts",
-    find: "- age.ageMs, graceMs)",
-    replace: "- age.ageMs, 0 * graceMs)",
+    find: "lease.noGrace ? null : graceMs",
+    replace: "lease.noGrace ? null : 0 * graceMs",
     detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
   },
   {

@@ -25,8 +25,8 @@ const serviceOf = (machine: SimMachine) => fixture.etcd.services.get(machine)!;
 const runFor = (ms: number) => fixture.sim.runFor(ms);
 
 /** Creates a lease with a TTL in seconds, and attaches a key to it. */
-async function hold(key: string, ttl: number): Promise<LeaseId> {
-  const { id } = await fixture.sim.wait(fixture.kv.grantLease(ttl * 1_000));
+async function hold(key: string, ttl: number, gracePeriod = true): Promise<LeaseId> {
+  const { id } = await fixture.sim.wait(fixture.kv.grantLease(ttl * 1_000, { gracePeriod }));
   await fixture.sim.wait(fixture.kv.put(key, "", { lease: id }));
   return BigInt(id);
 }
@@ -139,6 +139,14 @@ describe.each(Object.entries(OUTAGES))("a lease after %s", (_, outage) => {
     expect(await listKeys()).toEqual(["live"]);
   });
 
+  it("expires within its TTL if it has no grace period", async () => {
+    await hold("patient", 5);
+    await renewFor(await hold("strict", 5, false), 2_000);
+    await outage(15_000);
+    await runFor(6_000);
+    expect(await listKeys()).toEqual(["patient"]);
+  });
+
   it("expires although the outage recurs more often than its TTL", async () => {
     await hold("dead", 10);
     await hold("long", 100);
@@ -209,6 +217,61 @@ describe("leases under faults that never end", () => {
         await runFor(300 + random() * 1_200);
       }
       expect(await listKeys(), history.join(", ")).toEqual(["erratic", "live"]);
+    },
+  );
+});
+
+describe("a lease without a grace period", () => {
+  const TTL_MS = 5_000;
+  const FAULTS = [...Object.values(OUTAGES), ...Object.values(FAILOVERS)];
+  const nowMs = () => fixture.etcd.nowMs;
+
+  /** Resolves with the time at which a watch reports the deletion of a key. */
+  async function timeOfDeletion(key: string): Promise<number> {
+    for await (const { type } of fixture.kv.watch(key, { from: 1 })) if (type === "delete") break;
+    return nowMs();
+  }
+
+  it.each([
+    ["its holder dies", async () => {}],
+    ["the leader dies with its holder", async () => leader().kill()],
+    [
+      "the leader's service dies with its holder",
+      () => FAILOVERS["a crash of the leader's service"](0),
+    ],
+  ])("expires about one TTL after %s", async (_, fault) => {
+    const id = await hold("strict", TTL_MS / 1_000, false);
+    const deletion = timeOfDeletion("strict");
+    await renewFor(id, 8_000);
+    const sentMs = nowMs();
+    await fixture.sim.wait(renew(id));
+    await fault();
+    const lifetimeMs = (await fixture.sim.wait(deletion)) - sentMs;
+    expect(lifetimeMs).toBeGreaterThanOrEqual(TTL_MS);
+    expect(lifetimeMs).toBeLessThan(TTL_MS + 1_200);
+  });
+
+  it.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+    "lasts for a TTL after its last confirmed renewal, under random faults (seed %i)",
+    async (seed) => {
+      const random = fixture.sim.scenario.cluster.randomStream(`strict lease faults ${seed}`);
+      let sentMs = nowMs();
+      const id = await hold("strict", TTL_MS / 1_000, false);
+      const deletion = timeOfDeletion("strict");
+      for (let count = 0; count < 12; count++) {
+        await pick(random, FAULTS)(random() * 500);
+        await runFor(random() * 1_500);
+        const attemptMs = nowMs();
+        // Skipped renewals let several leaders in a row record the age of the lease.
+        if (count < 8 && random() < 0.5)
+          sentMs = await fixture.sim.wait(
+            renew(id).then(
+              () => attemptMs,
+              () => sentMs,
+            ),
+          );
+      }
+      expect((await fixture.sim.wait(deletion)) - sentMs).toBeGreaterThanOrEqual(TTL_MS);
     },
   );
 });

@@ -68,6 +68,7 @@ import type {
   KvEvent,
   KvGetOptions,
   KvLease,
+  KvLeaseOptions,
   KvList,
   KvListOptions,
   KvPrefix,
@@ -112,6 +113,7 @@ const LIST_RULES: Rules<KvListOptions> = {
   limit: integerBetween(0),
   keysOnly: RULES.boolean,
 };
+const LEASE_RULES: Rules<KvLeaseOptions> = { ...CALL_RULES, gracePeriod: RULES.boolean };
 const WATCH_RULES: Rules<KvWatchOptions> = {
   ...CALL_RULES,
   from: REVISION,
@@ -317,10 +319,12 @@ export class StoreClient implements KvClient {
     }
   }
 
-  async grantLease(ttlMs: number, options: KvCallOptions = {}): Promise<KvLease> {
+  async grantLease(ttlMs: number, options: KvLeaseOptions = {}): Promise<KvLease> {
     checkArgument("ttlMs", ttlMs, TTL_MS);
-    const command = toCommand({ type: "grant", id: 0n, ttl: Math.ceil(ttlMs / 1_000) });
-    return toLease(await this.#writer.write(command, "lease", this.#begin(options), CREATING));
+    const limits = this.#begin(options, LEASE_RULES);
+    const noGrace = options.gracePeriod === false;
+    const command = toCommand({ type: "grant", id: 0n, ttl: Math.ceil(ttlMs / 1_000), noGrace });
+    return toLease(await this.#writer.write(command, "lease", limits, CREATING));
   }
 
   async renewLease(id: string, options: KvCallOptions = {}): Promise<KvLease> {

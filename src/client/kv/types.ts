@@ -172,6 +172,16 @@ export interface KvLease {
   readonly ttlMs: number;
 }
 
+/** The options of `KvClient.grantLease`. */
+export interface KvLeaseOptions extends KvCallOptions {
+  /**
+   * Whether the lease may outlive its TTL after an outage of the cluster, so that its holder can
+   * reconnect. Turn it off if the holder stops as soon as it cannot renew in time. The lease still
+   * lasts for a whole TTL after the last confirmed renewal was sent. Default: true.
+   */
+  readonly gracePeriod?: boolean | undefined;
+}
+
 /** A change to one key. The changes of one transaction have the same revision. */
 export type KvEvent =
   | ({ readonly type: "put" } & KvEntry)
@@ -319,7 +329,7 @@ export interface KvClient {
    * const lease = await client.kv.grantLease(10_000);
    * await client.kv.put("workers/ana", "ready", { lease: lease.id });
    */
-  grantLease(ttlMs: number, options?: KvCallOptions): Promise<KvLease>;
+  grantLease(ttlMs: number, options?: KvLeaseOptions): Promise<KvLease>;
 
   /**
    * Gives a lease its full TTL again. A quorum confirms the renewal, which normally writes nothing.

@@ -9,8 +9,11 @@ interface LeaseTimer {
   readonly id: LeaseId;
   /** The time at which the age of the lease equals its TTL. */
   readonly ttlEndMs: number;
-  /** The time that the lease may outlive its TTL, because of an outage since its last renewal. */
-  readonly graceMs: number;
+  /**
+   * The time that the lease may outlive its TTL, because of an outage since its last renewal. Null
+   * if the lease never gets a grace period.
+   */
+  readonly graceMs: number | null;
   /** The number of the first tick at or after the end of the grace period. */
   readonly tick: number;
 }
@@ -30,9 +33,9 @@ export class LeaseTimers {
   }
 
   /** Starts a timer that ends at `ttlEndMs + graceMs`, and discards the lease's previous timer. */
-  set(id: LeaseId, ttlEndMs: number, graceMs: number): void {
+  set(id: LeaseId, ttlEndMs: number, graceMs: number | null): void {
     this.cancel(id);
-    const tick = Math.ceil((ttlEndMs + graceMs) / TICK_MS);
+    const tick = Math.ceil((ttlEndMs + (graceMs ?? 0)) / TICK_MS);
     this.#timers.set(id, { id, ttlEndMs, graceMs, tick });
     const others = tick < this.#nextTick ? this.#ended : this.#running.get(tick);
     if (others === undefined) this.#running.set(tick, new Set([id]));
@@ -50,10 +53,11 @@ export class LeaseTimers {
     if (others?.size === 0) this.#running.delete(timer.tick);
   }
 
-  /** Raises the grace period of every timer to at least `graceMs`. Grace periods do not add up. */
+  /** Raises every grace period to at least `graceMs`. Grace periods do not add up. */
   grantGrace(graceMs: number): void {
     for (const timer of [...this.#timers.values()])
-      if (timer.graceMs < graceMs) this.set(timer.id, timer.ttlEndMs, graceMs);
+      if (timer.graceMs !== null && timer.graceMs < graceMs)
+        this.set(timer.id, timer.ttlEndMs, graceMs);
   }
 
   /** Ends the timers that are due at `nowMs`. */
@@ -67,6 +71,6 @@ export class LeaseTimers {
   /** Returns the end of a lease's grace period, or -Infinity if the lease has no timer. */
   deadlineMs(id: LeaseId): number {
     const timer = this.#timers.get(id);
-    return timer === undefined ? -Infinity : timer.ttlEndMs + timer.graceMs;
+    return timer === undefined ? -Infinity : timer.ttlEndMs + (timer.graceMs ?? 0);
   }
 }

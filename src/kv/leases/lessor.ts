@@ -100,7 +100,7 @@ export class Lessor {
       const age = store.leaseAge(lease.id);
       // A wrong wall clock can change only the grace period, so it cannot shorten the TTL.
       const graceMs = graceAfter(longestOutageMs(age, takeover.availableAtMs, wallMs));
-      this.#timers.set(lease.id, lease.ttl * 1_000 - age.ageMs, graceMs);
+      this.#timers.set(lease.id, lease.ttl * 1_000 - age.ageMs, lease.noGrace ? null : graceMs);
       this.#needCommand.add(lease.id);
     }
   }
@@ -185,12 +185,13 @@ export class Lessor {
   }
 
   /** Starts the timer of a lease with its full TTL. */
-  #restart({ id, ttl }: StoreLease): void {
+  #restart({ id, ttl, noGrace }: StoreLease): void {
     const nowMs = this.#leaseClock.nowMs();
     const pauseMs = TICK_MS * Math.floor(this.#store.usage().keys / KEYS_PER_GRACE_TICK);
     // Allow extra time if a large command may still be stalling another server, because that server
     // cannot forward the lease's next renewal until it has finished.
-    this.#timers.set(id, nowMs + ttl * 1_000, Math.max(pauseMs, this.#stallEndMs - nowMs));
+    const graceMs = Math.max(pauseMs, this.#stallEndMs - nowMs);
+    this.#timers.set(id, nowMs + ttl * 1_000, noGrace ? null : graceMs);
   }
 
   /**

@@ -9,6 +9,8 @@ export interface StoreLease {
   readonly id: LeaseId;
   /** The granted time to live, in seconds. */
   readonly ttl: number;
+  /** True if the lease gets no grace period, because its holder stops when it cannot renew. */
+  readonly noGrace: boolean;
   /** The name in the certificate of the client that has granted it, or "" if it had none. */
   readonly owner: string;
   /** The index of the last `grant` or `renew` command. An expiry must name it to take effect. */

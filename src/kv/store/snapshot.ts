@@ -188,9 +188,11 @@ function* encodeLeases(leases: StoreContents["leases"]): Generator<SnapshotBlock
   if (writer.length > 0) yield ["leases", writer.take()];
 }
 
-function writeLease(writer: BinaryWriter, { id, ttl, owner, renewalIndex, age }: AgedLease): void {
+function writeLease(writer: BinaryWriter, lease: AgedLease): void {
+  const { id, ttl, noGrace, owner, renewalIndex, age } = lease;
   writer.leaseId(id);
   writer.integer(ttl);
+  writer.boolean(noGrace);
   writer.text(owner);
   writer.integer(renewalIndex);
   writer.integer(age.ageMs);
@@ -202,6 +204,7 @@ function readLease(reader: BinaryReader): AgedLease {
   const lease = {
     id: reader.leaseId(),
     ttl: reader.integer(),
+    noGrace: reader.boolean(),
     owner: reader.text(),
     renewalIndex: reader.integer(),
     age: { ageMs: reader.integer(), outageMs: reader.integer(), recordedAtMs: reader.integer() },

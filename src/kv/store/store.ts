@@ -433,8 +433,10 @@ export class Store {
         return this.#import(command.request, context);
       case "compact":
         return this.#compact(command.revision);
-      case "grant":
-        return this.#grant({ ...command, owner: command.caller?.name ?? "" }, context);
+      case "grant": {
+        const { id, ttl, noGrace = false, caller } = command;
+        return this.#grant({ id, ttl, noGrace, owner: caller?.name ?? "" }, context);
+      }
       case "renew": {
         const { id } = command;
         const lease = this.lease(id);
@@ -581,7 +583,10 @@ export class Store {
     this.#keys = outcome.keys;
     this.#history.handleImport(this.historyBytes);
     for (const { id, ttl } of outcome.leases)
-      this.#setLease({ id, ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS), owner: "" }, context);
+      this.#setLease(
+        { id, ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS), noGrace: false, owner: "" },
+        context,
+      );
     return { header: this.#header(), succeeded: true };
   }
 
@@ -592,13 +597,13 @@ export class Store {
     return { header: this.#header() };
   }
 
-  #grant({ id, ttl, owner }: LeaseTerms, context: CommandOrigin): StoreResult<"grant"> {
+  #grant({ id, ttl, noGrace, owner }: LeaseTerms, context: CommandOrigin): StoreResult<"grant"> {
     if (ttl > MAX_LEASE_TTL_SECONDS) return "leaseTtlTooLarge";
     if (this.lease(id) !== null) return "leaseExists";
     if (this.#freeBytes < OVERHEAD_BYTES) return "noSpace";
     const grantedId = id === 0n ? this.#chooseLeaseId(context) : id;
     return this.#setLease(
-      { id: grantedId, ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS), owner },
+      { id: grantedId, ttl: Math.max(ttl, MIN_LEASE_TTL_SECONDS), noGrace, owner },
       context,
     );
   }
@@ -614,10 +619,10 @@ export class Store {
   }
 
   #setLease(
-    { id, ttl, owner }: LeaseTerms,
+    { id, ttl, noGrace, owner }: LeaseTerms,
     { index, timeMs }: CommandOrigin,
   ): StoreResult<"grant"> {
-    const lease = { id, ttl, owner, renewalIndex: index };
+    const lease = { id, ttl, noGrace, owner, renewalIndex: index };
     this.#leases.set(lease, { ageMs: 0, outageMs: 0, recordedAtMs: timeMs });
     this.#renewedLease = lease;
     return { header: this.#header(), id, ttl };

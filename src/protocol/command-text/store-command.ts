@@ -56,8 +56,10 @@ function formatDecoded(command: StoreCommand): string {
       return formatImport(command.request);
     case "compact":
       return `compact the history before revision ${command.revision}`;
-    case "grant":
-      return `grant ${command.id === 0n ? "a lease" : `lease ${command.id}`} for ${command.ttl}s`;
+    case "grant": {
+      const lease = command.id === 0n ? "a lease" : `lease ${command.id}`;
+      return `grant ${lease} for ${command.ttl}s${command.noGrace ? " without a grace period" : ""}`;
+    }
     case "renew":
     case "revoke":
       return `${command.type} lease ${command.id}`;

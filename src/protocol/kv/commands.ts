@@ -59,8 +59,16 @@ type StoreChangeRequest =
   | { readonly type: "compact"; readonly revision: Revision }
   /** Applies one step of an import. If the store refuses it, `succeeded` is false. */
   | { readonly type: "import"; readonly request: ImportRequest }
-  /** Creates a lease with a TTL in seconds. If `id` is 0, the store chooses the ID. */
-  | { readonly type: "grant"; readonly id: LeaseId; readonly ttl: number }
+  /**
+   * Creates a lease with a TTL in seconds. If `id` is 0, the store chooses the ID. With `noGrace`,
+   * the lease gets no grace period after an outage.
+   */
+  | {
+      readonly type: "grant";
+      readonly id: LeaseId;
+      readonly ttl: number;
+      readonly noGrace?: boolean;
+    }
   /**
    * Renews a lease, if a change of the leader's timer is not enough. If the lease does not exist,
    * the response has a TTL of 0.
@@ -260,6 +268,7 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
     case "grant":
       writer.leaseId(command.id);
       writer.integer(command.ttl);
+      writer.boolean(command.noGrace ?? false);
       break;
     case "renew":
     case "revoke":
@@ -349,8 +358,10 @@ function readArguments(code: number, reader: BinaryReader): StoreCommand {
       return { type: "import", request: IMPORT.read(reader) };
     case CODE.compact:
       return { type: "compact", revision: reader.integer() };
-    case CODE.grant:
-      return { type: "grant", id: reader.leaseId(), ttl: reader.integer() };
+    case CODE.grant: {
+      const grant = { type: "grant", id: reader.leaseId(), ttl: reader.integer() } as const;
+      return reader.boolean() ? { ...grant, noGrace: true } : grant;
+    }
     case CODE.renew:
       return { type: "renew", id: reader.leaseId() };
     case CODE.revoke:

@@ -131,7 +131,10 @@ export class StoreModel {
       case "grant": {
         if (lease) reject("leaseExists");
         const granted = { id: command.id, ttl: Math.max(2, command.ttl) };
-        this.leases = [...this.leases, { ...granted, owner: "", renewalIndex: index }];
+        this.leases = [
+          ...this.leases,
+          { ...granted, noGrace: command.noGrace ?? false, owner: "", renewalIndex: index },
+        ];
         return granted;
       }
       case "renew":

@@ -80,6 +80,7 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
   ["transaction of 1805 bytes", txn({ success: Array.from({ length: 300 }, () => PUT) })],
   ["compact the history before revision 9", { type: "compact", revision: 9 }],
   ["grant a lease for 10s", { type: "grant", id: 0n, ttl: 10 }],
+  ["grant lease 7 for 5s without a grace period", { type: "grant", id: 7n, ttl: 5, noGrace: true }],
   ["renew lease 7", { type: "renew", id: 7n }],
   ["revoke lease 7", { type: "revoke", id: 7n }],
   ["expire lease 7 unless renewed after index 5", { type: "expire", id: 7n, renewalIndex: 5 }],

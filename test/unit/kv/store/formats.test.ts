@@ -82,7 +82,8 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
     },
   ],
   ["04 a80f", { type: "compact", revision: 1_000 }],
-  ["05 0102 41", { type: "grant", id: 2n ** 32n + 2n, ttl: -1 }],
+  ["05 0102 41 00", { type: "grant", id: 2n ** 32n + 2n, ttl: -1 }],
+  ["05 0007 05 01", { type: "grant", id: 7n, ttl: 5, noGrace: true }],
   ["06 41 bfffffff1f", { type: "renew", id: -1n }],
   ["07 0007", { type: "revoke", id: 7n }],
   ["08 0007 8001", { type: "expire", id: 7n, renewalIndex: 64 }],
@@ -146,7 +147,7 @@ const headerBlock = (fields = {}): SnapshotBlock => [
 
 const GOLDEN_SNAPSHOT: SnapshotBlock[] = [
   headerBlock(),
-  ["leases", fromHex("0007 05 016e 0c 03 05 09")],
+  ["leases", fromHex("0007 05 00 016e 0c 03 05 09")],
   recordsBlock(
     { end: 5, lease: 7 },
     { version: 2, mod: 5, lease: 7, historyBytes: 102, position: 1, text: "a3" },
@@ -287,7 +288,7 @@ describe("a snapshot", () => {
   });
 
   it("is rejected if a lease has the ID 0", () => {
-    const blocks = GOLDEN_SNAPSHOT.with(1, ["leases", fromHex("00 00 05 00 01 00 00 00")]);
+    const blocks = GOLDEN_SNAPSHOT.with(1, ["leases", fromHex("00 00 05 00 00 01 00 00 00")]);
     expect(() => new StoreFixture().restore(blocks)).toThrow(/a lease is invalid/);
   });
 

@@ -273,7 +273,13 @@ describe("a lease", () => {
     fixture.put("b", "detached");
     fixture.apply({ type: "renew", id: 7n });
     const renewed = fixture.change.renewedLease!;
-    expect(renewed).toEqual({ id: 7n, ttl: 5, owner: "", renewalIndex: fixture.index });
+    expect(renewed).toEqual({
+      id: 7n,
+      ttl: 5,
+      noGrace: false,
+      owner: "",
+      renewalIndex: fixture.index,
+    });
 
     fixture.apply({ type: "expire", ...granted });
     expect(fixture.change).toMatchObject({
