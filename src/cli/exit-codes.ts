@@ -21,9 +21,9 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   9: "The key does not exist (kv)",
   10: "The condition does not hold; nothing was changed (kv)",
   124: "Another client holds the lock (lock --no-wait)",
-  125: "The lock was lost, or raft itself failed (lock, once)",
-  126: "COMMAND cannot be executed (lock, once, consume)",
-  127: "COMMAND was not found (lock, once, consume)",
+  125: "The lock was lost, or raft itself failed (lock)",
+  126: "COMMAND cannot be executed (lock)",
+  127: "COMMAND was not found (lock)",
   130: "Interrupted by Ctrl-C",
 };
 

@@ -142,7 +142,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Runs the watchdog process that `raft lock`, `raft once` and `raft consume` start. */
+/** Runs the watchdog process that `raft lock` starts. */
 async function runAsWatchdog(): Promise<ExitCode> {
   const { refuseCommands, runWatchdog } = await import("../supervisor/watchdog.ts");
   if (process.send === undefined)

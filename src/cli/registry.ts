@@ -102,14 +102,6 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       summary: "Run a command while holding a cluster-wide lock",
       load: async () => (await import("./commands/lock.ts")).lockCommand,
     },
-    once: {
-      summary: "Run a command at most once per key across the cluster",
-      load: async () => (await import("./commands/lock.ts")).onceCommand,
-    },
-    consume: {
-      summary: "Run a command for each entry, resuming from a saved offset",
-      load: async () => (await import("./commands/lock.ts")).consumeCommand,
-    },
     "state-machine": {
       summary: "List or delete replicated state machines",
       load: async () => (await import("./commands/state-machine.ts")).stateMachineCommand,

@@ -117,15 +117,6 @@ groups:
           summary: "{{ $labels.instance }} drops datagrams ({{ $labels.reason }})."
           description: Run 'raft help metrics dropped-datagrams' to see what this reason means.
 
-      - alert: RaftConsumerLagging
-        expr: max by (job, consumer) (raft_consumer_lag_entries) > 1000
-        for: 15m
-        labels:
-          severity: warning
-        annotations:
-          summary: Consumer {{ $labels.consumer }} is far behind the end of the log.
-          description: Run 'raft consume' to see whether the consumer is running.
-
       # A running replica writes a snapshot once the log has grown by 16 MB and by four times the
       # size of its last snapshot. The retained log also holds the snapshots of all state machines.
       - alert: RaftStateMachineRetainsLog

@@ -117,7 +117,6 @@ export async function formatMetrics(
   addKeyMetrics(builder, node.report);
   addStoreMetrics(builder, node);
   if (node.metrics !== undefined) {
-    addConsumerMetrics(builder, node.report, node.metrics);
     addErrorMetrics(builder, node.metrics);
   }
   return [await builder.registry.metrics(), node.processMetrics ?? []].flat().join("\n");
@@ -327,21 +326,6 @@ function addStoreMetrics(
     "store_request_duration_seconds",
     "The time that this node takes to complete a request to the store.",
     storeRequests.map(({ api, method, latency }) => [{ api, method }, latency]),
-  );
-}
-
-function addConsumerMetrics(
-  builder: MetricsBuilder,
-  report: NodeReport,
-  metrics: NodeMetrics,
-): void {
-  // Measure the lag against the last client entry instead of the commit index. A consumer saves its
-  // offset in the log, so the commit index is always ahead of that offset.
-  const log = { ...report, commitIndex: metrics.lastClientIndex };
-  builder.gauge(
-    "consumer_lag_entries",
-    "The number of entries between a consumer's saved offset and the last entry from a client.",
-    { consumer: metrics.consumers.map(({ name, offset }) => [name, lagOf(log, offset)]) },
   );
 }
 

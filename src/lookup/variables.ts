@@ -80,7 +80,7 @@ export function inheritedClusterId(name: string, environment: Environment): Clus
 }
 
 /**
- * Returns the cluster of an enclosing `raft lock`, `once` or `consume`, or null if there is none.
+ * Returns the cluster of an enclosing `raft lock`, or null if there is none.
  *
  * @throws {LookupError} If RAFT_CLUSTER_ID is malformed.
  */

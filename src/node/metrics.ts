@@ -48,10 +48,6 @@ export async function collectMetrics(deps: MetricsDependencies): Promise<NodeMet
     dropped: { ...endpoint.counters.dropped },
     queueDrops: (socket.queueDrops?.() ?? 0) + requests.dropCount,
     corruption: replica?.corruption ?? { entries: NO_CORRUPTION, header: NO_CORRUPTION },
-    lastClientIndex: replica?.log.state.summaryAt(replica.core.commitIndex).lastClientIndex ?? 0,
-    consumers: [...(replica?.log.state.leases.active ?? [])].flatMap(({ kind, name, offset }) =>
-      kind === "consumer" ? { name, offset: offset ?? 0 } : [],
-    ),
   };
 }
 

@@ -2,7 +2,7 @@
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { NodeId, LogIndex } from "../base/types.ts";
+import type { NodeId } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
@@ -199,9 +199,6 @@ export interface NodeMetrics {
   readonly queueDrops: number;
   /** The counts of corrupt ranges of entries and of corrupt segment headers. */
   readonly corruption: Readonly<Record<"entries" | "header", CorruptionCounts>>;
-  /** The index of the last committed entry that a client appended, or 0 if there is none. */
-  readonly lastClientIndex: LogIndex;
-  readonly consumers: readonly { readonly name: string; readonly offset: LogIndex }[];
 }
 
 /** How often one kind of corruption has occurred since the node started. */

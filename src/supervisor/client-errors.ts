@@ -1,6 +1,5 @@
 /** Classifies the errors of the client library for the supervisor's retry loops. */
 
-import type { LogIndex } from "../base/types.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../client/errors.ts";
 
 /** Reports whether a request failed only because the cluster is unreachable or has no leader. */
@@ -13,9 +12,4 @@ export function isTransient(error: unknown): error is RaftError {
 /** Reports whether a request failed because two running clusters have the same name. */
 export function isNameConflict(error: unknown): error is RaftError {
   return isRaftError(error, "AMBIGUOUS_CLUSTER");
-}
-
-/** Returns the log's first index if `error` reports a read of trimmed entries, or else null. */
-export function firstIndexAfterTrim(error: unknown): LogIndex | null {
-  return isRaftError(error, "TRIMMED") ? error.details.firstIndex : null;
 }

@@ -1,5 +1,5 @@
 /**
- * Runs the command of `raft lock`, `raft once` or `raft consume` through a watchdog process.
+ * Runs the command of `raft lock` through a watchdog process.
  *
  *     raft lock ── renews the lease, reports each confirmation ──> watchdog.ts ──> COMMAND
  *
@@ -51,8 +51,6 @@ const NO_ORPHANS_VARIABLE = "BUN_FEATURE_FLAG_NO_ORPHANS";
 export interface Program {
   /** The program's name and arguments. They must be the last arguments of this process. */
   readonly argv: readonly string[];
-  /** True if the program and its descendants must be stopped before their lease can expire. */
-  readonly isBoundToLease: boolean;
 }
 
 /** The facilities that a {@link CommandRunner} needs from its caller. */
@@ -66,7 +64,6 @@ export interface RunnerDependencies extends OwnProgram {
 
 /** Runs one program, any number of times in sequence. */
 export class CommandRunner {
-  readonly #program: Program;
   readonly #dependencies: RunnerDependencies;
   readonly #launch: Launch;
   #watchdog: WatchdogProcess;
@@ -78,14 +75,13 @@ export class CommandRunner {
    * @throws {ExecutableLookupError} If the command does not exist or cannot be executed.
    */
   constructor(program: Program, dependencies: RunnerDependencies) {
-    this.#program = program;
     this.#dependencies = dependencies;
     this.#launch = prepareLaunch(program.argv);
     // Resume the watchdog if it is suspended. This handler also replaces an inherited SIG_IGN,
     // which would make the kernel discard the watchdog's exit status.
     process.on("SIGCHLD", () => this.#watchdog.resume());
-    if (program.isBoundToLease) adoptOrphans();
-    this.#watchdog = new WatchdogProcess(program, this.#launch, dependencies);
+    adoptOrphans();
+    this.#watchdog = new WatchdogProcess(this.#launch, dependencies);
   }
 
   /** Passes all signals that can be forwarded to `handle`. They no longer end this process. */
@@ -96,15 +92,15 @@ export class CommandRunner {
   }
 
   /** Starts the command as soon as its handle receives a renewal that is recent enough. */
-  start({ ttlMs, environment, input }: RunOptions): RunningCommand {
+  start({ ttlMs, environment }: RunOptions): RunningCommand {
     if (!this.#watchdog.isConnected)
-      this.#watchdog = new WatchdogProcess(this.#program, this.#launch, this.#dependencies);
+      this.#watchdog = new WatchdogProcess(this.#launch, this.#dependencies);
     const added = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
     const inherited = this.#launch.environment.filter(
       (entry) => !Object.hasOwn(environment, entry.split("=", 1)[0] ?? ""),
     );
     const launch = { ...this.#launch, environment: [...inherited, ...added.map(toByteString)] };
-    return this.#watchdog.start({ type: "run", launch, input, ttlMs });
+    return this.#watchdog.start({ type: "run", launch, ttlMs });
   }
 
   /** Waits for the watchdog to exit, so that an enclosing lock sees no background process. */
@@ -131,7 +127,7 @@ class WatchdogProcess {
   /** A result that is reported only after the watchdog has exited. Not used on Linux. */
   #deferredResult: RunResult | null = null;
 
-  constructor(program: Program, { descriptors }: Launch, dependencies: RunnerDependencies) {
+  constructor({ descriptors }: Launch, dependencies: RunnerDependencies) {
     this.#dependencies = dependencies;
     this.#unrelatedChildren = reapChildren().hasChildren ? listChildren() : [];
     const sources = new Set(descriptors.map(({ source }) => source));
@@ -144,7 +140,7 @@ class WatchdogProcess {
     // The user's BUN_* variables are meant for the command and must not change the watchdog.
     const variables = Object.entries(dependencies.environment);
     const env = Object.fromEntries(variables.filter(([name]) => !name.startsWith("BUN_")));
-    if (program.isBoundToLease && !IS_LINUX) env[NO_ORPHANS_VARIABLE] = "1";
+    if (!IS_LINUX) env[NO_ORPHANS_VARIABLE] = "1";
     // The arguments omit the lock's name. Otherwise `pkill -f NAME` would signal both processes,
     // which looks like a signal to the group and is not forwarded.
     this.#child = spawnSameBuild(dependencies, [WATCHDOG_ARGUMENT], {

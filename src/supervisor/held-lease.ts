@@ -5,7 +5,7 @@ import { KILL_FRACTION, TERMINATE_FRACTION } from "../client/lease-deadlines.ts"
 import { renewPeriodically } from "../client/lease-renewal.ts";
 import type { Lease } from "../protocol/leases.ts";
 import type { Supervisor } from "./supervisor.ts";
-import type { RunningCommand, RunOptions, RunResult } from "./types.ts";
+import type { RunningCommand, RunResult } from "./types.ts";
 
 /** A lease that this process has acquired. The constructor starts the renewals. */
 export class HeldLease {
@@ -40,10 +40,10 @@ export class HeldLease {
    * Runs the command for as long as renewals of the lease are confirmed. The command receives the
    * lease in RAFT_LOCK and RAFT_LOCK_TOKEN, which `raft send` uses to fence its appends.
    */
-  async runCommand({ input, environment }: Omit<RunOptions, "ttlMs">): Promise<RunResult> {
+  async runCommand(): Promise<RunResult> {
     const { name, token, ttlMs } = this.#lease;
-    const variables = { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token), ...environment };
-    const options = { input, environment: variables, ttlMs };
+    const variables = { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token) };
+    const options = { environment: variables, ttlMs };
     const result = await this.#supervisor.runCommand(options, (command) => {
       this.#runningCommand = command;
       if (this.#isLost) command.handleLeaseLost();
@@ -57,13 +57,12 @@ export class HeldLease {
   /**
    * Stops the renewals and releases the lease. Call this method only when no command is running.
    *
-   * A failed release is ignored, because the lease then expires after its TTL. A run-once job is
-   * never released, because no other client may run it.
+   * A failed release is ignored, because the lease then expires after its TTL.
    */
   async release(): Promise<void> {
     this.#renewalController.abort();
-    const { name, kind, token } = this.#lease;
-    if (this.#isLost || kind === "once") return;
+    const { name, token } = this.#lease;
+    if (this.#isLost) return;
     await this.#supervisor.dependencies.client.release(name, token).catch(ignoreRaftError);
   }
 
@@ -88,8 +87,7 @@ export class HeldLease {
   }
 
   #handleLoss(replacement: RaftError | null): void {
-    // A consumer or a run-once job reports the replacement when its next request fails.
-    if (replacement !== null && this.#lease.kind === "lock")
+    if (replacement !== null)
       this.#supervisor.dependencies.onEvent({ type: "cluster replaced", error: replacement });
     this.#isLost = true;
     this.#renewalController.abort();

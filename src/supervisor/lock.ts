@@ -29,7 +29,7 @@ export function runWithLock(
 ): Promise<SupervisorOutcome> {
   const { onEvent } = supervisor.dependencies;
   const retryTimeoutMs = shouldWait ? Infinity : 0;
-  const request = { kind: "lock", ttlMs, shouldWait, retryTimeoutMs } as const;
+  const request = { ttlMs, shouldWait, retryTimeoutMs } as const;
   return supervisor.untilInterrupted(async () => {
     for (;;) {
       const acquisition = await supervisor.acquire(name, request);
@@ -37,7 +37,7 @@ export function runWithLock(
       const { lease } = acquisition;
       onEvent({ type: "lock acquired", lease });
       const heldLease = new HeldLease(supervisor, lease);
-      const result = await heldLease.runCommand({ input: null, environment: {} });
+      const result = await heldLease.runCommand();
       const { wasStarted, exitCode, isLost, startError } = result;
       if (isLost) onEvent({ type: "lock lost", lease, isRestartEnabled: shouldRestart });
       await heldLease.release();

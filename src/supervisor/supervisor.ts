@@ -1,16 +1,14 @@
 /**
- * The steps that locks, run-once jobs and consumers have in common: acquiring a lease, retrying
- * requests while the cluster is unavailable, running the command, and reacting to signals.
+ * Acquires a lease, retries requests while the cluster is unavailable, runs the command, and reacts
+ * to signals.
  */
 
 import { constants } from "node:os";
-import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError, ignoreRaftError, isClusterReplaced } from "../client/errors.ts";
 import type { AcquireResult, AcquireOptions } from "../client/leases.ts";
 import { type Clock, sleep } from "../os/clock.ts";
 import { randomId, systemEntropy } from "../os/entropy.ts";
-import type { LeaseKind } from "../protocol/leases.ts";
 import { isNameConflict, isTransient } from "./client-errors.ts";
 import type {
   LeaseEvent,
@@ -31,18 +29,7 @@ const UNDO_POLL_INTERVAL_MS = 200;
 const CONFLICT_GRACE_MS = 30_000;
 
 /** The client methods that the supervisor calls. */
-export type LeaseClient = Pick<
-  RaftClient,
-  | "acquire"
-  | "completeJob"
-  | "deleteLease"
-  | "renew"
-  | "lease"
-  | "leases"
-  | "pages"
-  | "release"
-  | "saveOffset"
->;
+export type LeaseClient = Pick<RaftClient, "acquire" | "renew" | "leases" | "release">;
 
 /** The supervisor's access to the cluster, the clocks and the command. Tests supply fakes. */
 export interface SupervisorDependencies {
@@ -64,10 +51,7 @@ export interface SupervisorDependencies {
 
 /** The parameters of {@link Supervisor.acquire}. */
 interface LeaseRequest {
-  readonly kind: LeaseKind;
   readonly ttlMs: number;
-  /** The offset of a new consumer. An existing consumer is moved forward to this offset. */
-  readonly offset?: LogIndex;
   /** True to wait for the lease if another client holds it. */
   readonly shouldWait: boolean;
   /** The time for which the request is retried while the cluster is unavailable. */
@@ -84,7 +68,6 @@ export class Supervisor {
   /** The number of the first signal that asked the supervisor to stop, or null. */
   #stopSignal: number | null = null;
   #runningCommand: RunningCommand | null = null;
-  #isConsumer = false;
   #hasReachedCluster = false;
   /** The monotonic time at which a request last failed because two clusters had the same name. */
   #lastConflictMs = -Infinity;
@@ -134,8 +117,7 @@ export class Supervisor {
    */
   async acquire(name: string, request: LeaseRequest): Promise<AcquireResult> {
     const { client, userHost, onEvent } = this.dependencies;
-    const { kind, ttlMs, offset, shouldWait, retryTimeoutMs } = request;
-    this.#isConsumer = kind === "consumer";
+    const { ttlMs, shouldWait, retryTimeoutMs } = request;
     // The cluster recognizes a retry by this ID, even if the first response was lost. Each
     // acquisition has a new ID, so that it cannot get back a fencing token that was given up.
     const holderId = randomId(systemEntropy);
@@ -143,23 +125,19 @@ export class Supervisor {
       holderId,
       userHost,
       ttlMs,
-      ...(offset !== undefined && { offset }),
     };
     // `lock --no-wait` exits without undoing anything, because its lock expires after the TTL.
-    const needsUndo = shouldWait || kind === "once";
-    const undo = needsUndo ? () => this.undoAcquire(name, kind, holderId) : null;
+    const undo = shouldWait ? () => this.undoAcquire(name, holderId) : null;
     let waitOptions: Partial<AcquireOptions> = {};
     for (;;) {
       const result: AcquireResult = await this.retry(
-        () => client.acquire(name, kind, { ...options, ...waitOptions }),
+        () => client.acquire(name, "lock", { ...options, ...waitOptions }),
         retryTimeoutMs,
         undo,
       );
       if (result.acquired || !shouldWait) return result;
       const lease = result.current;
       if (lease.token !== waitOptions.waitForToken) onEvent({ type: "waiting", lease });
-      if (offset !== undefined && offset > (lease.offset ?? 0))
-        await client.saveOffset(name, lease.token, offset).catch(ignoreRaftError);
       waitOptions = { waitForToken: lease.token, signal: this.stopping };
     }
   }
@@ -169,8 +147,7 @@ export class Supervisor {
    *
    * @param timeoutMs - The time after which the last error is thrown.
    * @param undo - Reverts the request if a stop signal arrives while its outcome is unknown. With
-   *   `undo`, an unknown outcome also disables the timeout. Otherwise a run-once job could be
-   *   recorded as started although no machine runs it.
+   *   `undo`, an unknown outcome also disables the timeout.
    */
   async retry<T>(
     request: () => Promise<T>,
@@ -201,20 +178,19 @@ export class Supervisor {
   }
 
   /**
-   * Releases a lease, or deletes a run-once job, if the holder with ID `holderId` has acquired it.
+   * Releases a lease if the holder with ID `holderId` has acquired it.
    * Polls for a few seconds while the lease has no holder, because the request to acquire the lease
    * may still be in flight.
    */
-  async undoAcquire(name: string, kind: LeaseKind, holderId: string | undefined): Promise<void> {
+  async undoAcquire(name: string, holderId: string | undefined): Promise<void> {
     const { client, clock } = this.dependencies;
     const deadlineMs = clock.monotonicMs() + UNDO_TIMEOUT_MS;
     for (; clock.monotonicMs() < deadlineMs; await sleep(clock, UNDO_POLL_INTERVAL_MS)) {
-      const leases = await client.leases(kind).catch(ignoreRaftError);
+      const leases = await client.leases("lock").catch(ignoreRaftError);
       const lease = leases?.find((other) => other.name === name && other.holder !== null);
       if (lease === undefined) continue;
       if (lease.holder?.id !== holderId) return;
-      const request =
-        kind === "once" ? client.deleteLease(name, kind) : client.release(name, lease.token);
+      const request = client.release(name, lease.token);
       if (await request.then(() => true, ignoreRaftError)) return;
     }
   }
@@ -240,10 +216,9 @@ export class Supervisor {
 
   /** Reports whether a fatal signal asks raft itself to stop, and is not only for the command. */
   #isStopSignal(signal: number): boolean {
-    const { SIGHUP, SIGINT, SIGQUIT, SIGTERM } = constants.signals;
+    const { SIGINT, SIGQUIT, SIGTERM } = constants.signals;
     if ([SIGINT, SIGQUIT, SIGTERM].includes(signal)) return true;
-    // The effect of a signal on a consumer must not depend on whether a command is running.
-    return this.#isConsumer ? signal === SIGHUP : this.#runningCommand === null;
+    return this.#runningCommand === null;
   }
 
   /**

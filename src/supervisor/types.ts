@@ -3,11 +3,10 @@
  * that holds a lease and the code that runs a command.
  */
 
-import type { LogIndex } from "../base/types.ts";
 import type { RaftError } from "../client/errors.ts";
 import type { Lease } from "../protocol/leases.ts";
 
-/** The final result of running a command under a lock, as a run-once job or as a consumer. */
+/** The final result of running a command under a lock. */
 export type SupervisorOutcome =
   /** The command ran to its end. `exitCode` is 128 + N if signal N killed the command. */
   | { readonly type: "exited"; readonly exitCode: number }
@@ -18,34 +17,14 @@ export type SupervisorOutcome =
   /** Another client holds the lock, and the caller chose not to wait. */
   | { readonly type: "lock busy"; readonly lease: Lease }
   /** The lock was lost, and the command has been stopped. */
-  | { readonly type: "lock lost" }
-  /** The watchdog died during a run-once job, so the job's command may still be running. */
-  | { readonly type: "job outcome unknown"; readonly key: string }
-  /** Another process has already started the run-once job, so the command was not run. */
-  | { readonly type: "job skipped"; readonly lease: Lease }
-  /** A new consumer cannot start at index `from`, because the log begins at `firstIndex`. */
-  | {
-      readonly type: "start index trimmed";
-      readonly name: string;
-      readonly from: LogIndex;
-      readonly firstIndex: LogIndex;
-    }
-  /** A consumer cannot continue after `offset`, because the log begins at `firstIndex`. */
-  | {
-      readonly type: "unprocessed entries trimmed";
-      readonly name: string;
-      readonly offset: LogIndex;
-      readonly firstIndex: LogIndex;
-    };
+  | { readonly type: "lock lost" };
 
 /** A progress report about a lease, or about the command that runs under the lease. */
 export type LeaseEvent =
   /** Another client holds `lease`, and the supervisor is waiting for it. */
   | { readonly type: "waiting"; readonly lease: Lease }
-  /** The supervisor has acquired a lock or a run-once job, and is about to start the command. */
-  | { readonly type: "lock acquired" | "job started"; readonly lease: Lease }
-  /** The supervisor has acquired a consumer's lease, and will process entries from `nextIndex`. */
-  | { readonly type: "consumer started"; readonly lease: Lease; readonly nextIndex: LogIndex }
+  /** The supervisor has acquired the lock, and is about to start the command. */
+  | { readonly type: "lock acquired"; readonly lease: Lease }
   /** The command got SIGTERM because its lease went unrenewed. SIGKILL follows in `killInMs`. */
   | {
       readonly type: "lease expiring";
@@ -58,19 +37,7 @@ export type LeaseEvent =
   /** The lock was lost, and the command has been stopped. */
   | { readonly type: "lock lost"; readonly lease: Lease; readonly isRestartEnabled: boolean }
   /** The supervisor is about to acquire a lost lock again, in order to restart the command. */
-  | { readonly type: "reacquiring"; readonly lease: Lease }
-  /** A consumer's command could not be started. An "entry failed" event follows. */
-  | { readonly type: "start failed"; readonly reason: string }
-  /** A consumer's command failed on the entry at `index`, and will be run on that entry again. */
-  | {
-      readonly type: "entry failed";
-      readonly name: string;
-      readonly index: LogIndex;
-      readonly exitCode: number;
-      readonly retryInMs: number;
-    }
-  /** Another client has moved the consumer's offset forward. */
-  | { readonly type: "offset moved"; readonly name: string; readonly nextIndex: LogIndex };
+  | { readonly type: "reacquiring"; readonly lease: Lease };
 
 /** A report about the processes of a command, or about its watchdog. */
 export type ProcessEvent =
@@ -83,12 +50,10 @@ export type ProcessEvent =
 
 /** The parameters of one run of a command. */
 export interface RunOptions {
-  /** The TTL that the cluster granted. If it is Infinity, the command is never stopped. */
+  /** The TTL that the cluster granted. */
   readonly ttlMs: number;
   /** Variables to add to the environment that the command inherits. */
   readonly environment: Readonly<Record<string, string>>;
-  /** The command's standard input, or null if the command inherits that of this process. */
-  readonly input: Uint8Array | null;
 }
 
 /** A handle for a command that is running, or that waits for a confirmed renewal to start. */
@@ -104,7 +69,7 @@ export interface RunningCommand {
   readonly forwardSignal: (signal: number, isStop: boolean) => void;
   /** A promise that resolves if the command gets SIGTERM because its lease was not renewed. */
   readonly leaseExpiring: Promise<void>;
-  /** The result of the run. Under a lease, it is available once all descendants have exited too. */
+  /** The result of the run. It is available once all descendants have exited too. */
   readonly result: Promise<RunResult>;
 }
 

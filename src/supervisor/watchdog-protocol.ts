@@ -16,9 +16,7 @@ export const KILL_INTERVAL_MS = 20;
 export interface RunMessage {
   readonly type: "run";
   readonly launch: Launch;
-  /** The command's standard input, or null if the command inherits it. */
-  readonly input: Uint8Array | null;
-  /** The TTL of the lease, or Infinity if the command runs without a lease and is never stopped. */
+  /** The TTL of the lease. */
   readonly ttlMs: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The watchdog process of `raft lock`, `raft once` and `raft consume`. It starts the command and
- * enforces the lease deadlines by itself, so the command stops in time even if the process that
- * renews the lease is suspended or killed. command-runner.ts is the other end of its IPC channel.
+ * The watchdog process of `raft lock`. It starts the command and enforces the lease deadlines by
+ * itself, so the command stops in time even if the process that renews the lease is suspended or
+ * killed. command-runner.ts is the other end of its IPC channel.
  *
  * Nothing that can block may run here. The watchdog's own standard streams are /dev/null, it never
  * writes to the command's descriptors, and it leaves all messages for the user to its parent.
@@ -87,12 +87,11 @@ function send(message: MessageFromWatchdog): void {
 }
 
 /**
- * One run of a command. Under a lease, the run lasts until all of the command's descendants have
- * exited. They may finish their work if the command succeeded; otherwise they are terminated.
+ * One run of a command. The run lasts until all of the command's descendants have exited.
+ * They may finish their work if the command succeeded; otherwise they are terminated.
  */
 class SupervisedRun {
   readonly #request: RunMessage;
-  readonly #hasLease: boolean;
   readonly #clock: Clock;
   /** The signals that the watchdog has received itself since the command started. */
   readonly #receivedSignals: Set<number>;
@@ -112,7 +111,6 @@ class SupervisedRun {
 
   constructor(request: RunMessage, clock: Clock, receivedSignals: Set<number>) {
     this.#request = request;
-    this.#hasLease = request.ttlMs !== Infinity;
     this.#clock = clock;
     this.#receivedSignals = receivedSignals;
     this.#deadlines = new LeaseDeadlines(request.ttlMs);
@@ -133,7 +131,6 @@ class SupervisedRun {
 
   /** Kills all processes under the lease, because the process that renewed the lease is gone. */
   async abandon(): Promise<void> {
-    if (!this.#hasLease) return;
     this.handleMessage({ type: "lease lost" });
     await this.#finished.promise;
   }
@@ -195,9 +192,9 @@ class SupervisedRun {
   }
 
   #start(): void {
-    if (this.#hasLease) adoptOrphans();
+    adoptOrphans();
     this.#receivedSignals.clear();
-    const spawned = spawnCommand(this.#request.launch, this.#request.input);
+    const spawned = spawnCommand(this.#request.launch);
     if ("error" in spawned)
       return this.#finish({
         wasStarted: false,
@@ -205,7 +202,7 @@ class SupervisedRun {
         startError: spawned.error,
       });
     this.#pid = spawned.pid;
-    if (this.#hasLease) killWhenThisProcessDies(spawned.pid);
+    killWhenThisProcessDies(spawned.pid);
     for (const signal of this.#earlySignals) sendSignal(spawned.pid, signal);
   }
 

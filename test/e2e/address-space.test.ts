@@ -17,10 +17,9 @@ describe.skipIf(process.platform !== "linux")("a limit on address space", () => 
     expect(await fixture.mustRun(["lock", "a", "--", "echo", "ran"], { wrapper })).toBe("ran\n");
   });
 
-  it("makes raft lock, once and consume name the limit", async () => {
+  it("makes raft lock name the limit", async () => {
     const fixture = createFixture({ executable: buildWithJit() });
-    for (const [command, code] of Object.entries({ lock: 125, once: 125, consume: 8 }))
-      await expectFailure(fixture, [command, "a", "--", "true"], code, "ulimit -v", { wrapper });
+    await expectFailure(fixture, ["lock", "a", "--", "true"], 125, "ulimit -v", { wrapper });
   });
 
   it("keeps neither a node's servers nor nohup from working", async () => {

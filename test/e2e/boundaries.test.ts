@@ -81,19 +81,5 @@ describe("a real cluster at its limits", () => {
     expect((await client.follow({ from: "oldest" }).next()).value).toMatchObject({ index });
     expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
     await expectFailure(fixture, ["log", "--follow", "--from", "1"], 8, `--from ${index}`);
-    await expectFailure(
-      fixture,
-      ["consume", "index", "--from", "1", "--", "cat"],
-      8,
-      `--from ${index}`,
-    );
-    expect(await client.leases("consumer")).toEqual([]);
-
-    // A consumer that is past the trimmed entries can be restarted with its original command line.
-    for (const from of [index, 1]) {
-      const consumer = fixture.start(["consume", "index", "--from", String(from), "--", "cat"]);
-      await consumer.waitForLine(/^Acquired the lock of consumer "index"/);
-      await consumer.stop();
-    }
   });
 });

@@ -26,8 +26,6 @@ describe("an audit log beside a busy store", () => {
       const backup = join(fixture.directory, "backup");
       const lines: string[] = [];
       const revisions: number[] = [];
-      const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
-      await client.acquire("mailer", "consumer", holder);
       for (const night of [1, 2, 3]) {
         const { index } = await client.send(`night ${night}`);
         lines.push(await fixture.mustRun(["log", "--json", "--from", String(index)]));
@@ -74,8 +72,6 @@ describe("an audit log beside a busy store", () => {
       await fixture.mustRun(["restore", backup, "--id", "2"]);
       await fixture.up(2).ready();
       expect(await fixture.mustRun(["log", "--json"])).toBe(lines.join(""));
-      // The consumer has yet to process the entries, so its lag is not 0.
-      expect(await fixture.mustRun(["consume"])).toMatch(/^mailer .* [1-9]\d*$/m);
       expect(await fixture.mustRun(["kv", "list", "--keys-only"])).toBe(
         "key 1\nkey 2\nkey 3\nkey 4\n",
       );

@@ -6,7 +6,6 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { isClusterReplaced } from "../../src/client/errors.ts";
-import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { startCluster, executable, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 
 const REPLACED = /has been replaced by a new cluster with the same name/;
@@ -19,12 +18,10 @@ describe("replacing a cluster with a restored or recovered one", () => {
     await fixture.mustRun(["backup", backup]);
     const follower = fixture.start(["log", "--follow", "--raw"]);
     const sender = fixture.start(["send", "-"]);
-    const consumer = fixture.start(["consume", "mailer", "--from", "1", "--", "cat"]);
     const holder = fixture.start(["lock", "vip", "--ttl", "60s", "--", "sleep", "600"]);
     await holder.waitForLine(/^Acquired lock "vip"/);
     const waiter = fixture.start(["lock", "vip", "--", "true"]);
     await waiter.waitForLine(/^Waiting for lock "vip"/);
-    await consumer.waitForLine(/^Acquired the lock of consumer "mailer"/);
     sender.write("lost\n");
     await follower.waitForLine(/^lost$/);
 
@@ -36,11 +33,11 @@ describe("replacing a cluster with a restored or recovered one", () => {
     await fixture.mustRun(["send", "new"]);
     sender.write("stray\n");
 
-    const commands = [follower, sender, consumer, holder, waiter];
+    const commands = [follower, sender, holder, waiter];
     for (const command of commands) await command.waitForLine(REPLACED);
     const codes = await Promise.all(commands.map(async ({ exited }) => (await exited).code));
     // The outcome of "stray" is unknown (code 5) if the sender still sent it to the old node.
-    expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 8, 125, 125]);
+    expect(codes).toEqual([8, expect.toBeOneOf([5, 8]), 125, 125]);
     expect(follower.stdoutLines).toEqual(["kept", "lost"]);
     expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\nnew\n");
     expect(sender.lines.join("\n")).toContain("may lack any line, even an acknowledged one");
@@ -67,24 +64,21 @@ describe("replacing a cluster with a restored or recovered one", () => {
     );
   });
 
-  it("prevents a command started by raft lock or raft once from writing to the new cluster", async () => {
+  it("prevents a command started by raft lock from writing to the new cluster", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     // The command ignores SIGTERM, so it outlives the loss of the lock, as a paused process would.
     const script = 'trap "" TERM; echo started; read -r line; "$0" send "$line"; echo "exit $?"';
     const command = ["--", "sh", "-c", script, executable];
-    const jobs = [
-      fixture.start(["lock", "vip", "--ttl", "600s", ...command]),
-      fixture.start(["once", "job", ...command]),
-    ];
-    for (const job of jobs) await job.waitForLine(/^started$/);
+    const job = fixture.start(["lock", "vip", "--ttl", "600s", ...command]);
+    await job.waitForLine(/^started$/);
     // The restored cluster knows the lock and would accept its token.
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();
     await fixture.mustRun(["restore", backup, "--id", "2"]);
     await fixture.up(2).ready();
-    for (const job of jobs) job.write("stray\n");
-    for (const job of jobs) expect((await job.waitForLine(/^exit (\d+)$/))[1]).toBe("8");
+    job.write("stray\n");
+    expect((await job.waitForLine(/^exit (\d+)$/))[1]).toBe("8");
     expect(await fixture.mustRun(["log", "--raw"])).toBe("");
   });
 
@@ -95,7 +89,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     const script = `
     "$0" send --cluster "$1" flag
     RAFT_CLUSTER="$1" "$0" send variable
-    "$0" once job --cluster "$1" -- "$0" send nested`;
+    "$0" lock job --cluster "$1" -- "$0" send nested`;
     await fixture.mustRun(["lock", "vip", "--", "sh", "-ec", script, executable, other.cluster]);
     expect(await other.mustRun(["log", "--raw"])).toBe("flag\nvariable\nnested\n");
   });
@@ -126,28 +120,19 @@ describe("replacing a cluster with a restored or recovered one", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("before\n");
   });
 
-  it("leaves a gap in the log indexes that does not count toward a consumer's lag", async () => {
+  it("leaves a gap in the log indexes, which readers cross", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["send", "one", "two"]);
-    const client = await fixture.client({ timeoutMs: 20_000 });
-    const leaseOptions = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-    const lease = acquiredLease(
-      await client.acquire("mailer", "consumer", { ...leaseOptions, offset: 2 }),
-    );
-    await client.release("mailer", lease.token);
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();
     await fixture.mustRun(["restore", backup, "--id", "2"]);
     await fixture.up(2).ready();
     const index = Number.parseInt(await fixture.mustRun(["send", "three"]));
 
-    // Five entries follow the offset: "two", the lease's acquisition and release, the new leader's
-    // no-op, and "three".
-    expect(await fixture.mustRun(["consume"])).toMatch(/^mailer +- +- +2 +5$/m);
     expect(await fixture.mustRun(["log", "--raw", "-n", "2"])).toBe("two\nthree\n");
     const fresh = await fixture.client({ timeoutMs: 20_000 });
-    for (const from of [1, 6, 7, index - 2]) {
+    for (const from of [1, 4, 5, index - 2]) {
       const pages = await Array.fromAsync(fresh.pages({ from }), ({ next }) => next);
       expect(pages.at(-1)).toBe(index + 1);
     }

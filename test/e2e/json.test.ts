@@ -18,7 +18,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   version: [],
   simulate: [],
   bench: ["--seconds", "0.3"],
-  once: [],
+  lock: [],
   "state-machine": [],
   kv: ["get", "color"],
   key: ["cert", "app", "--key-file", "other.key"],
@@ -26,21 +26,13 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   stop: ["1"],
 };
 
-/**
- * The commands that print the same fields as `raft once`. Only `raft once` is checked, because a
- * finished job has all of those fields.
- */
-const COMMANDS_LIKE_ONCE = ["lock", "consume"];
-
 describe("--json output", () => {
   it("has exactly the fields that the command's --help lists", async () => {
     const fixture = await startCluster(1);
     const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
     const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
-    expect([...Object.keys(ARGS_BY_COMMAND), ...COMMANDS_LIKE_ONCE].toSorted()).toEqual(
-      withJson.toSorted(),
-    );
-    await fixture.mustRun(["once", "a job", "--", "true"]);
+    expect(Object.keys(ARGS_BY_COMMAND).toSorted()).toEqual(withJson.toSorted());
+    await fixture.start(["lock", "a", "--ttl", "600s", "--", "sleep", "600"]).waitForLine(/^Acq/);
     // A rejected `--if-last` reports the last index, which a program needs in order to retry.
     await fixture.mustRun(["send", "first"]);
     const rejected = await fixture.run(["send", "--if-last", "0", "--json", "late"]);

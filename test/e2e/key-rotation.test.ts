@@ -46,10 +46,6 @@ describe("key rotation", () => {
     const withClientKey = { env: { XDG_CONFIG_HOME: join(fixture.directory, "clients") } };
     const [port, nodePort] = await freePorts(2);
     await fixture.bootstrap(1, "--http", String(nodePort));
-    // An entry from `send -` has no newline, and the test sees only complete lines.
-    const consumer = fixture.start(["consume", "consumer", "--", "sh", "-c", "cat; echo"]);
-    // A new consumer starts at the end of the log, so it must exist before the first entry.
-    await consumer.waitForLine(/^Acquired the lock of consumer "consumer"/);
     const follower = fixture.start(["log", "-f", "--raw"], withClientKey);
     const sender = fixture.start(["send", "--timeout", "30s", "-"], withClientKey);
     fixture.start(["http", String(port)], withClientKey);
@@ -64,8 +60,7 @@ describe("key rotation", () => {
         const post = () => fetch(`http://127.0.0.1:${gateway}/log`, request).catch(() => null);
         await until("the gateway appends", async () => (await post())?.ok);
       }
-      for (const reader of [consumer, follower])
-        for (const via of ["send", "http"]) await reader.waitForLine(RegExp(`${phase} by ${via}`));
+      for (const via of ["send", "http"]) await follower.waitForLine(RegExp(`${phase} by ${via}`));
     };
     await expectWorking("no key");
     for (const phase of ["first key", "second key"]) {

@@ -1,4 +1,4 @@
-/** What `raft lock` and `raft consume` do when the cluster stops responding. */
+/** What `raft lock` does when the cluster stops responding. */
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { isAlive } from "../bench/process-use.ts";
@@ -12,12 +12,11 @@ const CTRL_S = "\u0013";
 const IGNORE_SIGTERM_SCRIPT = 'trap "" TERM; echo $$ >>"$0"; exec sleep 600';
 
 describe.skipIf(process.platform !== "linux")(
-  "the watchdog process that supervises a command under raft lock or raft consume",
+  "the watchdog process that supervises a command under raft lock",
   () => {
-    it("kills the command during a cluster outage, even if the terminal or a pipe is blocked", async () => {
+    it("kills the command during a cluster outage, even if the terminal is blocked", async () => {
       const fixture = await startCluster(1);
-      const files = ["stopped", "unread"].map((name) => join(fixture.directory, name));
-      const [stopped = "", unread = ""] = files;
+      const stopped = join(fixture.directory, "stopped");
       const terminal = runInTerminal(fixture, [
         "lock",
         "stopped",
@@ -27,27 +26,12 @@ describe.skipIf(process.platform !== "linux")(
         IGNORE_SIGTERM_SCRIPT,
         stopped,
       ]);
-      // The entry is larger than a pipe's buffer.
-      await fixture.mustRun(["send", "-"], { stdin: "x".repeat(500_000) });
-      fixture.start([
-        "consume",
-        "unread",
-        "--from",
-        "1",
-        "--",
-        "sh",
-        "-c",
-        IGNORE_SIGTERM_SCRIPT,
-        unread,
-      ]);
-      const pids = await Promise.all(
-        files.map((file) => until("the command runs", () => readLines(file)[0])),
-      );
+      const pid = await until("the command runs", () => readLines(stopped)[0]);
 
       terminal.type(CTRL_S);
       await fixture.node(1).pause();
 
-      await until("both commands have been killed", () => !pids.map(Number).some(isAlive));
+      await until("the command has been killed", () => !isAlive(Number(pid)));
     });
 
     it("kills the command during a cluster outage, even if the watchdog itself was sent SIGSTOP", async () => {

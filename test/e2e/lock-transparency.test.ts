@@ -6,7 +6,6 @@ import { constants } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { executable, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
-import { readLines } from "../support/e2e/lock-writer.ts";
 
 const missing = ["bash", "flock", "timeout", "perl"].filter((tool) => Bun.which(tool) === null);
 const isSupported = process.platform === "linux" && missing.length === 0;
@@ -27,7 +26,6 @@ const WRAPPERS = {
   flock: () => ["flock", "--close", join(fixture.directory, `flock-${nextNameId++}`)],
   timeout: () => ["timeout", "--foreground", "600"],
   lock: () => [executable, "lock", `lock-${nextNameId++}`, "--"],
-  once: () => [executable, "once", `once-${nextNameId++}`, "--"],
 };
 type Wrapper = keyof typeof WRAPPERS;
 
@@ -55,11 +53,11 @@ function startScript(wrapper: Wrapper, script: string) {
 }
 
 /**
- * Asserts that a script prints the same output under `raft lock`, `raft once` and each of the
+ * Asserts that a script prints the same output under `raft lock` and each of the
  * reference wrappers. Returns that output.
  */
 async function compare(script: string, references: readonly Wrapper[]): Promise<string> {
-  const wrappers = [...references, "lock", "once"] as const;
+  const wrappers = [...references, "lock"] as const;
   const outputs = await Promise.all(wrappers.map((wrapper) => startScript(wrapper, script).result));
   const [expected = ""] = outputs;
   expect(Object.fromEntries(wrappers.map((wrapper, i) => [wrapper, outputs[i]]))).toEqual(
@@ -68,7 +66,7 @@ async function compare(script: string, references: readonly Wrapper[]): Promise<
   return expected;
 }
 
-describe.skipIf(!isSupported)("a command run by raft lock or raft once", () => {
+describe.skipIf(!isSupported)("a command run by raft lock", () => {
   it.each<[string, string, string | RegExp]>([
     [
       "empty, flag-like and non-UTF-8 arguments",
@@ -263,46 +261,29 @@ describe.skipIf(!isSupported)("job control on a terminal", () => {
   );
 });
 
-describe.skipIf(!isSupported)(
-  "background processes left by a command under raft lock or raft consume",
-  () => {
-    const WAIT_FOR_GO = "until [ -e go ]; do sleep 0.05; done";
+describe.skipIf(!isSupported)("background processes left by a command under raft lock", () => {
+  const WAIT_FOR_GO = "until [ -e go ]; do sleep 0.05; done";
 
-    it("keep the lock held until they exit, if the command itself succeeded", async () => {
-      const cwd = newDirectory();
-      const script = `setsid sh -c '${WAIT_FOR_GO}; touch delivered' &`;
-      const running = fixture.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
-      await running.waitForLine(
-        /^note: the command "sh" has exited, but .* still running \(PID \d+\)$/,
-      );
-      expect((await fixture.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
-      writeFileSync(join(cwd, "go"), "");
-      expect((await running.exited).code).toBe(0);
-      expect(existsSync(join(cwd, "delivered"))).toBe(true);
-    });
+  it("keep the lock held until they exit, if the command itself succeeded", async () => {
+    const cwd = newDirectory();
+    const script = `setsid sh -c '${WAIT_FOR_GO}; touch delivered' &`;
+    const running = fixture.start(["lock", "daemon", "--", "sh", "-c", script], { cwd });
+    await running.waitForLine(
+      /^note: the command "sh" has exited, but .* still running \(PID \d+\)$/,
+    );
+    expect((await fixture.run(["lock", "daemon", "--no-wait", "--", "true"])).code).toBe(124);
+    writeFileSync(join(cwd, "go"), "");
+    expect((await running.exited).code).toBe(0);
+    expect(existsSync(join(cwd, "delivered"))).toBe(true);
+  });
 
-    it("are terminated if raft lock is stopped while it waits for them", async () => {
-      const running = fixture.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
-      const [, pid] = await running.waitForLine(/\(PID (\d+)\)$/);
-      expect(await running.stop()).toBe(0);
-      expect(existsSync(`/proc/${pid}`)).toBe(false);
-    });
-
-    it("finish before raft consume starts the command for the next entry", async () => {
-      const cwd = newDirectory();
-      const { index } = await (await fixture.client()).send(["one", "two"]);
-      const script = `entry=$(cat /dev/stdin); echo "start $entry" >>log
-      { sleep 0.2; echo "deliver $entry" >>log; } &`;
-      const args = ["consume", "mailer", "--from", String(index), "--", "sh", "-c", script];
-      const running = fixture.start(args, { cwd });
-      await until("four lines are written", () => readLines(join(cwd, "log")).length === 4);
-      const log = readFileSync(join(cwd, "log"), "utf8");
-      expect(log).toBe("start one\ndeliver one\nstart two\ndeliver two\n");
-      running.signal("SIGUSR1");
-      expect(await running.stop()).toBe(143);
-    });
-  },
-);
+  it("are terminated if raft lock is stopped while it waits for them", async () => {
+    const running = fixture.start(["lock", "stopped", "--", "sh", "-c", "sleep 600 &"]);
+    const [, pid] = await running.waitForLine(/\(PID (\d+)\)$/);
+    expect(await running.stop()).toBe(0);
+    expect(existsSync(`/proc/${pid}`)).toBe(false);
+  });
+});
 
 describe.skipIf(!isSupported)("killing raft lock with SIGKILL", () => {
   it("also kills the child processes of the command that ran under the lock", async () => {

@@ -1,11 +1,11 @@
 /**
- * Tests `raft lock`, `raft once` and `raft consume` with real processes. Two commands must never
- * run under the same lease at once, even if raft or its watchdog is killed or suspended.
+ * Tests `raft lock` with real processes. Two commands must never run under the same lock at once,
+ * even if raft or its watchdog is killed or suspended.
  */
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
   executable,
@@ -31,10 +31,6 @@ let fixture: ProcessFixture;
 beforeAll(async () => {
   fixture = new ProcessFixture();
   await fixture.bootstrap(1);
-  // Kill a job now, so that the `raft once` test later finds it listed as "no contact".
-  const killed = fixture.start(["once", "killed", "-v", "--", "sleep", "1"]);
-  await killed.waitForLine(/Running the command "sleep"/);
-  await killed.kill();
 });
 afterAll(() => fixture.end());
 
@@ -176,116 +172,6 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
       { env },
     );
     expect(await fixture.mustRun(["log", "--raw", "-n", "1"])).toBe("mine\n");
-  });
-});
-
-/** Returns the example in `text` that starts with `first` and ends at the next empty line. */
-function extractExample(text: string, first: string): string {
-  const example = text.slice(text.indexOf(first)).split("\n\n")[0] ?? "";
-  return example.replaceAll(/^ {4}/gm, "");
-}
-
-describe.skipIf(Bun.which("python3") === null)("the example programs in raft help locks", () => {
-  it("append an entry under a lock, and save a consumed entry to a file", async () => {
-    const manual = await fixture.mustRun(["help", "locks"]);
-    // A crontab looks for commands in /usr/bin and /bin only.
-    expect(manual).not.toMatch(/\* {2}raft /);
-    const bin = join(fixture.directory, "bin");
-    mkdirSync(bin);
-    symlinkSync(executable, join(bin, "raft"));
-    const env = { PATH: `${bin}:${fixture.env["PATH"]}` };
-    const service = extractExample(manual, "import subprocess");
-    const running = fixture.start(["lock", "api", "--", "python3", "-c", service], { env });
-    await running.waitForLine(/^\d+ {2}term \d+, committed in/);
-    await running.kill();
-    // The entry is larger than a pipe's buffer. One consumer reads the entry, and another does not.
-    const entry = "x".repeat(500_000);
-    await fixture.mustRun(["send", "-"], { stdin: entry });
-    const from = String(parseLog(await fixture.mustRun(["log", "--json", "-n", "1"]))[0]?.index);
-    const script = extractExample(manual, "#!/bin/sh");
-    const reader = fixture.start(["consume", "files", "--from", from, "--", "sh", "-c", script], {
-      env,
-    });
-    const file = join(fixture.directory, "entries", from);
-    await until("the entry is saved to a file", () => readLines(file)[0] === entry);
-    const ignoreInput = ["sh", "-c", `echo >${file}-unread`];
-    const nonReader = fixture.start(["consume", "unread", "--from", from, "--", ...ignoreInput]);
-    await until("the consumer has caught up", async () =>
-      /^unread .* 0$/m.test(await fixture.mustRun(["consume"])),
-    );
-    await Promise.all([reader.kill(), nonReader.kill()]);
-  });
-});
-
-describe.skipIf(process.platform === "win32")("raft once", () => {
-  it("runs a job only once, even if several clients start it at the same time", async () => {
-    const file = join(fixture.directory, "once");
-    const job = ["once", "backup 1", "--", "sh", "-c", 'echo ran >>"$0"; exit 3', file];
-    const results = await Promise.all([fixture.run(job), fixture.run(job), fixture.run(job)]);
-    expect(results.map(({ code }) => code).toSorted((a, b) => (a ?? 9) - (b ?? 9))).toEqual([
-      0, 0, 3,
-    ]);
-    expect(readLines(file)).toEqual(["ran"]);
-    expect(await fixture.run(["once", "--", "sh", "x"])).toMatchObject({ code: 2 });
-    const { stdout, stderr } = await until("the list reports a job without contact", async () => {
-      const listed = await fixture.run(["once"]);
-      return listed.stdout.includes("no contact") && listed;
-    });
-    expect(stdout).toMatch(/^KEY .*\nkilled .* - +no contact since .*\nbackup 1 +ana@.* +3\n$/);
-    expect(stderr).toMatch(
-      /^note: a job marked "no contact" .* different name.* once KEY --delete/s,
-    );
-    const deleteLease = (command: string, key: string) => fixture.run([command, key, "--delete"]);
-    const running = ["once", "itself", "--", executable, "once", "itself", "--delete"];
-    expect(await fixture.run(running)).toMatchObject({ code: 8 });
-    expect(await deleteLease("once", "backup 1")).toMatchObject({ code: 8 });
-    expect(await deleteLease("consume", "killed")).toMatchObject({ code: 8 });
-    expect(await deleteLease("once", "killed")).toMatchObject({ code: 0 });
-    expect(await fixture.mustRun(["once", "killed", "--", "echo", "again"])).toBe("again\n");
-  });
-});
-
-describe.skipIf(process.platform !== "linux")("raft consume", () => {
-  it("runs a command for every log entry in order, and resumes at the saved offset after being killed", async () => {
-    const entries = Array.from({ length: 6 }, (_, i) => `entry ${i + 1}`);
-    const file = join(fixture.directory, "each");
-    const appendEntry = 'echo "$RAFT_INDEX $(cat)" >>"$0"';
-    const consume = ["consume", "list", "--from", "1", "--", "sh", "-c", appendEntry, file];
-    await fixture.mustRun(["send", ...entries.slice(0, 3)]);
-    const first = fixture.start(consume);
-    await until("three entries are processed", () => readLines(file).at(-1)?.endsWith("entry 3"));
-    await first.kill();
-    await fixture.mustRun(["send", ...entries.slice(3)]);
-    const second = fixture.start(consume);
-    await until("all entries are processed", () => readLines(file).at(-1)?.endsWith("entry 6"));
-    // Remove duplicates, because an entry is delivered again if its command was killed.
-    const done = [...new Set(readLines(file).filter((line) => line.includes("entry ")))];
-    const order = done.map((line) => Number(line.split(" ")[0]));
-    expect(order).toEqual(order.toSorted((a, b) => a - b));
-    expect(done.map((line) => line.slice(line.indexOf("entry")))).toEqual(entries);
-    await until("the consumer has caught up", async () =>
-      /^list .* 0$/m.test(await fixture.mustRun(["consume"])),
-    );
-    await expectFailure(
-      fixture,
-      ["consume", "list", "--from", "9999"],
-      8,
-      /cannot continue at index 9999/,
-    );
-    const { stderr } = await fixture.run(["consume", "list", "--from", "2"]);
-    expect(stderr).toMatch(/^Consumer "list" will continue at index \d{2,}\.\n$/);
-    const { leases } = JSON.parse(await fixture.mustRun(["consume", "--json"])) as {
-      leases: object[];
-    };
-    const consumer = { name: "list", kind: "consumer", offset: expect.any(Number) };
-    expect(leases).toContainEqual(expect.objectContaining(consumer));
-    await expectFailure(
-      fixture,
-      ["consume", "lsit", "--from", "3"],
-      8,
-      /no consumer named "lsit"\n.*"list"/,
-    );
-    expect(await second.stop()).toBe(143);
   });
 });
 

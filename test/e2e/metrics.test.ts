@@ -50,23 +50,6 @@ async function waitForMetrics(id: number, values: Record<string, number>): Promi
 }
 
 describe("the metrics of a healthy cluster", () => {
-  it("report the lag of a consumer on every node, until the consumer is deleted", async () => {
-    const client = await fixture.client({ timeoutMs: 30_000 });
-    const series = 'raft_consumer_lag_entries{consumer="mail \\"x\\""}';
-    const { index } = await client.send("first");
-    const consume = ["consume", 'mail "x"'];
-    const consumer = fixture.start([...consume, "--from", String(index), "--", "echo", "handled"]);
-    await consumer.waitForLine(/^handled$/);
-    await waitForMetrics(1, { [series]: 0 });
-    await consumer.stop();
-    const last = await client.send("unread");
-    const lag = last.index - (await client.lease('mail "x"'))!.offset!;
-    expect(lag).toBeGreaterThan(0);
-    for (const id of fixture.ids) await waitForMetrics(id, { [series]: lag });
-    await fixture.mustRun([...consume, "--delete"]);
-    await until("the series is gone", async () => !(series in (await scrape(1))));
-  });
-
   it("report the age of the last backup on every node, as raft status does", async () => {
     const backUp = () => fixture.mustRun(["backup", join(fixture.directory, "backup")]);
     const ageOn = async (id: number) => (await scrape(id))["raft_backup_age_seconds"];
@@ -121,18 +104,16 @@ describe("the metrics of a healthy cluster", () => {
     onTestFinished(async () => {
       await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
     });
-    const consumer = fixture.start(["consume", "audit", "--", "true"]);
-    const text = await until("the leader reports a consumer and a request", async () => {
+    const text = await until("the leader reports a request", async () => {
       // Only the leader reports lags, and only the node that has served the put reports requests.
       const texts = await Promise.all(fixture.ids.map(scrapeText));
       const position = texts.findIndex((scraped) => scraped.includes("raft_store_requests_total"));
       if (position === -1) return false;
       const scraped = texts[position]!;
-      if (scraped.includes("follower=")) return scraped.includes('consumer="audit"') && scraped;
+      if (scraped.includes("follower=")) return scraped;
       await fixture.run(["transfer-leader", String(fixture.ids[position])]);
       return false;
     });
-    await consumer.stop();
     const exported = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \1 (\w+)\n\w+(\{.*\})?/gm)];
     // Only a port with an operator's certificates has this metric, so tls.test.ts checks it.
     const tlsMetric = "raft_tls_certificate_expiry_timestamp_seconds";

@@ -1,40 +1,25 @@
-/** Replaces the executable under a running consumer, which then needs a new watchdog. */
+/** Replaces the executable under `raft lock --restart`, which then needs a new watchdog. */
 
 import { spawnSync } from "node:child_process";
-import { copyFileSync, existsSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { copyFileSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
-/**
- * Runs a consumer from a copy of the executable. After one entry, replaces the copy, kills the
- * watchdog and appends the entry "second".
- */
-async function replaceUnderConsumer(replacement: string) {
-  const fixture = await startCluster(1);
-  const client = await fixture.client({ timeoutMs: 30_000 });
-  const program = join(fixture.directory, "raft");
-  copyFileSync(executable, program);
-  const { index } = await client.send("first");
-  const command = ["sh", "-c", 'echo "$(cat) $PPID"'];
-  const args = ["consume", "mailer", "--from", String(index), "--ttl", "600s", "--", ...command];
-  const consumer = fixture.start(args, { program });
-  const [, watchdog] = await consumer.waitForLine(/^first (\d+)$/);
-  const readOffset = async () => (await client.lease("mailer"))?.offset ?? 0;
-  await until("the offset is saved", async () => (await readOffset()) >= index);
-
-  rmSync(program);
-  symlinkSync(replacement, program);
-  process.kill(Number(watchdog), "SIGKILL");
-  await until("the watchdog is reaped", () => !existsSync(`/proc/${watchdog}`));
-  await client.send("second");
-  return consumer;
-}
-
 describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
   it("is its parent's build although the executable was replaced", async () => {
-    const consumer = await replaceUnderConsumer("/bin/false");
-    const [, watchdog] = await consumer.waitForLine(/^second (\d+)$/);
+    const fixture = await startCluster(1);
+    const program = join(fixture.directory, "raft");
+    copyFileSync(executable, program);
+    const command = ["sh", "-c", "echo $PPID; exec sleep 600"];
+    const args = ["lock", "api", "--restart", "--ttl", "600s", "--", ...command];
+    const holder = fixture.start(args, { program });
+    const first = await until("the command runs", () => holder.stdoutLines[0]);
+
+    rmSync(program);
+    symlinkSync("/bin/false", program);
+    process.kill(Number(first), "SIGKILL");
+    const watchdog = await until("the command runs again", () => holder.stdoutLines[1]);
     expect(readFileSync(`/proc/${watchdog}/comm`, "utf8")).toBe("lock-watchdog\n");
   });
 

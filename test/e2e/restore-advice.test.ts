@@ -2,11 +2,8 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
-
-const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
 
 /** Starts a cluster whose commands have a timeout that a busy machine can meet. */
 async function startClusterWithLongTimeout(size: number): Promise<ProcessFixture> {
@@ -75,14 +72,9 @@ describe("a cluster restored from a backup", () => {
     await fixture.runUntil(["status", "--check"], 0);
   });
 
-  it("excludes gaps in the log indexes from its counts of corrupt entries and consumer lag", async () => {
+  it("excludes gaps in the log indexes from its counts of corrupt entries", async () => {
     const fixture = await startClusterWithLongTimeout(1);
     const [first, second] = [join(fixture.directory, "first"), join(fixture.directory, "second")];
-    const client = await fixture.client({ timeoutMs: 20_000 });
-    await client.release(
-      "slow",
-      acquiredLease(await client.acquire("slow", "consumer", HOLDER)).token,
-    );
     await fixture.mustRun(["send", "before the gap"]);
     await fixture.mustRun(["backup", first]);
     await fixture.node(1).stop();
@@ -105,13 +97,6 @@ describe("a cluster restored from a backup", () => {
       .waitForLine(/(\d+) entr\w+ on the disk of .* corrupt/);
     expect(Number(count)).toBeLessThan(20);
     await fixture.node(3).stop();
-
-    // Delete the backup file that contains the index gap. The consumer's offset is before the gap.
-    rmSync(join(second, fileName(1)));
-    await fixture.mustRun(["restore", second, "--id", "4"]);
-    await fixture.up(4).ready();
-    // The lag consists of the report of the first backup, "one" and "two".
-    expect(await fixture.mustRun(["consume"])).toMatch(/^slow .* 3$/m);
   });
 });
 
@@ -181,23 +166,5 @@ describe("raft restore of a corrupt backup", () => {
       corrupt(file(1), "alpha");
     });
     expect(onlyFile.restored).toEqual([]);
-  });
-});
-
-describe("raft trim", () => {
-  it("warns about consumers that have not yet processed the entries to be deleted", async () => {
-    const fixture = await startClusterWithLongTimeout(1);
-    const client = await fixture.client({ timeoutMs: 20_000 });
-    await client.acquire("slow", "consumer", HOLDER);
-    const { token } = acquiredLease(await client.acquire("fast", "consumer", HOLDER));
-    await client.saveOffset("fast", token, (await client.send("deleted")).index);
-    const { index } = await client.send("kept");
-    const prompt = await expectFailure(
-      fixture,
-      ["trim", "--before", `${index}`],
-      2,
-      /consumer "slow" /,
-    );
-    expect(prompt).not.toContain("fast");
   });
 });

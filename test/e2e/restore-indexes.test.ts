@@ -2,7 +2,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 
@@ -28,13 +28,11 @@ async function restoreAs(
 }
 
 /** Returns a new revision and a new fencing token. */
-async function issueNumbers(fixture: ProcessFixture, round: number) {
+async function issueNumbers(fixture: ProcessFixture) {
   const put = await fixture.mustRun(["kv", "put", "k", "v", "--json"]);
   const { revision } = JSON.parse(put) as { revision: number };
-  // Use a run-once job, because a lock is granted only one TTL after the restore.
-  await fixture.mustRun(["once", `job-${round}`, "--", "true"]);
-  const entries = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
-  return { revision, token: entries.findLast(({ kind }) => kind === "acquire")!.index };
+  const token = await fixture.mustRun(["lock", "a", "--", "printenv", "RAFT_LOCK_TOKEN"]);
+  return { revision, token: Number(token) };
 }
 
 describe("a restored cluster", () => {
@@ -42,12 +40,12 @@ describe("a restored cluster", () => {
     const { fixture, backup } = await startSingleNode();
     const withoutStore = `${backup}-without-store`;
     await fixture.mustRun(["backup", withoutStore]);
-    let previous = await issueNumbers(fixture, 1);
+    let previous = await issueNumbers(fixture);
     await fixture.mustRun(["backup", backup]);
     const sources = [backup, backup, fixture.dataDirOf(2), withoutStore];
     for (const [position, source] of sources.entries()) {
       await restoreAs(fixture, position + 2, source);
-      const next = await issueNumbers(fixture, position + 2);
+      const next = await issueNumbers(fixture);
       expect.soft(next.revision, source).toBeGreaterThan(previous.revision);
       expect.soft(next.revision, source).toBeLessThan(1e14);
       expect.soft(next.token, source).toBeGreaterThan(previous.token);
@@ -68,7 +66,7 @@ if (!hasLua) console.warn("skipped: the Lua client (luajit or lua-cjson is not i
 describe.skipIf(!hasLua)("a Lua client of a restored cluster", () => {
   it("watches from exactly the next revision", async () => {
     const fixture = createFixture();
-    const server = (await startEtcdCluster(fixture, 1)).server(1);
+    const server = (await startEtcdCluster(fixture)).server(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();

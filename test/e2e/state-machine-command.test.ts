@@ -50,18 +50,6 @@ describe("trimming a log with a state machine", () => {
     );
     expect(unconfirmed.stderr).not.toContain("all log entries before");
   });
-
-  it("lets a stopped consumer continue after the commands that followed its offset", async () => {
-    const { fixture, client } = await setUp();
-    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 30_000 };
-    await client.acquire("mailer", "consumer", holder);
-    await client.release("mailer", (await client.lease("mailer"))!.token);
-    await createWithSnapshot(client, "bank");
-    const { oldestStateMachine } = await client.retention();
-    await fixture.mustRun(["trim", "--before", `${oldestStateMachine!.firstIndex}`]);
-    await client.send("new entry\n");
-    await fixture.start(["consume", "mailer", "--", "cat"]).waitForLine(/new entry/);
-  });
 });
 
 describe("raft state-machine list", () => {
@@ -179,21 +167,11 @@ describe("raft state-machine delete", () => {
 });
 
 describe("the records of state machines", () => {
-  it("are hidden from raft log, raft consume, --if-last, entry() and HTTP", async () => {
+  it("are hidden from raft log, --if-last, entry() and HTTP", async () => {
     const { fixture, client } = await setUp();
     const first = await client.send("first");
     const { api: gateway } = await startGateway(fixture);
     const follower = fixture.start(["log", "--follow", "--raw"]);
-    const consumer = fixture.start([
-      "consume",
-      "reader",
-      "--from",
-      "1",
-      "--",
-      "sh",
-      "-c",
-      "cat; echo",
-    ]);
     const longPoll = gateway.fetch(`/log?from=${first.index + 1}&wait=30s`);
     const { id } = await createWithSnapshot(client, "bank");
     await client.deleteStateMachine("bank");
@@ -204,10 +182,8 @@ describe("the records of state machines", () => {
     expect(texts(await fixture.mustRun(["log", "--json"]))).toEqual(["first", "second"]);
     expect(texts(await (await gateway.fetch("/log")).text())).toEqual(["first", "second"]);
     expect(texts(await (await longPoll).text())).toEqual(["second"]);
-    for (const reader of [follower, consumer]) {
-      await reader.waitForLine(/^second$/);
-      expect(reader.stdoutLines).toEqual(["first", "second"]);
-    }
+    await follower.waitForLine(/^second$/);
+    expect(follower.stdoutLines).toEqual(["first", "second"]);
     for await (const { index, kind } of client.log({ from: id, all: true })) {
       if (kind === "entry") continue;
       expect(await client.entry(index)).toBeNull();

@@ -18,8 +18,6 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["up --id 1 --heartbeat 60ms", "--heartbeat-interval"],
   ["up --id 1 --unit", "--print-systemd-unit"],
   ["recover --damaged", "--discard-corrupt"],
-  ["consume mailer --forget", "--delete"],
-  ["once job --forget", "--delete"],
   ["bench --size 1024", "--entry-size"],
   // Names from etcdctl, Consul, Docker, Kafka and systemd.
   ["start", "raft up --id N"],

@@ -383,37 +383,6 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/unit/supervisor/lock.test.ts"],
   },
   {
-    name: "run-once-job-released",
-    description: "A run-once job is released like a lock, although its key must stay taken.",
-    file: "src/supervisor/held-lease.ts",
-    find: 'if (this.#isLost || kind === "once") return;',
-    replace: "if (this.#isLost) return;",
-    extraEdits: [
-      {
-        file: "src/supervisor/held-lease.ts",
-        find: "{ name, kind, token }",
-        replace: "{ name, token }",
-      },
-    ],
-    detectedBy: ["test/unit/supervisor/once.test.ts"],
-  },
-  {
-    name: "consumer-skips-unfinished-entry",
-    description: "A consumer counts an entry as processed although its command was stopped early.",
-    file: "src/supervisor/consumer.ts",
-    find: "if (this.#stopping.aborted || isLost) return false;",
-    replace: "if (isLost) return false;",
-    detectedBy: ["test/unit/supervisor/consumer.test.ts"],
-  },
-  {
-    name: "consumer-trusts-failed-save",
-    description: "A consumer treats its offset as saved although the request has failed.",
-    file: "src/supervisor/consumer.ts",
-    find: ".then(() => this.#tracker.markSaved(offset))",
-    replace: ".finally(() => this.#tracker.markSaved(offset))",
-    detectedBy: ["test/unit/supervisor/consumer.test.ts"],
-  },
-  {
     name: "http-proxy-counts-as-local",
     description: "A gateway without a token serves remote clients through a local reverse proxy.",
     file: "src/service/access.ts",

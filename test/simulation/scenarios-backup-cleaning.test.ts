@@ -154,12 +154,10 @@ describe("a scheduled backup", () => {
   it.each([
     ["in a segment", async () => {}],
     ["among the copies", (fixture: CleaningFixture) => fixture.churn()],
-  ])("continues, like a consumer, after a trim up to a new entry %s", async (_, work) => {
+  ])("continues after a trim up to a new entry %s", async (_, work) => {
     const { fixture, disk, backUp, send } = await setUp();
     const { client } = fixture;
-    const { index: offset } = await send("saved");
-    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
-    await fixture.wait(client.acquire("mailer", "consumer", { ...holder, offset }));
+    await send("saved");
     await backUp();
     await fixture.write(1);
     const { index } = await send("new");
@@ -168,14 +166,12 @@ describe("a scheduled backup", () => {
     await fixture.wait(client.trim(index));
     expect((await backUp()).type).toBe("copied");
     expect((await offlineEntries(OfflineLog.open(disk)!)).length).toBe(2);
-    expect(await fixture.wait(client.leases())).toMatchObject([{ offset: index - 1 }]);
     const { index: missed } = await send("missed");
     await send("newer");
     await fixture.write(1);
     await work(fixture);
     await fixture.wait(client.trim(missed + 1));
     await expect(backUp()).rejects.toMatchObject({ code: "TRIMMED" });
-    expect(await fixture.wait(client.leases())).toMatchObject([{ offset: index - 1 }]);
   });
 
   it("keeps a complete state and all its user entries, wherever a power cut hits a run", async () => {

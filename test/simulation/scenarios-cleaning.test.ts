@@ -68,21 +68,6 @@ describe("a cleaning", () => {
     for (const entry of entries) expect((await fixture.wait(follower.next())).value).toEqual(entry);
   });
 
-  it("lets a stopped consumer continue at its saved offset", async () => {
-    const fixture = await CleaningFixture.start();
-    const { client } = fixture;
-    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
-    const acquisition = await fixture.wait(client.acquire("mailer", "consumer", holder));
-    if (!acquisition.acquired) throw new Error("the consumer is in use");
-    const { token, offset } = acquisition.lease;
-    await fixture.wait(client.release("mailer", token));
-    const entries = await sendEntries(fixture, 2);
-    await fixture.churn();
-    await fixture.churn();
-    expect(await fixture.wait(client.lease("mailer"))).toMatchObject({ offset });
-    expect(await fixture.read({ from: offset! + 1 })).toEqual(entries);
-  });
-
   it.each([
     [1, 0],
     [2, 0],

@@ -79,22 +79,6 @@ describe("retention by age", () => {
     expect(fixture.replica(fixture.leader()!.id).log.firstReadableIndex).toBe(last + 1);
     expect(await read()).toEqual(["new"]);
   });
-
-  it("does not trim past the position of an up-to-date consumer, even after all entries expire", async () => {
-    const { fixture, client, runForMs, read } = await startCluster();
-    await fixture.waitFor("a policy", client.setRetention(POLICY));
-    const offset = await fixture.send(client, "processed");
-    const options = {
-      holderId: "1".repeat(32),
-      userHost: "ann@lab",
-      ttlMs: 60_000,
-      offset,
-    };
-    await fixture.waitFor("a consumer", client.acquire("consumer", "consumer", options));
-    await runForMs(2.5 * AGE_MS);
-    expect(await read()).toEqual([]);
-    expect(fixture.replica(1).log.firstReadableIndex).toBe(offset + 1);
-  });
 });
 
 describe("AgeLimitSearches (finds the oldest unexpired entry)", () => {

@@ -1,4 +1,4 @@
-/** Tests how state machines affect trimming, full disks and consumers in a simulated cluster. */
+/** Tests how state machines affect trimming and full disks in a simulated cluster. */
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
@@ -126,9 +126,7 @@ describe("the default size limit", () => {
 
   it("is 256 MB on a large disk, and is replaced only by the size limit of a policy", async () => {
     await startCluster();
-    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
     await wait(client.send("keep me"));
-    await wait(client.acquire("mailer", "consumer", holder));
     await wait(client.setRetention({ bytes: null, ageMs: 1e9 }));
     expect((await retention()).defaultLimitBytes).toBe(256e6);
     await setLimit(1e9);
@@ -222,64 +220,5 @@ describe("disks that fill up despite a policy, because no replica runs", () => {
     await wait((await replicate()).close());
     await runSeconds(3);
     await fixture.send(client, "there is space again");
-  });
-});
-
-describe("a stopped consumer", () => {
-  /** Creates a consumer that has processed the log up to its current end, and stops it. */
-  async function createConsumer(name: string): Promise<number> {
-    const holder = { holderId: "1".repeat(32), userHost: "ana@lab", ttlMs: 5_000 };
-    const acquisition = await wait(client.acquire(name, "consumer", holder));
-    if (!acquisition.acquired) throw new Error("the consumer is in use");
-    await wait(client.release(name, acquisition.lease.token));
-    return acquisition.lease.offset!;
-  }
-  const offsetOf = async (name: string) => (await wait(client.lease(name)))!.offset!;
-
-  it.each([
-    ["size", { bytes: 1, ageMs: null }],
-    ["age", { bytes: null, ageMs: 1 }],
-  ])(
-    "is moved over commands that are trimmed by %s, but not over a user entry",
-    async (_, policy) => {
-      await startCluster();
-      const replica = await replicate();
-      const behind = await createConsumer("behind");
-      await fixture.send(client, "missed by one consumer");
-      const current = await createConsumer("current");
-      await proposeMany(replica, 20);
-      await wait(replica.snapshot());
-      await runSeconds(1);
-      const firstIndex = await wait(client.setRetention(policy));
-      expect(firstIndex).toBeGreaterThan(current + 10);
-      expect([await offsetOf("behind"), await offsetOf("current")]).toEqual([
-        behind,
-        firstIndex - 1,
-      ]);
-    },
-  );
-
-  it("can continue if a user entry arrives just after the snapshot at which the trim stops", async () => {
-    await startCluster();
-    const replica = await replicate();
-    await createConsumer("mailer");
-    await proposeMany(replica, 20);
-    await wait(replica.propose({ size: 1 }));
-    await wait(replica.snapshot());
-    const unprocessed = await fixture.send(client, "new");
-    await proposeMany(replica, 10);
-    const firstIndex = await setLimit(1);
-    expect(firstIndex).toBeGreaterThan(10);
-    expect(firstIndex).toBeLessThan(unprocessed);
-    expect(await offsetOf("mailer")).toBe(firstIndex - 1);
-  });
-
-  it("cannot have its offset saved with the token of its last holder", async () => {
-    await startCluster();
-    const offset = await createConsumer("mailer");
-    const { token } = (await wait(client.lease("mailer")))!;
-    const saved = wait(client.saveOffset("mailer", token, offset + 1));
-    await expect(saved).rejects.toMatchObject({ code: "LEASE_LOST" });
-    expect(await offsetOf("mailer")).toBe(offset);
   });
 });

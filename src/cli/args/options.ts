@@ -286,17 +286,16 @@ export const FLAGS = {
     "For put and delete: change the key only if it was last written at this revision",
     "none",
   ),
-  // Options of `raft lock`, `raft once` and `raft consume`.
+  // Options of `raft lock`.
   ttl: valueFlag(
     "TIME",
-    `Time to live of the lease, from ${formatDurationArgument(DEFAULT_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lease for this long, another client can take over`,
+    `Time to live of the lock, from ${formatDurationArgument(DEFAULT_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lock for this long, another client can take over`,
     formatDurationArgument(DEFAULT_TTL_MS),
   ),
   "no-wait": booleanFlag("Exit with code 124 instead of waiting if another client holds the lock"),
   restart: booleanFlag(
     "If the lock is lost, wait to acquire it again and then restart the command",
   ),
-  delete: booleanFlag("Delete the consumer NAME and its saved offset. Stop the consumer first"),
   // Options of `raft status`, `leader`, `stop`, `members`, `recover` and `key`.
   watch: booleanFlag("Refresh the status every second until you press Ctrl-C", "w"),
   check: booleanFlag("Exit with code 6 if the cluster is degraded, or 4 if it has no leader"),

@@ -60,8 +60,6 @@ export const COMMAND_GUESSES: Guesses = {
   recover: "force-new-cluster, up --force-new-cluster",
   "wipe ID": "reset, clean, clear, destroy, erase, rm",
   "lock NAME -- COMMAND": "locks, lease, elect, mutex, flock, exec, run",
-  "once KEY -- COMMAND": "job, jobs, cron",
-  "consume NAME -- COMMAND": "consumer, consumers, consumer-groups, subscribe, sub",
   "state-machine list":
     "state-machines, statemachine, statemachines, sm, fsm, replicas, state-machine ls, state-machine show",
   "state-machine delete NAME":
@@ -85,7 +83,6 @@ export const OPTION_GUESSES: Guesses = {
   "heartbeat-interval": "heartbeat",
   "print-systemd-unit": "unit, systemd, service",
   "discard-corrupt": "damaged, corrupt",
-  delete: "forget, remove, rm",
   "entry-size": "size, val-size, record-size",
   before: "from, to, index",
   id: "name, node, node-id",

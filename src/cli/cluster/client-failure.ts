@@ -81,7 +81,7 @@ export function explainClientError(
   const lines = [text];
   if (isClusterReplaced(error) && inheritedClusterId(cluster, context.machine.environment))
     lines.push(
-      "This command inherited the old cluster ID from an enclosing 'raft lock', 'raft once' or 'raft consume', through RAFT_CLUSTER_ID. Restart that outer command.",
+      "This command inherited the old cluster ID from an enclosing 'raft lock', through RAFT_CLUSTER_ID. Restart that outer command.",
     );
   if (error.isRetryable) {
     const isLeaderless = error.code === "NO_LEADER" || error.code === "NOT_BOOTSTRAPPED";

@@ -1,7 +1,6 @@
 /**
- * Passes a cluster's identity from `raft lock`, `once` and `consume` to the raft commands that
- * their command runs. Those are new clients, which would otherwise use whichever cluster has the
- * name when they start.
+ * Passes a cluster's identity from `raft lock` to the raft commands that its command runs. Those
+ * are new clients, which would otherwise use whichever cluster has the name when they start.
  *
  * The variable holds the name as well as the ID, because a script may set RAFT_CLUSTER to address
  * another cluster.

@@ -5,10 +5,9 @@ import type { RaftClient } from "../../client/client.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
 import type { LogOptions } from "../../client/options.ts";
 import type { RetentionInfo } from "../../client/types.ts";
-import { labeled } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
-import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
+import { formatErrorSummary } from "../output/client-errors.ts";
 import {
   type RetainedLog,
   type DatedEntry,
@@ -26,7 +25,7 @@ import {
  * @returns False if the user has declined.
  */
 export async function confirmTrim(
-  client: Pick<RaftClient, "log" | "leases">,
+  client: Pick<RaftClient, "log">,
   current: RetentionInfo,
   firstIndex: LogIndex,
   isConfirmed: boolean,
@@ -46,9 +45,9 @@ export async function confirmTrim(
   return confirmAction("Continue?", "Nothing was changed.", context);
 }
 
-/** Shows which user entries a trim before `firstIndex` deletes, and which consumers need them. */
+/** Shows which user entries a trim before `firstIndex` deletes. */
 async function announceDeletion(
-  client: Pick<RaftClient, "log" | "leases">,
+  client: Pick<RaftClient, "log">,
   oldest: DatedEntry,
   firstIndex: LogIndex,
   context: CommandContext,
@@ -58,31 +57,6 @@ async function announceDeletion(
   context.terminal.printMessage(
     `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
   );
-  for (const warning of await consumerWarnings(client, newest.index))
-    context.terminal.printMessage(labeled("warning", warning));
-}
-
-/** Returns a warning for each consumer that has not processed the entries up to `lastDeleted`. */
-async function consumerWarnings(
-  client: Pick<RaftClient, "leases">,
-  lastDeleted: LogIndex,
-): Promise<readonly string[]> {
-  try {
-    const consumers = await client.leases("consumer");
-    return consumers
-      .filter(({ offset: position }) => (position ?? 0) < lastDeleted)
-      .map(
-        ({ name, offset: position }) =>
-          `consumer "${name}" has only processed the log up to index ${position ?? 0}, so entries that it still needs would be deleted`,
-      );
-  } catch (error) {
-    // Only warn, because trimming is the remedy for a full disk and for corruption, and must remain
-    // possible when other requests fail.
-    if (!(error instanceof RaftError)) throw error;
-    return [
-      `cannot check whether all consumers have processed the entries to be deleted: ${formatClientError(error)}`,
-    ];
-  }
 }
 
 /** Returns the first user entry at or after `from`, or null if there is none. A corrupt entry is

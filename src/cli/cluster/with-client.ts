@@ -79,7 +79,7 @@ interface WithClientOptions {
   readonly reportsLongWait?: boolean;
   /**
    * The ID of the only cluster that the client may use. The default is the cluster of an enclosing
-   * `raft lock`, `once` or `consume`, or else the first cluster that responds.
+   * `raft lock`, or else the first cluster that responds.
    */
   readonly clusterId?: string | undefined;
 }

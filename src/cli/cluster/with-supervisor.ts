@@ -1,4 +1,4 @@
-/** Connects `raft lock`, `raft once` and `raft consume` to the supervisor and to a client. */
+/** Connects `raft lock` to the supervisor and to a client. */
 
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { OFF } from "../../lookup/variables.ts";
@@ -25,7 +25,7 @@ import {
 import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
 import { type CommandClient, withClient } from "./with-client.ts";
 
-/** The user's program, and the name of the lock, run-once job or consumer under which it runs. */
+/** The user's program, and the name of the lock under which it runs. */
 export interface SupervisedProgram extends Program {
   readonly name: string;
 }
@@ -51,12 +51,8 @@ export async function withSupervisor(
   // A stopped or unread terminal must not keep this process from renewing the lease.
   const outputStarted = terminal.neverBlock();
   const peers = args.isOff("peers") ? OFF : args.text("peers");
-  // cron mails all output, so `raft once` reports progress only to a terminal.
-  const isQuiet =
-    !program.isBoundToLease && !terminal.stderrIsTerminal && !args.isEnabled("verbose");
-  const printProgress = isQuiet ? () => {} : (line: string) => terminal.printMessage(line);
   const supervise = async (commandClient: CommandClient): Promise<number> => {
-    const { client, cluster, suggestions } = commandClient;
+    const { client, cluster } = commandClient;
     if (inheritedLock(cluster, machine.environment) === program.name)
       throw new CommandError(
         `cannot acquire "${program.name}": this command was started by another raft command that already holds that lock\nWaiting for the lock would cause a deadlock. Use a different name for the inner command.`,
@@ -83,12 +79,12 @@ export async function withSupervisor(
           if (!isDuplicate(signal.number)) handler(signal);
         });
       },
-      onEvent: (event) => printProgress(formatLeaseEvent(event, file, suggestions)),
-      onUnavailable: isQuiet ? () => {} : createAvailabilityReporter(commandClient, context),
+      onEvent: (event) => terminal.printMessage(formatLeaseEvent(event, file)),
+      onUnavailable: createAvailabilityReporter(commandClient, context),
     });
     // Otherwise, the program's output would overtake the message that announces the program.
     await outputStarted;
-    return reportOutcome(await task(supervisor), file, suggestions, printProgress);
+    return reportOutcome(await task(supervisor), file);
   };
   try {
     return await withClient(args, context, supervise, { reportsLongWait: false });

@@ -101,7 +101,7 @@ export const sendCommand: RaftCommand = {
 
 /**
  * Returns a client whose appends succeed only while a lock is held, if this command runs inside
- * `raft lock` or `raft consume`. A lock of a different cluster is ignored.
+ * `raft lock`. A lock of a different cluster is ignored.
  */
 function bindToLock(commandClient: CommandClient, { environment }: HostEnvironment): SenderClient {
   const name = inheritedLock(commandClient.cluster, environment);
@@ -114,7 +114,7 @@ function bindToLock(commandClient: CommandClient, { environment }: HostEnvironme
   const send: SenderClient["client"]["send"] = (entries, options) =>
     commandClient.client.send(entries, { ...options, lock }).catch((error: unknown) => {
       if (!isRaftError(error, "LEASE_LOST")) throw error;
-      const explanation = `This command was started under lock "${name}" by 'raft lock' or 'raft consume', so it can append only while that lock is held.`;
+      const explanation = `This command was started under lock "${name}" by 'raft lock', so it can append only while that lock is held.`;
       throw new RaftError(error.code, `${error.summary}\n${explanation}`, { advice: error.advice });
     });
   return { ...commandClient, client: { send } };

@@ -16,7 +16,7 @@ import {
 export const trimCommand: RaftCommand = {
   name: "trim",
   notes: [
-    "The command asks for confirmation, and warns if a consumer has not processed the entries. The index must be committed. Entries after the latest snapshot of the key-value store or a state machine cannot be trimmed.",
+    "The command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store or a state machine cannot be trimmed.",
     TRIMMED_ENTRIES_NOTE,
     "To trim automatically, use `raft retention`.",
   ],

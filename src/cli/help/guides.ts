@@ -78,7 +78,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "locks",
-    description: "Locks, leader election, run-once jobs and consumers",
+    description: "Locks, fencing tokens and leader election",
     load: () => import("../../docs/locks.md", { with: { type: "text" } }),
   },
   {

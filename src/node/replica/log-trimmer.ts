@@ -18,7 +18,6 @@
 
 import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
-import { encode } from "../../base/schema.ts";
 import type { RetentionPolicy, LogIndex, MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import {
@@ -26,7 +25,6 @@ import {
   type RetainingStateMachine,
 } from "../../diagnostics/request-failures.ts";
 import { encodeRetention, encodeTrim } from "../../protocol/control-command.ts";
-import { leaseChange } from "../../protocol/leases.ts";
 import { RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
 import type { RetentionRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
@@ -41,18 +39,11 @@ import type { LogStore } from "../../storage/log/store.ts";
 import type { ClosedSegment } from "../../storage/types.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import { AgeLimitSearches } from "./age-limit-search.ts";
-import {
-  hasConsumerBacklog,
-  lastClientIndexNear,
-  offsetsToAdvance,
-  retainForConsumers,
-} from "./idle-consumers.ts";
 import { type PendingResponse, immediateRejection } from "./internal-entries.ts";
 import { LogCleaner, type LogCleanerDependencies } from "./log-cleaner.ts";
 import { retainedBytesOf } from "./state-machine-manager.ts";
 import {
   defaultLimitBytes,
-  hasHadStateMachine,
   isCleaningUrgent,
   isSnapshotOverdue,
   isWorthCleaning,
@@ -62,7 +53,7 @@ import {
   snapshotHeadroomBytes,
   wouldSnapshotsShrinkLog,
 } from "./state-machine-space.ts";
-import { UserEntrySearches } from "./user-entry-search.ts";
+import { lastClientIndexNear, UserEntrySearches } from "./user-entry-search.ts";
 
 /** The dependencies of `LogTrimmer`. */
 export interface LogTrimmerDependencies extends LogCleanerDependencies {
@@ -320,13 +311,10 @@ export class LogTrimmer {
     const bySize = Math.max(this.#firstRetainedBySize(policy), log.firstRetainedIndex);
     if (policy.ageMs === null || wallMs === null) return bySize;
     const boundary = firstRetainedBySegment(policy, log, core, wallMs);
-    const mayHaveCommands = hasHadStateMachine(log.state.summary.stateMachines);
-    const deletable = mayHaveCommands ? boundary : retainForConsumers(boundary, log);
-    const bySegments = this.#isWorthTrimming(boundary) ? deletable : 0;
+    const bySegments = this.#isWorthTrimming(boundary) ? boundary : 0;
     const expired = this.#searches.findExpired(Math.max(bySize, bySegments), policy.ageMs, wallMs);
     if (expired === null) return null;
-    const byCommands = hasConsumerBacklog(log) ? 0 : expired.afterCommands;
-    return Math.max(bySize, expired.afterUserEntries, byCommands);
+    return Math.max(bySize, expired.afterUserEntries, expired.afterCommands);
   }
 
   /**
@@ -349,7 +337,7 @@ export class LogTrimmer {
     if (row === undefined || firstEntry <= this.#firstNeededBy(row)) return firstEntry;
     const firstNeeded = this.#firstNeededBy(row);
     if (lastClientIndexNear(firstNeeded, log) < firstNeeded) return firstNeeded;
-    // Stop at the end of a segment, where the log knows whether a consumer or a backup misses
+    // Stop at the end of a segment, where the log knows whether a backup misses
     // anything. This costs no disk space, because only whole segments are deleted.
     const last = log.closedSegments.findLast(({ lastIndex }) => lastIndex < firstNeeded);
     return Math.max((last?.lastIndex ?? 0) + 1, log.firstReadableIndex);
@@ -405,7 +393,7 @@ export class LogTrimmer {
     firstEntry: LogIndex,
     lastClientIndex = Math.min(lastClientIndexNear(firstEntry, this.#deps.log), firstEntry - 1),
   ): PendingResponse {
-    const { log, append } = this.#deps;
+    const { log } = this.#deps;
     const { trim } = log.state.summary;
     // A log that was restored from a backup may start later than its last trim entry specifies.
     const trimmedTo = Math.max(trim.firstEntry, log.firstRetainedIndex);
@@ -416,10 +404,6 @@ export class LogTrimmer {
       row === undefined || firstEntry <= this.#firstNeededBy(row),
       `a trim before index ${firstEntry} would delete entries that a state machine needs`,
     );
-    if (hasHadStateMachine(log.state.summary.stateMachines))
-      for (const change of offsetsToAdvance(firstEntry, lastClientIndex, log))
-        if (append(RECORD_KIND.offset, encode(leaseChange, change)) === null)
-          return immediateRejection("busy");
     return this.#append(RECORD_KIND.trim, encodeTrim(firstEntry, lastClientIndex), response);
   }
 

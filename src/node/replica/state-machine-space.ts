@@ -49,11 +49,6 @@ const SLOW_BYTES_PER_MS = 5_000;
 
 type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;
 
-/** Reports whether the log has ever had a state machine, so that it may contain commands. */
-export function hasHadStateMachine({ rows, lastDeleteIndex }: StateMachineTable): boolean {
-  return rows.length > 0 || lastDeleteIndex > 0;
-}
-
 /**
  * Returns the state machine that needs the oldest entries, which is the one with the lowest S.
  * Returns undefined if there is no state machine.

@@ -1,6 +1,6 @@
 /**
- * Finds the last user entry that a requested trim deletes. A backup or a consumer that has this
- * entry misses nothing, so it can continue after the trim.
+ * Finds the last user entry that a requested trim deletes. A backup that has this entry
+ * misses nothing, so it can continue after the trim.
  *
  * The segment headers give the answer only for the end of a segment, and an operator can trim
  * anywhere. The search reads at most one segment and one copy, in small steps.
@@ -11,7 +11,6 @@ import type { LogIndex } from "../../base/types.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../protocol/record.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { lastClientIndexNear } from "./idle-consumers.ts";
 import { type LogSearch, LogSearches } from "./log-searches.ts";
 
 /** Runs the searches, and keeps their results for the retries of the trim requests. */
@@ -34,6 +33,18 @@ export class UserEntrySearches extends LogSearches<LogSearch<LogIndex>> {
       this.start(before, { steps: findLastUserEntry(this.#log, before), result: null });
     return search.result;
   }
+}
+
+/**
+ * Returns the index of the last user entry up to the end of the segment that has the entry before
+ * `firstEntry`. If the result is below `firstEntry`, it is the last user entry before `firstEntry`.
+ */
+export function lastClientIndexNear(
+  firstEntry: LogIndex,
+  log: Pick<LogStore, "state" | "closedSegments">,
+): LogIndex {
+  const segment = log.closedSegments.find(({ lastIndex }) => lastIndex >= firstEntry - 1);
+  return (segment ?? log.state.summary).lastClientIndex;
 }
 
 function* findLastUserEntry(log: LogStore, before: LogIndex): Steps<LogIndex> {

@@ -7,7 +7,6 @@
  */
 
 import { ptr } from "bun:ffi";
-import { writeFile } from "node:fs";
 import { constants } from "node:os";
 import type { Launch } from "./launch.ts";
 import { IS_LINUX, STRUCT_BYTES, libc } from "./libc.ts";
@@ -22,32 +21,18 @@ export type SpawnResult =
   | { readonly pid: number }
   | { readonly error: string; readonly exitCode: 126 | 127 };
 
-/**
- * Starts a command. A file that the kernel cannot execute is run by /bin/sh, as in execvp(3).
- *
- * @param input - Bytes for a pipe that replaces the command's standard input, or null.
- */
-export function spawnCommand(launch: Launch, input: Uint8Array | null): SpawnResult {
+/** Starts a command. A file that the kernel cannot execute is run by /bin/sh, as in execvp(3). */
+export function spawnCommand(launch: Launch): SpawnResult {
   const { path, argv } = launch;
   // Neither the duplicated descriptors nor the IPC channel, which has the first free number, may
   // leak into the command.
   // The runtime sets close-on-exec only from descriptor 4 on, and only on Linux 5.11+.
   const highest = Math.max(2, ...launch.descriptors.map(({ source }) => source));
   for (let fd = 3; fd <= highest + 1; fd++) closeOnExec(fd);
-  const pipe = input === null ? null : openPipe();
-  const otherDescriptors = launch.descriptors.filter(({ target }) => target !== 0);
-  const descriptors =
-    pipe === null ? launch.descriptors : [{ source: pipe.readEnd, target: 0 }, ...otherDescriptors];
-  let { errno, pid } = posixSpawn({ ...launch, descriptors });
+  let { errno, pid } = posixSpawn(launch);
   if (errno === constants.errno.ENOEXEC) {
     const script = { path: "/bin/sh", argv: ["/bin/sh", path, ...argv.slice(1)] };
-    ({ errno, pid } = posixSpawn({ ...launch, descriptors, ...script }));
-  }
-  if (pipe !== null && input !== null) {
-    libc().close(pipe.readEnd);
-    // This write can only block a thread of the pool, not the event loop. Errors are ignored,
-    // because a command is free not to read its input.
-    writeFile(pipe.writeEnd, input, () => void libc().close(pipe.writeEnd));
+    ({ errno, pid } = posixSpawn({ ...launch, ...script }));
   }
   if (errno === 0) return { pid };
   const isMissing = errno === constants.errno.ENOENT;

@@ -4,8 +4,6 @@ import { constants } from "node:os";
 import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import type { LogEntry } from "../../../src/client/types.ts";
-import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import type { Lease } from "../../../src/protocol/leases.ts";
 import { type LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
 import type {
@@ -16,7 +14,6 @@ import type {
 } from "../../../src/supervisor/types.ts";
 import { localTime } from "../cli/sample-data.ts";
 import { FakeTime } from "../client/fake-time.ts";
-import { pageOf } from "../http/fake-log-client.ts";
 
 /** The TTL of the leases in the supervisor tests. */
 export const TTL_MS = 5_000;
@@ -43,18 +40,12 @@ interface FakeRun {
   readonly finish: (changes?: Partial<RunResult>) => void;
 }
 
-const SUGGESTIONS = new CommandSuggestions("./raft", "");
-
 /**
  * Creates a supervisor whose client records every call, with its time, in `calls`.
  *
  * @param overrides - Replacements for methods of the client. By default, every request succeeds.
- * @param entries - The log entries that the client returns to a consumer.
  */
-export function createSupervisorFixture(
-  overrides: Partial<LeaseClient> = {},
-  entries: readonly LogEntry[] = [],
-) {
+export function createSupervisorFixture(overrides: Partial<LeaseClient> = {}) {
   const time = new FakeTime();
   const calls: string[] = [];
   const messages: string[] = [];
@@ -65,15 +56,7 @@ export function createSupervisorFixture(
     acquire: async (name, kind) => ({ acquired: true, lease: sampleLease({ name, kind }) }),
     renew: async () => true,
     release: async () => {},
-    saveOffset: async () => {},
-    completeJob: async () => {},
-    deleteLease: async () => {},
     leases: async () => [],
-    lease: async () => undefined,
-    async *pages({ signal, from } = {}) {
-      yield pageOf(entries.filter(({ index }) => typeof from !== "number" || index >= from));
-      await new Promise((resolve) => signal?.addEventListener("abort", resolve));
-    },
   };
   const client = Object.fromEntries(
     Object.entries({ ...defaults, ...overrides }).map(([call, method]) => [
@@ -112,7 +95,7 @@ export function createSupervisorFixture(
       };
     },
     catchSignals: (handler) => void (signalHandler = handler),
-    onEvent: (event) => void messages.push(formatLeaseEvent(event, "./hold.sh", SUGGESTIONS)),
+    onEvent: (event) => void messages.push(formatLeaseEvent(event, "./hold.sh")),
     onUnavailable: () => {},
   });
   const count = (call: string): number =>
@@ -156,7 +139,7 @@ export function nameConflict(): RaftError {
  */
 export async function exitCodeOfRun(running: Promise<SupervisorOutcome>): Promise<number> {
   return running
-    .then((outcome) => reportOutcome(outcome, "./hold.sh", SUGGESTIONS, () => {}))
+    .then((outcome) => reportOutcome(outcome, "./hold.sh"))
     .catch((error: RaftError | { exitCode: number }) =>
       error instanceof RaftError ? exitCodeOf(error) : error.exitCode,
     );

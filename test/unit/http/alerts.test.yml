@@ -29,9 +29,6 @@ tests:
       - { series: 'raft_corruptions_unrepaired{instance="b"}', values: 0x29 1 0x40 }
       - { series: 'raft_datagrams_dropped_total{reason="wrong_key"}', values: 0x9 0+600x60 }
       - { series: 'raft_datagrams_dropped_total{reason="duplicate"}', values: 0+600x70 }
-      - { series: 'raft_consumer_lag_entries{instance="a",consumer="mail"}', values: 0x9 2000x60 }
-      - { series: 'raft_consumer_lag_entries{instance="b",consumer="mail"}', values: 0x9 2000x60 }
-      - { series: 'raft_consumer_lag_entries{instance="a",consumer="audit"}', values: 5x70 }
       - series: 'raft_state_machine_retained_log_bytes{instance="a",state_machine="abandoned"}'
         values: 100000000x9 900000000x60
       # This state machine retains more than 256 MB, but not too much for the size of its snapshot.
@@ -53,7 +50,7 @@ tests:
         eval_time: 9m
         exp_samples: []
       - expr: >
-          count by (alertname, instance, follower, reason, consumer, state_machine)
+          count by (alertname, instance, follower, reason, state_machine)
           (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
@@ -68,7 +65,6 @@ tests:
           - { labels: '{alertname="RaftCorruptionFound",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftCorruptionNotRepaired",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftDatagramsDropped",reason="wrong_key"}', value: 1 }
-          - { labels: '{alertname="RaftConsumerLagging",consumer="mail"}', value: 1 }
           - labels: '{alertname="RaftStateMachineRetainsLog",state_machine="abandoned"}'
             value: 1
       - expr: count by (instance) (ALERTS{alertname="RaftDiskFillingUp",alertstate="firing"})

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
-import { lockCommand, onceCommand } from "../../../../src/cli/commands/lock.ts";
+import { lockCommand } from "../../../../src/cli/commands/lock.ts";
 import { logCommand } from "../../../../src/cli/commands/log.ts";
 import { sendCommand } from "../../../../src/cli/commands/send.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
@@ -110,11 +110,11 @@ describe("command-line parser", () => {
     ]);
   });
 
-  it("reports that the KEY argument is missing in `raft once -- PROGRAM`", async () => {
-    const missing = ['missing KEY before "--"\nUsage:\n    ./raft once KEY -- COMMAND...'];
-    expect(await problemsOf(["--", "sh", "./job.sh"], onceCommand)).toEqual(missing);
-    expect(await problemsOf(["--json", "--", "sh"], onceCommand)).toEqual(missing);
-    expect((await parseArguments(onceCommand)).positionals).toEqual([]);
+  it("reports that the NAME argument is missing in `raft lock -- PROGRAM`", async () => {
+    const missing = ['missing NAME before "--"\nUsage:\n    ./raft lock NAME -- COMMAND...'];
+    expect(await problemsOf(["--", "sh", "./job.sh"], lockCommand)).toEqual(missing);
+    expect(await problemsOf(["--json", "--", "sh"], lockCommand)).toEqual(missing);
+    expect((await parseArguments(lockCommand)).positionals).toEqual([]);
   });
 
   it.each([[[]], [["--"]]])(

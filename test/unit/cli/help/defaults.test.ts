@@ -32,7 +32,7 @@ const REQUIRED_ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
  * `option` changes.
  */
 async function effectOf(command: RaftCommand, option: string, argv: readonly string[]) {
-  // `raft lock` and `raft consume` read the TTL only if the command line includes a name.
+  // `raft lock` reads the TTL only if the command line includes a name.
   const positionals = option === "ttl" ? ["name"] : (REQUIRED_ARGUMENTS[command.name] ?? []);
   const parsed = await parseLine(command, [...positionals, ...argv]);
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
