@@ -346,7 +346,11 @@ export class StoreRunner {
 
   /** A loaded service is ready, because as the leader's it can record the cluster's ID. */
   #sendStatus(): void {
-    this.#send({ type: "status", isReady: this.#instance?.replica.isLoaded === true });
+    this.#send({
+      type: "status",
+      isReady: this.#instance?.replica.isLoaded === true,
+      leasesServedAtMs: this.#instance?.servers?.store.leases.servedAtMs ?? 0,
+    });
   }
 
   #reply(id: number, body: Uint8Array | null): void {

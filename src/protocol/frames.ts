@@ -121,11 +121,17 @@ const frames = {
   /**
    * The sender's wall clock, the cumulative log size at which its disk will be full, and whether it
    * could serve the key-value store as the leader. With "down", it would pass leadership on.
-   * "uncertain" covers the time before that, and a cluster without a store.
+   * "uncertain" covers the time before that, and a cluster without a store. `leasesServedAtMs`
+   * is the last time at which the sender knows that leases could be renewed, or 0.
    */
   resourceReport: [
     13,
-    { wallMs: uint, fullAtBytes: uint, store: choice("ready", "uncertain", "down") },
+    {
+      wallMs: uint,
+      fullAtBytes: uint,
+      store: choice("ready", "uncertain", "down"),
+      leasesServedAtMs: uint,
+    },
   ],
   /** The index of the oldest entry that the leader retains. */
   trimNotice: [14, { firstEntry: uint }],

@@ -203,6 +203,14 @@ export const STORE_BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
   },
   {
+    name: "lease-outage-ignores-services",
+    description: "An outage of all services gives no grace period while the nodes have a quorum.",
+    file: "src/node/store/link.ts",
+    find: "leasesServedAtMs: this.leaseAvailability.servedAtMs",
+    replace: "leasesServedAtMs: Math.floor(this.#deps.clock.wallMs())",
+    detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
+  },
+  {
     name: "lease-ages-while-frozen",
     description: "A service that was frozen expires the leases that could not be renewed.",
     file: "src/kv/leases/lease-clock.ts",

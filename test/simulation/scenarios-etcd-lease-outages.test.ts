@@ -192,6 +192,51 @@ describe("the lease of a dead holder", () => {
   });
 });
 
+describe("the grace period of an old lease", () => {
+  /** Returns a lease of 5 s for which the log has had no command for half a minute. */
+  async function holdOldLease(): Promise<LeaseId> {
+    const id = await hold("old", 5);
+    await renewFor(id, 30_000);
+    return id;
+  }
+
+  async function restartEachNode(): Promise<void> {
+    for (const machine of [...fixture.sim.scenario.cluster.others(leader()), leader()]) {
+      machine.kill();
+      await heal();
+    }
+  }
+
+  it.each([
+    ["the leader's service", () => FAILOVERS["a crash of the leader's service"](0)],
+    ["all services", () => OUTAGES["a restart of all services"](0)],
+    ["one node after the other", restartEachNode],
+  ])("is short after a restart of %s", async (_, restart) => {
+    await holdOldLease();
+    await restart();
+    await runFor(12_000);
+    expect(await listKeys()).toEqual([]);
+  });
+
+  it("covers an outage of all services, during which the nodes keep their quorum", async () => {
+    const id = await holdOldLease();
+    await OUTAGES["a restart of all services"](20_000);
+    await runFor(25_000);
+    expect(await fixture.sim.wait(fixture.kv.getLease(`${id}`))).not.toBeNull();
+    await runFor(8_000);
+    expect(await listKeys()).toEqual([]);
+  });
+
+  it("covers an outage that is followed by a short leadership", async () => {
+    await holdOldLease();
+    await OUTAGES["a freeze of all services"](20_000);
+    await runFor(2_000);
+    await FAILOVERS["a crash of the leader"](1_000);
+    await runFor(20_000);
+    expect(await listKeys()).toEqual(["old"]);
+  });
+});
+
 describe("leases under faults that never end", () => {
   const TTL_MS = 4_000;
   const FAULTS = [...Object.entries(OUTAGES), ...Object.entries(FAILOVERS)];

@@ -13,9 +13,8 @@ import { TICK_MS } from "./lease-timers.ts";
 import { CONFIRMATION_TIMEOUT_MS, Lessor } from "./lessor.ts";
 
 /**
- * The time for which one leader must have been reachable before a service regards an outage as
- * over. By then a leader has recorded the outage in a checkpoint, or has passed leadership on
- * because its service is not ready.
+ * The time for which a lessor must have worked before its service regards an outage as over. By
+ * then the lessor has recorded the outage before its takeover in a checkpoint.
  */
 const STABLE_MS = 5_000;
 /** The longest time for which a batch of renewals waits for those that need a command. */
@@ -37,10 +36,10 @@ export class StoreLeases {
   #isTakingOver = false;
   /** The term and the time of the last tick. */
   #lastTick: { readonly term: Term; readonly atMs: MonotonicMs };
-  /** The time since which this process has been running, and in contact with one leader. */
+  /** The time since which this process has been running one lessor, without an outage. */
   #stableSinceMs: MonotonicMs;
   /** The last time at which that had lasted for `STABLE_MS`, or 0. */
-  #availableAtMs: WallMs = 0;
+  #servedAtMs: WallMs = 0;
   #cancelTick = (): void => {};
   #isClosed = false;
 
@@ -56,6 +55,11 @@ export class StoreLeases {
     this.#stableSinceMs = clock.monotonicMs();
     this.#lastTick = { term: replica.node.term, atMs: this.#stableSinceMs };
     this.#handleTick();
+  }
+
+  /** The last time at which this service's lessor has worked steadily, or 0. */
+  get servedAtMs(): WallMs {
+    return this.#servedAtMs;
   }
 
   /** Closes the lessor of a term that has ended, and takes over if this node has become leader. */
@@ -138,7 +142,7 @@ export class StoreLeases {
     if (this.#isClosed || !node.isLeader || node.term !== term) return null;
     if (this.#lessor === null) {
       const sinceIndex = term === this.#firstTerm ? 0 : appliedIndex;
-      const takeover = { term, sinceIndex, availableAtMs: this.#availableAtMs };
+      const takeover = { term, sinceIndex, availableAtMs: node.leasesServedAtMs };
       this.#lessor = new Lessor(this.#clock, this.#replica, takeover);
       this.#scheduleTick(TICK_MS);
     }
@@ -158,18 +162,17 @@ export class StoreLeases {
     this.#trackAvailability();
   }
 
-  /** Notes whether the cluster is available, so that a later lessor knows when an outage began. */
+  /** Notes whether leases can be renewed, so that a later lessor knows when an outage began. */
   #trackAvailability(): void {
     const nowMs = this.#clock.monotonicMs();
     const { node, msSinceContact } = this.#replica;
     const isStable =
       node.term === this.#lastTick.term &&
-      node.leaderId !== null &&
       Math.max(msSinceContact, nowMs - this.#lastTick.atMs) <= MAX_PAUSE_MS &&
-      this.#lessor?.isAvailable !== false;
+      this.#lessor?.isAvailable === true;
     this.#lastTick = { term: node.term, atMs: nowMs };
     if (!isStable) this.#stableSinceMs = nowMs;
     else if (nowMs - this.#stableSinceMs >= STABLE_MS)
-      this.#availableAtMs = Math.max(0, Math.floor(this.#clock.wallMs()));
+      this.#servedAtMs = Math.max(0, Math.floor(this.#clock.wallMs()));
   }
 }

@@ -53,7 +53,7 @@ export interface Takeover {
   readonly term: Term;
   /** An index beyond which no earlier lessor has seen the log. */
   readonly sinceIndex: LogIndex;
-  /** The last time at which this service knew that the cluster was available, or 0. */
+  /** The last time at which an earlier lessor is known to have worked, or 0. */
   readonly availableAtMs: WallMs;
 }
 

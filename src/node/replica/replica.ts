@@ -45,6 +45,7 @@ import type { Peers } from "../peers.ts";
 import { Recorder, type TraceListener } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
+import type { LeaseAvailability } from "../store/lease-availability.ts";
 import { type NodeMetrics, DEFAULT_LIMITS } from "../types.ts";
 import { AppendQueue } from "./append-queue.ts";
 import { handleBackupReport, lastBackupOf } from "./backup-reports.ts";
@@ -107,6 +108,7 @@ export interface ReplicaDependencies {
   readonly scheduler: Pick<LoopScheduler, "schedule">;
   /** The state of this node's store service. See `StoreLink`. */
   readonly storeLink: {
+    readonly leaseAvailability: LeaseAvailability;
     isResponsive(nowMs: MonotonicMs): boolean;
     isUnavailable(nowMs: MonotonicMs): boolean;
   };
@@ -388,6 +390,7 @@ export class Replica {
         this.core.reportPeerAlive(peer, nowMs);
         this.clusterClock.handleReport(peer.incarnation, frame.wallMs, nowMs);
         this.#peerStores.set(peer.id, frame.store);
+        this.#deps.storeLink.leaseAvailability.handleReport(frame.leasesServedAtMs, frame.wallMs);
         return this.#diskQuorum.handleReport(peer.incarnation, frame.fullAtBytes, nowMs);
       case "repairRequest":
         return this.#corruptionTracker.handleRepairRequest(from, frame);
@@ -552,6 +555,7 @@ export class Replica {
       wallMs: this.#deps.clock.wallMs(),
       fullAtBytes,
       store: this.#ownStore,
+      leasesServedAtMs: this.#deps.storeLink.leaseAvailability.servedAtMs,
     };
   }
 

@@ -25,6 +25,7 @@ import { rejection, type Respond } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import type { StoreConnection } from "../types.ts";
 import { StoreFeed, storeRowOf } from "./feed.ts";
+import { LeaseAvailability } from "./lease-availability.ts";
 
 /** The interval at which the node sends its state, which also tests that the service responds. */
 const STATE_INTERVAL_MS = 1_000;
@@ -66,7 +67,7 @@ export type ReplyHandler = (body: Uint8Array | null) => void;
 
 /** The dependencies of `StoreLink`. */
 export interface StoreLinkDependencies {
-  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
   readonly directory: Pick<DataDirectory, "clusterId" | "identity">;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
@@ -96,6 +97,8 @@ interface Service {
 
 /** Connects a node to the current process of its store service, if there is one. */
 export class StoreLink {
+  /** Outlives the processes of the service. */
+  readonly leaseAvailability: LeaseAvailability;
   readonly #deps: StoreLinkDependencies;
   #service: Service | null = null;
   /** The store's row as of the commit index at the last iteration. */
@@ -106,6 +109,7 @@ export class StoreLink {
 
   constructor(deps: StoreLinkDependencies) {
     this.#deps = deps;
+    this.leaseAvailability = new LeaseAvailability(deps.clock);
   }
 
   /** Whether the service has loaded the store, and responds. */
@@ -237,6 +241,7 @@ export class StoreLink {
         break;
       case "status":
         service.silentSinceMs = Infinity;
+        this.leaseAvailability.handleReport(message.leasesServedAtMs);
         if (message.isReady) this.#unreadySinceMs = null;
         else this.#handleUnready(nowMs);
         break;
@@ -314,6 +319,7 @@ export class StoreLink {
       isBehind: service.feed.lagMs(nowMs) >= MAX_SERVICE_PAUSE_MS,
       isTableFull: replica.log.state.summary.stateMachines.rows.length >= MAX_STATE_MACHINES,
       isDiskFull: replica.isDiskFull,
+      leasesServedAtMs: this.leaseAvailability.servedAtMs,
     };
     service.configuration = configuration;
     service.nextStateMs = nowMs + STATE_INTERVAL_MS;

@@ -58,6 +58,8 @@ export const nodeMessages = variants({
       isTableFull: bool,
       /** True if this node, or too many of the voters, have no disk space for more commands. */
       isDiskFull: bool,
+      /** The last time at which any leader is known to have served the leases, or 0. */
+      leasesServedAtMs: uint,
     },
   ],
   /**
@@ -110,8 +112,11 @@ export type NodeMessage<Type = string> = Extract<ValueOf<typeof nodeMessages>, {
 export const serviceMessages = variants({
   /** Asks the node to start the feed, or to start it again. */
   subscribe: [0, {}],
-  /** Reports whether the service has loaded the store, and could serve it as the leader's. */
-  status: [1, { isReady: bool }],
+  /**
+   * Reports whether the service has loaded the store, and could serve it as the leader's. It also
+   * has the last time at which this service has served the leases as the leader's, or 0.
+   */
+  status: [1, { isReady: bool, leasesServedAtMs: uint }],
   /** Reports that the service has processed this many further bytes of `records`. */
   ack: [2, { bytes: uint }],
   /** The body of a `store` response, or null if the client must ask another node. */

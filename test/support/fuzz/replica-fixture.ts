@@ -9,6 +9,7 @@ import { EventLoop } from "../../../src/node/event-loop.ts";
 import { MemberWatch } from "../../../src/node/member-watch.ts";
 import type { ResponseHandler } from "../../../src/node/outgoing-requests.ts";
 import type { Peers } from "../../../src/node/peers.ts";
+import { LeaseAvailability } from "../../../src/node/store/lease-availability.ts";
 import { Replica, type ReplicaDependencies } from "../../../src/node/replica/replica.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { Frame, OutgoingFrame } from "../../../src/protocol/frames.ts";
@@ -164,7 +165,11 @@ export class ReplicaFixture {
       outgoing: { send: (to, _, onResponse) => this.#requestReadIndex(id, to, onResponse) },
       directory: { identity: { bootstrapRecord: BOOTSTRAP_RECORD }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
-      storeLink: { isResponsive: () => false, isUnavailable: () => false },
+      storeLink: {
+        leaseAvailability: new LeaseAvailability({ wallMs: () => 0 }),
+        isResponsive: () => false,
+        isUnavailable: () => false,
+      },
       emit: ignore,
     });
     const replica: Replica = new Replica(deps, store);

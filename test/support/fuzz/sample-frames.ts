@@ -137,7 +137,13 @@ export const frames: readonly WireFrame[] = [
   { type: "repairRequest", from: 5, to: index },
   { type: "repairResponse", firstIndex: index, bytes },
   { type: "shutdown", reason: "stopped by zoë" },
-  { type: "resourceReport", wallMs: 1_700_000_000_000, fullAtBytes: index, store: "ready" },
+  {
+    type: "resourceReport",
+    wallMs: 1_700_000_000_000,
+    fullAtBytes: index,
+    store: "ready",
+    leasesServedAtMs: 1_699_999_999_000,
+  },
   { type: "trimNotice", firstEntry: index },
   {
     type: "addressHints",

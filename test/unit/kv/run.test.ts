@@ -28,6 +28,7 @@ const STATE: NodeMessage<"state"> = {
   ...{ clusterId: CLUSTER_ID, successorRevision: null, term: 1, leaderId: 2, isLeader: false },
   ...{ members: [], isSnapshotNeeded: false, isBehind: false, isTableFull: false },
   isDiskFull: false,
+  leasesServedAtMs: 0,
   snapshotRoomBytes: null,
 };
 const setClusterId = (clusterId: string): Uint8Array =>

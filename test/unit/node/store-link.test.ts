@@ -15,7 +15,7 @@ import { stub } from "../../support/stub.ts";
 /** Connects a service that is ready, and that replies only when the test says so. */
 function connect() {
   const link = new StoreLink({
-    clock: { monotonicMs: () => 0 },
+    clock: { monotonicMs: () => 0, wallMs: () => 0 },
     scheduler: { schedule() {} },
     directory: stub({}),
     replica: () => null,
@@ -29,7 +29,7 @@ function connect() {
   });
   const receive = (message: ServiceMessage) =>
     connection.handleMessage(encode(serviceMessages, message));
-  receive({ type: "status", isReady: true });
+  receive({ type: "status", isReady: true, leasesServedAtMs: 0 });
   const replies: (Uint8Array | null)[] = [];
   const query = (size = 1, leaderTerm: number | null = null): void =>
     link.query({ body: new Uint8Array(size), isCurrent: true, leaderTerm }, (reply) =>
@@ -63,7 +63,7 @@ describe("StoreLink", () => {
     const { connection, relayedIds, receive, replies, query } = connect();
     query();
     if (fault === "has exited") connection.close();
-    else receive({ type: "status", isReady: false });
+    else receive({ type: "status", isReady: false, leasesServedAtMs: 0 });
     query();
     expect([relayedIds.length, replies]).toEqual([1, [null, null]]);
   });

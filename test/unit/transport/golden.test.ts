@@ -502,7 +502,15 @@ function choiceSamples(): Sample[] {
       ready: 1,
       uncertain: 1,
       down: 1,
-    }).map((store) => frameSample({ type: "resourceReport", wallMs: 1, fullAtBytes: 2, store })),
+    }).map((store) =>
+      frameSample({
+        type: "resourceReport",
+        wallMs: 1,
+        fullAtBytes: 2,
+        store,
+        leasesServedAtMs: 3,
+      }),
+    ),
     ...allOf<QueryMethod>({ multicast: 1, broadcast: 1, unicast: 1 }).map((method) =>
       querySample({ ...query, method }),
     ),
