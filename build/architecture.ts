@@ -147,7 +147,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
   },
   {
     message: "Take a Random or an Entropy as a parameter.",
-    except: ["os/entropy.ts", "testing/replica-globals.ts"],
+    except: ["os/entropy.ts"],
     modules: { regex: "^(node:)?crypto$", importNamePattern: "^(random|getRandomValues)" },
     properties: [
       ...["Math.random", ".getRandomValues", ".randomBytes", ".randomInt"],

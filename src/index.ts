@@ -22,7 +22,6 @@ export type { AcquireOptions, AcquireResult, JobResult, RenewOptions } from "./c
 export type {
   AddMemberOptions,
   CallOptions,
-  DeleteStateMachineOptions,
   ClientOptions,
   ConnectOptions,
   FollowOptions,
@@ -52,13 +51,10 @@ export type { Configuration, Member, RaftTimings } from "./raft/types.ts";
 export type { Entry, Session } from "./client/session.ts";
 export type { StateMachineReplica } from "./client/state-machine/replica.ts";
 export type {
-  ApplyContext,
-  SnapshotLoader,
-  ProposeOptions,
   ReplicateOptions,
+  SavedState,
   StateMachine,
-  StateReadOptions,
-  StateWatchOptions,
+  StatePosition,
 } from "./client/state-machine/types.ts";
 export type { StateMachineChange, StateMachineStatus } from "./protocol/state-machines.ts";
 export type { ClusterKey } from "./transport/key.ts";

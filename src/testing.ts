@@ -3,9 +3,4 @@
  * calling process. It runs on Node.js and Bun, and needs no executable, sockets or files.
  */
 
-export {
-  checkStateMachine,
-  type StateMachineCheckOptions,
-  type StateMachineCheckReport,
-} from "./testing/check.ts";
 export { type TestCluster, type TestClusterOptions, withTestCluster } from "./testing/cluster.ts";

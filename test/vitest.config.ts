@@ -53,7 +53,7 @@ export const GATE_CAMPAIGNS = ["kill", "kv"];
 
 /** Unit tests that take several seconds. `npm test` omits them. */
 const longUnits = [
-  "test/unit/client/{admin,reader-properties,state-machine/plain-data}.test.ts",
+  "test/unit/client/{admin,reader-properties}.test.ts",
   "test/unit/kv/{store/model,etcd/transport/grpc}.test.ts",
   "test/unit/node/replica/{lease-manager,responses}.test.ts",
   "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/state-machines}.test.ts",

@@ -102,10 +102,6 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       summary: "Run a command while holding a cluster-wide lock",
       load: async () => (await import("./commands/lock.ts")).lockCommand,
     },
-    "state-machine": {
-      summary: "List or delete replicated state machines",
-      load: async () => (await import("./commands/state-machine.ts")).stateMachineCommand,
-    },
   },
   Tools: {
     ui: {

@@ -24,20 +24,17 @@ import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { delayReason } from "./failures.ts";
 import { StoreClient } from "./kv/store-client.ts";
+import { deleteStore, listStateMachines } from "./kv/table.ts";
 import type { KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./system.ts";
 import { REVOCATION_POLL_TIMEOUT_MS } from "./timeouts.ts";
 import {
-  type CallOptions,
   type ClientOptions,
   type ConnectOptions,
   type FollowOptions,
   type LogOptions,
   type SendOptions,
   type PagesOptions,
-  CALL_OPTION_RULES,
-  DELETE_STATE_MACHINE_OPTION_RULES,
-  type DeleteStateMachineOptions,
   READ_OPTION_RULES,
   type TraceOptions,
 } from "./options.ts";
@@ -54,20 +51,9 @@ import {
 import { RpcClient } from "./rpc.ts";
 import { SessionGroup } from "./session-group.ts";
 import { type Entry, Session } from "./session.ts";
-import { ReplicaSet } from "./state-machine/replica-set.ts";
 import type { StateMachineReplica } from "./state-machine/replica.ts";
-import { SNAPSHOT_LIMITS } from "../protocol/snapshots.ts";
-import {
-  checkNotReserved,
-  deleteStateMachine,
-  listStateMachines,
-  type TableAccess,
-} from "./state-machine/table.ts";
-import {
-  type ReplicateOptions,
-  STATE_MACHINE_NAME_RULE,
-  type StateMachine,
-} from "./state-machine/types.ts";
+import { startReplica } from "./state-machine/start.ts";
+import type { ReplicateOptions, StateMachine } from "./state-machine/types.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
@@ -100,7 +86,6 @@ export class RaftClient extends AdminClient {
   readonly #options: ClientOptions;
   readonly #env: ClientEnvironment;
   readonly #pointReads: PointReads;
-  readonly #replicas: ReplicaSet;
   #kv: KvClient | null = null;
   /** The result of the first call of `close`, or null while the client is open. */
   #closing: Promise<void> | null = null;
@@ -118,8 +103,6 @@ export class RaftClient extends AdminClient {
     this.#env = env;
     this.#defaultSession = this.session();
     this.#pointReads = new PointReads(rpc.clock, (indexes) => this.#readEntries(indexes));
-    const limits = env.snapshotLimits ?? SNAPSHOT_LIMITS;
-    this.#replicas = new ReplicaSet(this.#sessions, limits);
   }
 
   /**
@@ -218,19 +201,17 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Starts a replica of the named state machine (§2), and creates the state machine if it does not
-   * exist. Resolves once the replica has loaded the latest snapshot and has applied every command
-   * that was committed before the call.
+   * Starts a replica of the named state machine (§2). Resolves once the replica has applied every
+   * command that was committed before the call, which takes longer as the log grows.
    *
    * The state lives in this process, and nodes never run the definition's functions. Every replica
-   * of one name and version must use an equivalent definition. A higher `version` upgrades the
-   * state machine, which stops all older replicas. A cluster has up to 16 state machines.
+   * of one name must use an equivalent definition. The commands are user entries, such as
+   * `counter 5`, so a trim or a retention policy deletes them.
    *
-   * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit. The
-   *   name "kv" is reserved for the key-value store.
-   * @throws {RaftError} `STATE_MACHINE_UPGRADED` if the definition's version is too low.
-   *   `TOO_MANY_STATE_MACHINES`, `STATE_MACHINE_INCOMPLETE`, `SNAPSHOT_FAILED` if `restore` or
-   *   `migrate` throws, or `APPLY_FAILED` if `apply` throws.
+   * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit.
+   * @throws {RaftError} `TRIMMED` if user entries after the starting point have been trimmed,
+   *   `CLUSTER_REPLACED` if the saved state is from another cluster, or `APPLY_FAILED` if `apply`
+   *   throws.
    *
    * @example
    * const counter = await client.replicate("counter", {
@@ -242,49 +223,32 @@ export class RaftClient extends AdminClient {
   replicate<State extends object, Command, Result>(
     name: string,
     definition: StateMachine<State, Command, Result>,
-    options: ReplicateOptions = {},
+    options: ReplicateOptions<State> = {},
   ): Promise<StateMachineReplica<State, Command, Result>> {
-    return this.#replicas.start(name, definition, options);
+    return startReplica(this.#sessions, (range) => this.pages(range), name, definition, options);
   }
 
   /**
-   * Lists the state machines of the cluster, oldest first. The read is linearizable.
+   * Returns the nodes' table of state machines, which has the key-value store if that exists. The
+   * read is linearizable.
    *
-   * @example
-   * const stateMachines = await client.stateMachines();
-   * for (const { name, snapshot } of stateMachines) console.log(name, snapshot?.bytes);
+   * @internal
    */
-  async stateMachines(options: CallOptions = {}): Promise<readonly StateMachineStatus[]> {
-    return listStateMachines(this.#tableAccess(options));
+  stateMachines(): Promise<readonly StateMachineStatus[]> {
+    return listStateMachines({ rpc: this.rpc, limit: () => this.deadlineMs() });
   }
 
   /**
-   * Deletes a state machine permanently, and stops its replicas. The log no longer retains entries
-   * for it. The call needs the cluster key, and also works if the disks are full.
+   * Deletes the key-value store permanently. The call needs the cluster key, and also works if the
+   * disks are full.
    *
-   * @returns The state machine as it was before the deletion.
-   * @throws {RaftError} `STATE_MACHINE_NOT_FOUND`, `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
-   *   `INVALID_ARGUMENT` for the key-value store, which only `raft state-machine delete` deletes.
-   *
-   * @example
-   * await client.deleteStateMachine("counter");
+   * @returns False if the cluster has no store.
+   * @throws {RaftError} `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
+   * @internal
    */
-  async deleteStateMachine(
-    name: string,
-    options: DeleteStateMachineOptions = {},
-  ): Promise<StateMachineStatus> {
-    checkArgument("name", name, STATE_MACHINE_NAME_RULE);
-    checkOptions(options, DELETE_STATE_MACHINE_OPTION_RULES);
-    const { id, allowReserved, ...callOptions } = options;
-    checkNotReserved(name, allowReserved);
-    const access = this.#tableAccess(callOptions);
-    const changeLimit = () => this.changeTimeLimit(callOptions, this.timeLimit(callOptions));
-    return deleteStateMachine(access, changeLimit, name, id);
-  }
-
-  #tableAccess(options: CallOptions): TableAccess {
-    checkOptions(options, CALL_OPTION_RULES);
-    return { rpc: this.rpc, limit: () => this.deadlineMs(options) };
+  deleteStore(): Promise<boolean> {
+    const access = { rpc: this.rpc, limit: () => this.deadlineMs() };
+    return deleteStore(access, () => this.changeTimeLimit({}, this.timeLimit()));
   }
 
   /**
@@ -624,9 +588,8 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Closes the client's replicas, and then its sessions and socket. Later calls fail with `CLOSED`,
-   * except that the client stays usable while a replica writes its last snapshot. Closing a client
-   * again has no effect.
+   * Closes the client's replicas, sessions and socket. Later calls fail with `CLOSED`. Closing a
+   * client again has no effect.
    *
    * A pending call fails with `OUTCOME_UNKNOWN` if its request may have been applied, and with
    * `CLOSED` otherwise. A running callback of `withLock` is told to stop, and its lock is left to
@@ -640,10 +603,6 @@ export class RaftClient extends AdminClient {
   }
 
   async #close(): Promise<void> {
-    const hasReplicas = !this.#replicas.isEmpty;
-    const replicasClosed = this.#replicas.close();
-    // A replica still needs the client, because it may have to write a snapshot.
-    if (hasReplicas) await replicasClosed;
     this.#sessions.close();
     this.rpc.close();
     await this.#network.close();

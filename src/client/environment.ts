@@ -11,7 +11,6 @@ import type { Frame } from "../protocol/frames.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { Connection, NodeConnection } from "../transport/types.ts";
 import type { ClientOptions } from "./options.ts";
-import type { SnapshotLimits } from "../protocol/snapshots.ts";
 
 /** The clock, the source of randomness and the network that a client uses. */
 export interface ClientEnvironment {
@@ -22,8 +21,6 @@ export interface ClientEnvironment {
     options: ClientOptions,
     listener: NetworkListener,
   ) => Promise<ClientNetwork>;
-  /** Smaller limits for the snapshots of state machines, so that a short simulation has many. */
-  readonly snapshotLimits?: SnapshotLimits;
 }
 
 /** A client's encrypted connections to nodes, together with discovery. */

@@ -114,7 +114,8 @@ export interface RaftErrorDetails {
     readonly newer: 0 | 1 | null;
   };
   /** Only another cluster with the same name responds, for example a restored or recovered one. A
-   *  client never switches clusters, so connect a new client to use the new cluster. */
+   *  client never switches clusters, so connect a new client to use the new cluster. `replicate`
+   *  also uses this code for a saved state of another cluster. */
   CLUSTER_REPLACED: undefined;
   /** A backup cannot be continued because it extends beyond the end of the cluster's log. */
   BACKUP_MISMATCH: undefined;
@@ -123,28 +124,7 @@ export interface RaftErrorDetails {
   APPLY_FAILED: {
     /** The index of the command that could not be applied. */
     readonly index: LogIndex;
-    /** The command that could not be applied, decoded from the log. Undefined if decoding fails. */
-    readonly command: unknown;
   };
-  /** `apply` returned a new state instead of mutating the state, so the command had no effect. The
-   *  command is committed, and the replica keeps running. */
-  STATE_NOT_MUTATED: undefined;
-  /** The program's state could not be turned into a snapshot, or a snapshot into a state. */
-  SNAPSHOT_FAILED: undefined;
-  /** A replica has stopped because its state machine was deleted. */
-  STATE_MACHINE_DELETED: undefined;
-  /** A replica has stopped or cannot start, because a newer version of its definition has started.
-   *  A proposal that fails with this code was not applied, and never will be. */
-  STATE_MACHINE_UPGRADED: {
-    /** The version that the state machine has been upgraded to. */
-    readonly version: number;
-  };
-  /** A restored or recovered log lacks the snapshot of a state machine, or commands after it. */
-  STATE_MACHINE_INCOMPLETE: undefined;
-  /** No state machine has the specified name. */
-  STATE_MACHINE_NOT_FOUND: undefined;
-  /** A state machine cannot be created because the cluster already has 16. */
-  TOO_MANY_STATE_MACHINES: undefined;
   /** A trim would delete entries that a state machine needs. */
   TRIM_BLOCKED: {
     /** The state machine that needs the oldest entries. */

@@ -92,21 +92,6 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
-/** The options of `deleteStateMachine`. */
-export interface DeleteStateMachineOptions extends CallOptions {
-  /**
-   * Deletes only the state machine with this ID. If the name has been deleted and created again,
-   * the call fails with `STATE_MACHINE_NOT_FOUND`. Default: the one that has the name now.
-   */
-  readonly id?: LogIndex;
-  /**
-   * Permits the name of the key-value store. Only raft's own commands set this option.
-   *
-   * @internal
-   */
-  readonly allowReserved?: boolean;
-}
-
 /** The options of `send`. */
 export interface SendOptions {
   /**
@@ -232,13 +217,6 @@ export interface StopOptions extends CallOptions {
 
 /** The validation rules for `CallOptions`. */
 export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration };
-
-/** The validation rules for `DeleteStateMachineOptions`. */
-export const DELETE_STATE_MACHINE_OPTION_RULES: Rules<DeleteStateMachineOptions> = {
-  ...CALL_OPTION_RULES,
-  id: RULES.index,
-  allowReserved: RULES.boolean,
-};
 
 /** The validation rules for `ConnectOptions`. */
 export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {

@@ -22,13 +22,6 @@ import type { LogEntry, LogPage } from "./types.ts";
 /** A node's response to a read request, which contains consecutive encoded records. */
 export type RecordsResponse = Extract<Response, { type: "records" }>;
 
-/** Verified records of all kinds. The bytes are valid only until the next page is requested. */
-export interface RecordPage {
-  readonly bytes: Uint8Array;
-  /** The header of each record, and its byte offset in `bytes`. */
-  readonly records: readonly Pick<RecordSlice, "header" | "offset">[];
-}
-
 /**
  * A reader's position in the log. The cursor returns each entry once and in order, and never skips
  * an entry.
@@ -84,14 +77,6 @@ export class ReadCursor {
   skipTo(index: LogIndex): void {
     this.next = index;
     this.#checksum = null;
-  }
-
-  /**
-   * Like `advance`, but returns whole records of all kinds, without copying their entries. The
-   * first record may begin before `next`.
-   */
-  advanceByRecords(page: RecordsResponse): RecordPage {
-    return { bytes: page.bytes, records: this.#advance(page, Infinity, true) };
   }
 
   /**

@@ -2,7 +2,7 @@
  * Reads the log page by page. No entry is skipped or repeated, even if different nodes serve the
  * pages or the leader changes.
  *
- * A log can end with millions of commands of state machines, which most readers do not want. If a
+ * A log can end with millions of commands of the store, which most readers do not want. If a
  * page has no client entry, the reader therefore asks a node for the log's internal tail, and jumps
  * to the end of that range. Internal entries between two client entries are still read.
  */
@@ -12,7 +12,7 @@ import type { ReadRequest } from "../protocol/requests.ts";
 import { releaseBuffer } from "../transport/buffer-pool.ts";
 import { RaftError, isRaftError } from "./errors.ts";
 import type { LogOptions } from "./options.ts";
-import { type RecordPage, type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";
+import { type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 
 /** The largest page that the client normally requests. */
@@ -200,16 +200,6 @@ export async function* readRecords(
       );
     if (page.bytes.length > 0) yield page;
   }
-}
-
-/** Yields the records from index `from` on, and then new records as they commit, for replicas. */
-export async function* followRecords(
-  fetchPage: FetchPage,
-  from: LogIndex,
-): AsyncGenerator<RecordPage, void> {
-  const cursor = new ReadCursor(from);
-  for await (const { page } of fetchPages({ fetchPage, waitMs: FOLLOW_POLL_MS }, cursor, Infinity))
-    yield cursor.advanceByRecords(page);
 }
 
 /**

@@ -62,19 +62,17 @@ export function formatRetainerRemedy({ name, isIncomplete }: RetainingStateMachi
 }
 
 /**
- * Suggests the command that deletes a state machine. Returns false for a complete key-value store,
+ * Suggests the command that deletes the store. Returns false for a complete key-value store,
  * because its next snapshot releases the log without any loss.
  */
 export function deleteStateMachineAdvice(
   { name, isIncomplete }: RetainingStateMachine,
   suggestions: CommandSuggestions,
 ): string | false {
-  if (name === RESERVED_NAME && !isIncomplete) return false;
+  if (name !== RESERVED_NAME || !isIncomplete) return false;
   return suggestions.adminAdvice(
-    name === RESERVED_NAME
-      ? "If the store is no longer needed, permanently delete it with all keys and leases:"
-      : "If the state machine is no longer needed, permanently delete it and its state:",
-    `state-machine delete ${name}`,
+    "If the store is no longer needed, permanently delete it with all keys and leases:",
+    "kv clear",
   );
 }
 

@@ -1,6 +1,8 @@
 /** A replicated bank with a prompt. The program's argument is the name in the prompt. */
 
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { deserialize, serialize } from "node:v8";
 import { RaftClient, RaftError, type StateMachine } from "raft-lan";
 
 interface Bank {
@@ -47,7 +49,8 @@ function formatBalances(state: Bank): string {
 }
 
 const client = await RaftClient.connect();
-const bank = await client.replicate("bank", definition);
+const saved = existsSync("bank.state") ? deserialize(readFileSync("bank.state")) : undefined;
+const bank = await client.replicate("bank", definition, { saved });
 
 async function execute(line: string): Promise<string> {
   const [verb, id = "", from = "", to = "", amount] = line.trim().split(/\s+/);
@@ -56,15 +59,14 @@ async function execute(line: string): Promise<string> {
       return bank.propose({ type: "transfer", id, from, to, amount: Number(amount) });
     case "read":
       return bank.read(formatBalances);
-    case "stale":
-      return bank.read(formatBalances, { stale: true });
-    case "snapshot": {
-      const nextIndex = bank.appliedIndex + 1;
-      await bank.snapshot();
-      return `the snapshot replaces the commands before index ${nextIndex}`;
-    }
+    case "save":
+      return bank.read((state, position) => {
+        writeFileSync("bank.new", serialize({ state, position }), { flush: true });
+        renameSync("bank.new", "bank.state");
+        return `saved the state at index ${position.index}`;
+      });
     default:
-      return "commands: transfer ID FROM TO AMOUNT, read, stale, snapshot, exit";
+      return "commands: transfer ID FROM TO AMOUNT, read, save, exit";
   }
 }
 

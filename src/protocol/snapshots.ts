@@ -8,8 +8,6 @@ export interface SnapshotLimits {
   readonly growthFactor: number;
   /** The time that must have passed since the last chunk or attempt before a new attempt begins. */
   readonly quietMs: number;
-  /** The upper bound of the random delay that keeps replicas from writing at the same time. */
-  readonly maxJitterMs: number;
   /** The size of the content of a chunk, in bytes. */
   readonly chunkBytes: number;
 }
@@ -19,7 +17,6 @@ export const SNAPSHOT_LIMITS: SnapshotLimits = {
   minLogBytes: 16e6,
   growthFactor: 4,
   quietMs: 10_000,
-  maxJitterMs: 5_000,
   // Leave room for the headers, so that two chunks fit into one page of a read.
   chunkBytes: (256 << 10) - 128,
 };

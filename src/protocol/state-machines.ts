@@ -48,9 +48,6 @@ export function formatStateMachine(name: string): string {
   return name === RESERVED_NAME ? "the key-value store" : `state machine "${name}"`;
 }
 
-/** The start of every message that rejects a use of {@link RESERVED_NAME}. */
-export const RESERVED_NAME_REASON = `the name "${RESERVED_NAME}" is reserved for the key-value store`;
-
 /** Reports whether a value is a valid state machine name. The rule is that for cluster names. */
 export function isStateMachineName(value: unknown): value is string {
   return isClusterName(value);

@@ -4,24 +4,17 @@ import type { Random } from "../base/random.ts";
 import { RaftClient } from "../client/client.ts";
 import { createEnvironment } from "../client/network.ts";
 import type { ClientOptions } from "../client/options.ts";
-import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../protocol/snapshots.ts";
 import type { SimNetwork } from "./network.ts";
 import { SimProcess, START_WALL_MS } from "./process.ts";
 import { entropyOf } from "./random-streams.ts";
 import type { Scheduler } from "./scheduler.ts";
-
-/** The options of a simulated `RaftClient`, including those that only a simulation can set. */
-export interface SimClientSettings extends ClientOptions {
-  /** The limits for the snapshots of state machines. Defaults to the production limits. */
-  readonly snapshotLimits?: SnapshotLimits;
-}
 
 interface SimClientOptions {
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
   readonly random: Random;
   readonly host: string;
-  readonly client: SimClientSettings;
+  readonly client: ClientOptions;
   /** Asks the cluster to run pending promise callbacks before the next simulated event. */
   readonly requestMicrotaskFlush: () => void;
 }
@@ -47,13 +40,12 @@ export class SimClient {
   connect(): Promise<RaftClient> {
     const { network, random, host, client, requestMicrotaskFlush } = this.#options;
     requestMicrotaskFlush();
-    const { snapshotLimits = SNAPSHOT_LIMITS, ...options } = client;
     const environment = createEnvironment(() => ({
       ...network.environmentFor(this.process, host, entropyOf(random)),
       clock: this.process.clock,
       maxDatagramBytes: () => 1_200,
     }));
-    return RaftClient.connectWith(options, { ...environment, snapshotLimits });
+    return RaftClient.connectWith(client, environment);
   }
 
   /** Resolves after `ms` milliseconds on the simulated clock, or never if the process is killed. */

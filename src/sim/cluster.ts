@@ -3,11 +3,12 @@
 import { DISCOVERY_PORT } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { ClientOptions } from "../client/options.ts";
 import { CURRENT_FORMAT, formatToVersion } from "../protocol/format.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { generateKey, unauthenticatedKey, type ClusterKey } from "../transport/key.ts";
-import { SimClient, type SimClientSettings } from "./client.ts";
+import { SimClient } from "./client.ts";
 import { Fingerprint } from "./fingerprint.ts";
 import { SimMachine, type MachineOptions, type MachineObserver } from "./machine.ts";
 import { type LinkQuality, SimNetwork, type NetworkFault } from "./network.ts";
@@ -165,7 +166,7 @@ export class SimCluster {
    * @param host - The address of the client. Pass the address of a node to run the client on that
    *   node's machine. By default, the client gets a machine of its own.
    */
-  addClient(options: Partial<SimClientSettings> = {}, host?: string): SimClient {
+  addClient(options: Partial<ClientOptions> = {}, host?: string): SimClient {
     const number = this.clients.length + 1;
     const simClient = new SimClient({
       scheduler: this.scheduler,

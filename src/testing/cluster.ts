@@ -30,12 +30,10 @@ export interface TestClusterOptions {
 }
 
 /** The seed of a test that specifies none. It is fixed, so that a test does not fail by chance. */
-export const DEFAULT_SEED = 1;
-/** The validation rule for a seed. */
-export const SEED_RULE = integerBetween(0, 2 ** 32 - 1);
+const DEFAULT_SEED = 1;
 
 const OPTION_RULES: Rules<TestClusterOptions> = {
-  seed: SEED_RULE,
+  seed: integerBetween(0, 2 ** 32 - 1),
   nodes: integerBetween(1, 7),
   timeLimitMs: RULES.duration,
 };

@@ -5,10 +5,11 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseKeyFile } from "../../src/index.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
+import { encodeStorePayload } from "../../src/protocol/state-machines.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
-import { connectProposer } from "../support/etcd/raw-appends.ts";
+import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
 
 describe("a client key", () => {
@@ -26,11 +27,12 @@ describe("a client key", () => {
     const { key } = parsed;
     const client = await fixture.client({ key, timeoutMs: 60_000 });
     const replica = await connectProposer(client);
+    const chunk = encodeStorePayload(replica.id, Uint8Array.of(1));
     const member = { ...identityOn("intruder"), id: 7n, clientUrls: ["http://127.0.0.1:1"] };
     for (const [attempt, code] of [
       [() => replica.propose(Uint8Array.of(1)), "REJECTED"],
       [() => replica.propose(encodeCommand({ type: "register", member })), "PERMISSION_DENIED"],
-      [() => replica.snapshot(), "PERMISSION_DENIED"],
+      [() => send(client, appendRequest("chunk", chunk), 60_000), "PERMISSION_DENIED"],
     ] as const)
       await expect(attempt()).rejects.toMatchObject({ code });
     await expectFailure(fixture, ["kv", "defrag", ...asClient], 8, /requires the cluster key/);

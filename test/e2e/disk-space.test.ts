@@ -3,7 +3,6 @@ import { spawnSync } from "node:child_process";
 import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { RaftError } from "../../src/client/errors.ts";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { mustRun, runId, until, createFixture } from "../support/e2e/cluster-fixture.ts";
@@ -235,67 +234,20 @@ describe.skipIf(!canMount)("the key-value store on a small disk", () => {
   });
 });
 
-describe.skipIf(!canMount)("a state machine on a small disk", () => {
-  /** A state machine that counts its commands, whatever they contain. */
-  const COUNTER = {
-    initial: () => ({ count: 0 }),
-    apply: (state: { count: number }, _padding: string) => (state.count += 1),
-  };
-  const PADDING = "x".repeat(1_000_000);
-
-  /** Starts a node on a disk of 40 MiB, and proposes commands until the node refuses one. */
-  async function fillWithCommands(...setup: readonly (readonly string[])[]) {
-    const { fixture, disk, dataDirFlag } = createSmallDisk(40);
+describe.skipIf(!canMount)("a store on a full disk", () => {
+  it("can be cleared, which lets the policy free the space", async () => {
+    const { fixture, disk, dataDirFlag } = createSmallDisk(100);
     await fixture.bootstrap(1, ...dataDirFlag);
-    for (const args of setup) await fixture.mustRun([...args]);
+    await fixture.mustRun(["retention", "1MB"]);
     const client = await fixture.client({ timeoutMs: 30_000 });
-    // This replica cannot write snapshots, so nothing is trimmed however slowly the test runs.
-    const snapshot = (): never => {
-      throw new Error("no snapshot");
-    };
-    const definition = { ...COUNTER, snapshot, restore: COUNTER.initial };
-    const replica = await client.replicate("counter", definition, { onSnapshotError: () => {} });
-    let acknowledged = 0;
-    let error: RaftError | null = null;
-    while (error === null) {
-      const result = await replica
-        .propose(PADDING, { timeoutMs: 3_000 })
-        .catch((e: RaftError) => e);
-      if (typeof result === "number") acknowledged = result;
-      else if (result.code === "DISK_FULL") error = result;
-    }
-    await replica.close();
-    return { fixture, disk, client, acknowledged, error };
-  }
-
-  it("gives propose() a named error, loses nothing, and recovers when a replica writes a snapshot", async () => {
-    const { fixture, client, acknowledged, error } = await fillWithCommands();
-    expect(error.isRetryable).toBe(true);
-    expect(error.message).toMatch(/free for the snapshots[^]*State machine "counter" needs/);
-    const checked = await fixture.run(["status", "--check"]);
-    expect(checked.code).toBe(6);
-    expect(checked.stdout).toMatch(/cannot accept writes[^]* state-machine delete counter/);
-    // A higher limit than the default one would be wrong advice.
-    expect(checked.stdout).not.toContain(" retention ");
-    expect(await fixture.mustRun(["retention"])).toMatch(
-      /^Retention policy: unlimited [^]*exceeds [\d.]+ MB[^]*"counter" needs the entries/,
-    );
-    const replica = await client.replicate("counter", COUNTER);
-    expect(await replica.propose(PADDING)).toBe(acknowledged + 1);
-    await fixture.waitUntilHealthy();
-    const later = await client.replicate("counter", COUNTER);
-    expect(await later.read(({ count }) => count)).toBe(acknowledged + 1);
-  });
-
-  it("can be deleted on a full disk, which lets the policy free the space", async () => {
-    const { fixture, disk, client } = await fillWithCommands(["retention", "1MB"]);
+    for (let key = 0; key < 14; key++) await client.kv.put(`${key}`, "x".repeat(1_000_000));
     fillDisk(disk);
     await until(
       "the node has noticed",
       async () => (await client.status()).nodes[0]?.disk?.freeBytes === 0,
     );
-    await fixture.mustRun(["state-machine", "delete", "counter", "--yes"]);
-    await until("the log is trimmed", async () => (await client.retention()).bytes < 6e6);
+    await fixture.mustRun(["kv", "clear", "--yes"]);
+    await until("the log is trimmed", async () => (await client.retention()).bytes < 12e6);
     rmSync(join(disk, "filling"));
     await client.send("there is space again");
   });

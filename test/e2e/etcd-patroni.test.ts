@@ -49,7 +49,7 @@ function demotionsOf(machine: DatabaseMachine): string[] {
 /** Writes a snapshot of the store, and trims all entries that the snapshot includes. */
 async function snapshotAndTrim({ host }: DatabaseMachine): Promise<void> {
   await host.mustRun(["kv", "defrag"]);
-  const { stateMachines } = JSON.parse(await host.mustRun(["state-machine", "list", "--json"])) as {
+  const { stateMachines } = JSON.parse(await host.mustRun(["status", "--json"])) as {
     stateMachines: [{ snapshotIndex: number }];
   };
   const before = stateMachines[0].snapshotIndex + 1;

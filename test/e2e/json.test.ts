@@ -19,7 +19,6 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   simulate: [],
   bench: ["--seconds", "0.3"],
   lock: [],
-  "state-machine": [],
   kv: ["get", "color"],
   key: ["cert", "app", "--key-file", "other.key"],
   ui: ["--no-open", "--port", "0"],
@@ -39,8 +38,6 @@ describe("--json output", () => {
     expect(rejected.code).toBe(8);
     const { lastIndex } = JSON.parse(rejected.stdout) as { lastIndex: number };
     await fixture.mustRun(["send", "--if-last", String(lastIndex), "in time"]);
-    const client = await fixture.client();
-    await (await client.replicate("idle", { initial: () => ({}), apply: () => null })).close();
     await fixture.mustRun(["kv", "put", "color", "blue", "--timeout", "20s"]);
     await fixture.mustRun(["backup", "first-backup"]);
     await fixture.mustRun(["key", "new", "--key-file", "other.key"]);

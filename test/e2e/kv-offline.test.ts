@@ -59,7 +59,6 @@ describe("raft kv --offline", () => {
     const { revision } = await client.kv.put("later", "x");
     const proposer = await connectProposer(client);
     await proposer.propose(encodeCommand({ type: "compact", revision }));
-    await proposer.close();
     await fixture.mustRun(["backup", backup]);
     await client.kv.defragment();
     await client.kv.put("last", "y");
@@ -100,7 +99,6 @@ describe("raft kv --offline", () => {
     const { revision } = await client.kv.put("later", "x");
     const proposer = await connectProposer(client);
     await proposer.propose(encodeCommand({ type: "compact", revision }));
-    await proposer.close();
     await client.kv.defragment();
     const [{ snapshotIndex }] = JSON.parse(
       await fixture.mustRun(["status", "--json"]),
@@ -126,7 +124,7 @@ describe("raft kv --offline", () => {
     await fixture.mustRun(["backup", backup]);
     await client.kv.put("color", "red");
     await fixture.mustRun(["backup", backup]);
-    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
+    await fixture.mustRun(["kv", "clear", "--yes"]);
     await fixture.mustRun(["backup", backup]);
     const deleted = await expectFailure(fixture, list, 8, /store in \S+ has been deleted/);
     expect(await fixture.mustRun(suggestedArgs(deleted))).toBe("color\tred\n");

@@ -329,7 +329,7 @@ describe.skipIf(noProcReason())("raft kv in a cluster without a store", () => {
     await watch.waitForLine(/^2\tput\tcolor\tblue$/);
     expect(children()).toHaveLength(1);
 
-    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
+    await fixture.mustRun(["kv", "clear", "--yes"]);
     await watch.waitForLine(/start a new watch/);
     expect(await watch.exited).toMatchObject({ code: 8 });
     await until("the store service has exited", () => children().length === 0);
@@ -358,7 +358,7 @@ describe("raft kv with raft up --local", () => {
     const demo = fixture.start(["up", "--local", "3"]);
     await demo.ready();
     expect(await fixture.mustRun(["send", "hello"])).toMatch(/^2 /);
-    expect(await fixture.mustRun(["state-machine", "--json"])).toContain('"stateMachines":[]');
+    expect(await fixture.mustRun(["status", "--json"])).toContain('"stateMachines":[]');
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("blue\n");
     expect(await demo.stop("SIGINT")).toBe(130);

@@ -13,10 +13,6 @@ import { hasPromtool, promtool } from "../support/http/promtool.ts";
 const docs = join(import.meta.dirname, "../../src/docs");
 const page = readFileSync(join(docs, "metrics.md"), "utf8");
 const alerts = readFileSync(join(docs, "alerts.yml"), "utf8");
-const SUM = {
-  initial: () => ({ value: 0 }),
-  apply: (state: { value: number }, amount: number) => (state.value += amount),
-};
 const noProc = noProcReason();
 if (noProc !== null) console.warn(`skipped: the metrics that need /proc (${noProc})`);
 
@@ -68,15 +64,13 @@ describe("the metrics of a healthy cluster", () => {
     expect(await fixture.mustRun(["log", "--all"])).toMatch(/\(backup: complete up to index \d+\)/);
   });
 
-  it("report each state machine on every node, until it is deleted", async () => {
+  it("report the store on every node, until it is deleted", async () => {
     const client = await fixture.client({ timeoutMs: 30_000 });
-    const seriesOf = (name: string) => `raft_state_machine_${name}{state_machine="sum"}`;
-    const replica = await client.replicate("sum", SUM);
+    const seriesOf = (name: string) => `raft_state_machine_${name}{state_machine="kv"}`;
+    await client.kv.put("color", "blue");
     await waitForMetrics(1, { [seriesOf("snapshot_bytes")]: 0 });
     expect(await scrape(1)).not.toHaveProperty([seriesOf("snapshot_timestamp_seconds")]);
-    await replica.propose(5);
-    await replica.snapshot();
-    await replica.close();
+    await client.kv.defragment();
     const { snapshot } = (await client.stateMachines())[0]!;
     for (const id of fixture.ids) {
       await waitForMetrics(id, {
@@ -88,21 +82,20 @@ describe("the metrics of a healthy cluster", () => {
       expect(retained).toBeGreaterThan(snapshot!.bytes);
       expect(retained).toBeLessThanOrEqual(values["raft_log_bytes"]!);
     }
-    await client.deleteStateMachine("sum");
+    await client.deleteStore();
     for (const id of fixture.ids)
-      await until("the series are gone", async () => !(await scrapeText(id)).includes('"sum"'));
+      await until(
+        "the series are gone",
+        async () => !(await scrapeText(id)).includes('state_machine="kv"'),
+      );
   });
 
   it.skipIf(noProc !== null)("match the list in the metrics documentation exactly", async () => {
     const client = await fixture.client({ timeoutMs: 30_000 });
-    const replica = await client.replicate("total", SUM);
-    onTestFinished(async () => void (await client.deleteStateMachine("total")));
-    await replica.propose(1);
-    await replica.snapshot();
-    await replica.close();
     await client.kv.put("color", "blue");
+    await client.kv.defragment();
     onTestFinished(async () => {
-      await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
+      await fixture.mustRun(["kv", "clear", "--yes"]);
     });
     const text = await until("the leader reports a request", async () => {
       // Only the leader reports lags, and only the node that has served the put reports requests.

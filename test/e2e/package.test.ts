@@ -235,19 +235,12 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
 
 describe("raft-lan/testing", () => {
   const guide = readDocument("src/docs/testing.md");
-  const [check = "", service = ""] = samplesInDocument(guide);
-  const shownError = /^```text\n(.*?)\n```/ms.exec(guide)![1]!.replaceAll(/\s+/g, " ");
-  const fakeTimerTests = readDocument("test/support/consumer/testing.spec.js") + service;
+  const samples = samplesInDocument(guide).join("\n");
+  const fakeTimerTests = readDocument("test/support/consumer/testing.spec.js");
   /** Returns the test files for a runner whose global object has the name `runner`. */
   const filesFor = (runner: string) => ({
-    "guide.test.js": check + service,
+    "guide.test.js": samples,
     "timers.test.js": `${fakeTimerTests} ${runner}.useFakeTimers();`,
-    "failure.test.js": `${check.replace("+ change", "+ Math.random()").replace("test(", "fails(")}
-      function fails(name, run) {
-        const messageOf = ({ message }) => message.replaceAll(/\\s+/g, " ");
-        const shown = ${JSON.stringify(shownError)};
-        test(name, () => expect(run().catch(messageOf)).resolves.toBe(shown));
-      }`,
   });
 
   it("runs its guide under Vitest, also with fake timers", () => {
@@ -333,29 +326,6 @@ describe("the key-value store", () => {
 });
 
 describe("the state machine tutorial", () => {
-  it("has a worker that handles a job from another process", async () => {
-    const fixture = createFixture();
-    await fixture.bootstrap(1);
-    const sample = samplesInDocument(readDocument(TUTORIAL)).find((code) =>
-      code.includes(".watch("),
-    )!;
-    const [definition, loop] = sample.split(/^(?=for await)/m);
-    const setup = `import { RaftClient } from "raft-lan";
-      const client = await RaftClient.connect({ timeoutMs: 30_000 });
-      ${definition}`;
-    project.write("jobs", {
-      "worker.ts": `${setup} console.log("started"); ${loop}`,
-      "producer.ts": `${setup} await jobs.propose(["add", "paint"]);
-        for await (const size of jobs.watch((state) => state.size)) if (size === 0) break;
-        await client.close();`,
-    });
-    project.compile("jobs", { skipLibCheck: true });
-    const worker = project.start("node", ["jobs/worker.js"], fixture.env);
-    await worker.waitForLine(/^started$/);
-    await outputOf(project.start("node", ["jobs/producer.js"], fixture.env));
-    await worker.waitForLine(/^working on paint$/);
-  });
-
   it("shows the real output of every step, on Node.js and with killed nodes", async () => {
     await new TutorialFixture(project, readDocument(TUTORIAL)).run();
   });

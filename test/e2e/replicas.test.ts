@@ -1,69 +1,65 @@
-/** Tests replicas of state machines against real nodes, with real keys and data directories. */
-import { readFileSync } from "node:fs";
+/** Tests replicas of state machines against real nodes, and the commands that affect them. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { parseKeyFile } from "../../src/index.ts";
-import { createFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
-const STORE = {
-  initial: () => new Map<number, string>(),
-  apply: (values: Map<number, string>, [key, value]: [number, string]) =>
-    values.set(key, value).size,
+const COUNTER = {
+  initial: () => ({ value: 0 }),
+  apply: (state: { value: number }, amount: number) => (state.value += amount),
 };
 const PATIENT = { timeoutMs: 60_000 };
 
 describe("a replica of a state machine", () => {
-  it("can propose commands and write snapshots with a client key, which cannot delete", async () => {
-    const fixture = createFixture();
-    const keyFile = join(fixture.directory, "raft.key");
-    await fixture.mustRun(["key", "new", "--cluster", fixture.cluster, "--key-file", keyFile]);
-    const clientKeyFile = (await fixture.mustRun(["key", "client", "--key-file", keyFile])).trim();
-    await fixture.bootstrap(1, "--key-file", keyFile);
-    const connect = (path: string) => {
-      const parsed = parseKeyFile(readFileSync(path, "utf8"));
-      if (!parsed.ok) throw new Error(parsed.reason);
-      return fixture.client({ ...PATIENT, key: parsed.key });
-    };
-
-    const client = await connect(clientKeyFile);
-    const replica = await client.replicate("store", STORE);
-    await replica.propose([1, "a"]);
-    await replica.snapshot();
-    await expect(client.deleteStateMachine("store")).rejects.toMatchObject({
-      code: "PERMISSION_DENIED",
-    });
-    expect(await client.stateMachines()).toMatchObject([
-      { name: "store", snapshot: { lastIncludedIndex: replica.id + 1 } },
-    ]);
-    expect(await replica.propose([2, "b"])).toBe(2);
-
-    await (await connect(keyFile)).deleteStateMachine("store");
-    await expect(replica.closed).rejects.toMatchObject({ code: "STATE_MACHINE_DELETED" });
+  it("has commands that raft log shows and raft send can append", async () => {
+    const fixture = await startCluster(1);
+    const counter = await (await fixture.client(PATIENT)).replicate("counter", COUNTER);
+    await counter.propose(5);
+    await fixture.mustRun(["send", "counter 100", "counter is not JSON", "hello"]);
+    expect(await counter.read(({ value }) => value)).toBe(105);
+    expect(await fixture.mustRun(["log"])).toMatch(/^\d+ {2}counter 5 #\S+\n\d+ {2}counter 100\n/);
   });
 
-  it("starts from a snapshot after the log was trimmed and every node was killed", async () => {
+  it("continues from a saved state after the log was trimmed and every node was killed", async () => {
     const fixture = await startCluster(3);
     const client = await fixture.client(PATIENT);
-    const replica = await client.replicate("store", STORE);
-    // Overwrite 1 MB of state until the log spans several segments, so that the trim deletes files.
-    for (let step = 0; step < 100; step++)
-      await replica.propose([step % 10, String(step).padEnd(100_000)]);
-    await replica.snapshot();
-    await replica.propose([10, "after the snapshot"]);
-    const [{ snapshot } = { snapshot: null }] = await client.stateMachines();
-    await client.trim(snapshot!.lastIncludedIndex + 1);
-    await until("the segments are deleted", async () => (await client.retention()).bytes < 8e6);
+    const counter = await client.replicate("counter", COUNTER);
+    await counter.propose(5);
+    const saved = await counter.read((state, position) => structuredClone({ state, position }));
+    const { index } = await client.send("counter 20");
+    await counter.propose(1);
+    await fixture.mustRun(["trim", "--before", String(index), "--yes"]);
 
     for (const node of fixture.nodes) await node.kill();
     for (const id of fixture.ids) fixture.restart(id);
-    expect(await replica.propose([11, "after the restart"])).toBe(12);
-    const second = await (await fixture.client(PATIENT)).replicate("store", STORE);
-    const trimmed = (values: Map<number, string>) =>
-      [...values.values()].map((value) => value.trim());
-    expect(await second.read(trimmed)).toEqual([
-      ...Array.from({ length: 10 }, (_, at) => String(90 + at)),
-      "after the snapshot",
-      "after the restart",
-    ]);
+    expect(await counter.propose(1)).toBe(27);
+    const valueFrom = async (options: object) =>
+      (await client.replicate("counter", COUNTER, options)).read(({ value }) => value);
+    await expect(valueFrom({})).rejects.toMatchObject({
+      code: "TRIMMED",
+      message: expect.stringContaining(`{ from: ${index} }`),
+    });
+    expect([await valueFrom({ saved }), await valueFrom({ from: index })]).toEqual([27, 22]);
+  });
+
+  it("stops after a restore, which also makes its saved state unusable", async () => {
+    const fixture = await startCluster(1);
+    const backup = join(fixture.directory, "backup");
+    const ahead = await (await fixture.client(PATIENT)).replicate("counter", COUNTER);
+    await ahead.propose(5);
+    await fixture.mustRun(["backup", backup]);
+    await ahead.propose(2);
+    const saved = await ahead.read((state, position) => structuredClone({ state, position }));
+    await fixture.node(1).kill();
+    const proposal = ahead.propose(100).catch((error: unknown) => error);
+    await fixture.mustRun(["restore", backup, "--id", "2"]);
+    await fixture.up(2).ready();
+
+    const replaced = { code: "CLUSTER_REPLACED" };
+    expect(await proposal).toMatchObject({ code: "OUTCOME_UNKNOWN" });
+    await expect(ahead.read(() => 0)).rejects.toMatchObject(replaced);
+    await expect(ahead.propose(1)).rejects.toMatchObject(replaced);
+    const client = await fixture.client(PATIENT);
+    await expect(client.replicate("counter", COUNTER, { saved })).rejects.toMatchObject(replaced);
+    expect(await (await client.replicate("counter", COUNTER)).propose(1)).toBe(6);
   });
 });

@@ -67,7 +67,7 @@ describe.skipIf(noProcReason())("the store service", () => {
     await until("each node runs the service", () => services().length === 2);
     expect(await untilReported(fixture, "serving")).toMatchObject({ kind: "store", address: null });
 
-    await fixture.mustRun(["state-machine", "delete", "kv", "--yes"]);
+    await fixture.mustRun(["kv", "clear", "--yes"]);
     await until("the services have exited", () => services().length === 0);
     const client = await fixture.client();
     expect(await client.stateMachines()).toEqual([]);

@@ -108,7 +108,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const client = await fixture.client();
     const counter = { initial: () => ({ value: 0 }), apply: () => null };
     await (await client.replicate("counter", counter)).propose(null);
-    await page.locator("[data-log] .entry-text", { hasText: "counter: null" }).first().waitFor();
+    await page.locator("[data-log] .entry-text", { hasText: "counter null" }).first().waitFor();
     await typeEntry(page, "hello");
     await waitForRegion(page, "Actions", /Done: Entry \d+ was committed/);
     expect(await page.getByRole("textbox").inputValue()).toBe("");
@@ -118,9 +118,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
         .locator(`[data-log="${id}"] [data-status="committed"]`, { hasText: "hello" })
         .waitFor();
     await waitForRegion(page, "Newest entries", /\d hello/);
-    await waitForRegion(page, "Newest entries", /\d counter: null/);
+    await waitForRegion(page, "Newest entries", /\d counter null/);
     await waitForRegion(page, "Locks", /printer lock, token \d+, ana@/);
-    await waitForRegion(page, "State machines", "counter");
     await waitForRegion(page, "Commit latency", /\d ms/);
     await region(page, "Commit rate")
       .getByRole("img", { name: /Highest value: (?!0 )/ })

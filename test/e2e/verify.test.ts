@@ -52,7 +52,7 @@ describe("raft verify", () => {
       expect(await fixture.mustRun(["verify", "-q", directory])).toBe("");
       expect(JSON.parse(await fixture.mustRun(["verify", directory, "--json"]))).toMatchObject({
         ok: true,
-        directories: [{ store: { keys: 2, dataBytes, revision }, stateMachines: [], problems: [] }],
+        directories: [{ store: { keys: 2, dataBytes, revision }, problems: [] }],
       });
     }
   });

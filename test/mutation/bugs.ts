@@ -14,6 +14,7 @@ const SIMULATOR = "simulator";
 const SIMULATOR_UNDER_LOAD = "simulator under load";
 /** The simulator with replicas of state machines in every run, and with more frequent faults. */
 const SIMULATOR_WITH_REPLICAS = "simulator with replicas";
+const SIMULATOR_WITH_STORE = "simulator with the store";
 
 /** All bugs that mutation testing inserts, one at a time. */
 export const BUGS: readonly Bug[] = [
@@ -285,7 +286,7 @@ export const BUGS: readonly Bug[] = [
     find: "Math.max(lastIncludedIndexOf(row) + 1, this.#deps.log.firstReadableIndex)",
     replace:
       "Math.max((row.snapshot?.recordIndex ?? row.id) + 1, this.#deps.log.firstReadableIndex)",
-    detectedBy: [SIMULATOR_WITH_REPLICAS],
+    detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
     name: "older-snapshot-wins",
@@ -294,7 +295,7 @@ export const BUGS: readonly Bug[] = [
     file: "src/protocol/state-machines.ts",
     find: "lastIncludedIndex <= lastIncludedIndexOf(row) || ",
     replace: "",
-    detectedBy: ["test/simulation/state-machines-random.test.ts"],
+    detectedBy: ["test/unit/protocol/state-machines.test.ts"],
   },
   {
     name: "new-client-id-overtakes",
@@ -305,52 +306,44 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/scenarios-write-order.test.ts", SIMULATOR_WITH_REPLICAS],
   },
   {
-    name: "commands-during-snapshot-skipped",
-    description:
-      "A new replica skips the commands that were appended while the snapshot was written.",
-    file: "src/client/state-machine/applier.ts",
-    find: "this.#deferred.reverse();",
-    replace: "this.#deferred.length = 0;",
-    detectedBy: [SIMULATOR_WITH_REPLICAS],
-  },
-  {
-    name: "chunks-of-other-attempt",
-    description: "A new replica also loads the chunks of a competing or abandoned snapshot.",
-    file: "src/client/state-machine/applier.ts",
-    find: "else if (attemptId === this.row.snapshot?.attemptId) ",
-    replace: "else ",
-    detectedBy: ["test/simulation/scenarios-replica-snapshots.test.ts"],
-  },
-  {
     name: "other-state-machine-applied",
-    description: "A replica applies the commands of other state machines, including deleted ones.",
-    file: "src/client/state-machine/applier.ts",
-    find: "prefix?.id !== this.row.id",
-    replace: "prefix === null",
+    description:
+      "A replica applies the commands of a state machine whose name begins with its own.",
+    file: "src/client/state-machine/commands.ts",
+    find: "const text = decodeUtf8(entry);",
+    replace: "const text = decodeUtf8(entry)?.replace(/(?<=^[a-z]+)\\d/, '') ?? null;",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
-    name: "old-version-keeps-running",
-    description: "A replica passes the upgrade of its state machine, and applies newer commands.",
-    file: "src/client/state-machine/applier.ts",
-    find: "if (row.version > ownVersion) throw upgradedError(row, ownVersion);",
-    replace: "",
+    name: "replica-skips-trimmed-entries",
+    description: "A replica continues after a trim, although user entries were among the trimmed.",
+    file: "src/client/state-machine/replica-log.ts",
+    find: "lastTrimmedClientIndex < next && !isInherited",
+    replace: "!isInherited",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
-    name: "old-version-snapshot-counts",
-    description: "The snapshot of an older version counts after an upgrade.",
-    file: "src/protocol/state-machines.ts",
-    find: "if (version < row.version) return table;",
+    name: "replica-skips-inherited-trim",
+    description: "A replica in a recovered cluster ignores what the old cluster has trimmed.",
+    file: "src/client/state-machine/replica-log.ts",
+    find: " && !isInherited",
     replace: "",
+    detectedBy: ["test/simulation/scenarios-replicas.test.ts"],
+  },
+  {
+    name: "saved-state-of-other-cluster",
+    description: "A replica starts from a state that was saved before a restore or recovery.",
+    file: "src/client/state-machine/start.ts",
+    find: "position.clusterId !== clusterId",
+    replace: "false",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
     name: "replica-read-does-not-wait",
     description: "A linearizable read returns before the replica has reached the read index.",
-    file: "src/client/state-machine/read-barrier.ts",
-    find: " || read.readIndex > this.#appliedIndex()",
-    replace: "",
+    file: "src/client/state-machine/replica.ts",
+    find: "await this.catchUp(await this.#log.readIndex(deadlineMs), deadlineMs);",
+    replace: "await this.#log.readIndex(deadlineMs);",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
@@ -361,7 +354,7 @@ export const BUGS: readonly Bug[] = [
     find: "this.summary = this.applied.at(-1) ?? this.baseSummary;",
     replace:
       "this.summary = { ...(this.applied.at(-1) ?? this.baseSummary), stateMachines: last.stateMachines };",
-    detectedBy: [SIMULATOR_WITH_REPLICAS],
+    detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],
   },
   {
     name: "table-not-in-header",
@@ -370,7 +363,7 @@ export const BUGS: readonly Bug[] = [
     file: "src/storage/log/segment-header.ts",
     find: "encode(stateMachineTable, snapshot.summary.stateMachines)",
     replace: "encode(stateMachineTable, { ...snapshot.summary.stateMachines, rows: [] })",
-    detectedBy: [SIMULATOR_WITH_REPLICAS],
+    detectedBy: [SIMULATOR_WITH_STORE],
   },
   ...STORE_BUGS,
   ...CLEANING_BUGS,

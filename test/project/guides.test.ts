@@ -141,11 +141,9 @@ describe("the pointers to guides in messages and help texts", () => {
       "src/cli/commands/http.ts: http",
       "src/cli/commands/kv.ts: kv",
       "src/cli/commands/simulate.ts: playground",
-      "src/cli/commands/state-machine.ts: state-machines",
       "src/cli/commands/ui.ts: ui",
       "src/cli/commands/up.ts: logging",
       "src/cli/help/usage.ts: getting-started",
-      "src/cli/output/state-machines.ts: state-machines",
       "src/cli/ui/formatter.ts: state-machines",
       "src/http/routes.ts: http",
     ]);

@@ -1,11 +1,10 @@
-/** Runs the guides' worker loop and example service, unchanged, on a simulated cluster. */
+/** Runs the guides' example service, unchanged, on a simulated cluster. */
 
 import { EventEmitter } from "node:events";
 import { describe, expect, it } from "vitest";
 import { isRaftError, type RaftClient } from "../../src/index.ts";
 import { type TestCluster, withTestCluster } from "../../src/testing.ts";
-import { readDocument, sectionOf } from "../support/guides.ts";
-import { samplesInDocument } from "../support/package/code-samples.ts";
+import { readDocument } from "../support/guides.ts";
 import { runSample } from "../support/run-sample.ts";
 
 const OUTAGE_MS = 60_000;
@@ -14,44 +13,6 @@ const OUTAGE_MS = 60_000;
 async function until(cluster: TestCluster, isDone: () => boolean | Promise<boolean>) {
   while (!(await isDone())) await cluster.sleep(100);
 }
-
-describe("the worker loop of the state machine guide", () => {
-  const section = sectionOf(readDocument("src/docs/state-machines.md"), "Watch for changes");
-  const code = new Bun.Transpiler({ loader: "ts" }).transformSync(samplesInDocument(section)[0]!);
-  const [JOBS, WORKERS] = [12, 3];
-
-  /** Lets workers with slow jobs run `program`, and returns the number of entries that it needs. */
-  const countEntries = (program: string) =>
-    withTestCluster(async (cluster) => {
-      const done: string[] = [];
-      const work = (line: string) => cluster.sleep(200).then(() => done.push(line));
-      const working = program.replace("console.log(", "await work(");
-      for (let count = 0; count < WORKERS; count++)
-        void runSample(working, { client: await cluster.connect(), work });
-      const names = Array.from({ length: JOBS }, (_, at) => `job ${at}`);
-      const client = await cluster.connect();
-      const { index: before } = await client.send("before");
-      const producer = `${program.split("for await")[0]}
-        for (const name of names) await jobs.propose(["add", name]);`;
-      await runSample(producer, { client, names });
-      await until(cluster, () => done.length >= JOBS);
-      await cluster.sleep(2_000);
-      expect(done.toSorted()).toEqual(names.map((name) => `working on ${name}`).toSorted());
-      // One further entry creates the state machine.
-      return (await client.send("after")).index - before - 2;
-    });
-
-  it("does each job once, with at most one claim per job and worker", async () => {
-    expect(await countEntries(code)).toBeLessThanOrEqual(JOBS * (2 + WORKERS));
-  });
-
-  it("does not spin if it also selects a job that another worker has claimed", async () => {
-    const naive = code.replace('status === "waiting"', "true");
-    expect(naive).not.toBe(code);
-    // Each of a job's three changes can cause one claim by each worker.
-    expect(await countEntries(naive)).toBeLessThanOrEqual(JOBS * (2 + 3 * WORKERS));
-  });
-});
 
 describe("the example service", () => {
   /** Starts the service as plain JavaScript, with simulated timers. */

@@ -10,7 +10,7 @@ import { readIndexGaps } from "../../src/storage/offline/manifest.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { restore } from "../../src/storage/offline/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
-import { CleaningFixture, COUNTER } from "../support/simulator/cleaning-fixture.ts";
+import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
 import { backUpTo } from "../support/simulator/recovery-commands.ts";
 import { FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
@@ -34,7 +34,8 @@ async function setUp() {
 /**
  * Replaces the cluster by one that is restored from `backup`, and returns a client and its count.
  */
-async function restoreCluster({ scenario }: CleaningFixture, backup: Disk, lastIndex?: number) {
+async function restoreCluster(fixture: CleaningFixture, backup: Disk, lastIndex?: number) {
+  const { scenario } = fixture;
   for (const machine of scenario.cluster.machines.values()) machine.kill();
   for (const client of scenario.cluster.clients) client.kill();
   const machine = scenario.machine(1);
@@ -50,12 +51,8 @@ async function restoreCluster({ scenario }: CleaningFixture, backup: Disk, lastI
   const log = OfflineLog.open(backup, undefined, SMALL_LOG_LIMITS)!;
   runToCompletion(restore(log, machine.disk, member, lastIndex, readIndexGaps(backup)));
   machine.start();
-  const client = await scenario.connectClient();
-  const replica = await scenario.waitFor("a replica", client.replicate("counter", COUNTER));
-  const count = await scenario.waitFor(
-    "a read",
-    replica.read((state) => state.count),
-  );
+  const client = await scenario.connectClient(machine.host);
+  const count = await fixture.readCount(client);
   const entries = await scenario.waitFor(
     "the log",
     Array.fromAsync(client.log({ from: "oldest" })),
@@ -79,7 +76,7 @@ describe("the data directory of a node whose log was cleaned", () => {
     const entries = await fixture.read({ from: "oldest" });
     await fixture.runSeconds(1);
     const restored = await restoreCluster(fixture, fixture.scenario.machine(2).disk);
-    expect(restored).toMatchObject({ count: fixture.commands, entries });
+    expect(restored).toMatchObject({ count: fixture.count, entries });
   });
 });
 
@@ -106,7 +103,7 @@ describe("a scheduled backup", () => {
       const entries = await fixture.read();
       expect(await offlineEntries(OfflineLog.open(disk)!)).toEqual(entries);
       const restored = await restoreCluster(fixture, disk);
-      expect(restored).toMatchObject({ count: fixture.commands, entries });
+      expect(restored).toMatchObject({ count: fixture.count, entries });
       const retry = restored.client.send("first", { requestId: "first" });
       expect(await fixture.wait(retry)).toMatchObject({ index, duplicate: true });
       await fixture.wait(restored.client.send("next", { ifLast: entries.at(-1)!.index }));
@@ -121,7 +118,7 @@ describe("a scheduled backup", () => {
     await fixture.wait(fixture.client.trim(index + 1));
     await send("yesterday");
     await backUp();
-    const [{ lastIndex }, count] = [OfflineLog.open(disk)!, fixture.commands];
+    const [{ lastIndex }, count] = [OfflineLog.open(disk)!, fixture.count];
     await fixture.churn();
     await send("today");
     await backUp();
@@ -214,10 +211,8 @@ describe("a scheduled backup", () => {
     await backUp();
     const { client } = await restoreCluster(fixture, disk, lastIndex);
     fixture.scenario.machine(1).disk.capacityBytes = 6_000_000;
-    const replica = await fixture.wait(client.replicate("counter", COUNTER));
     for (let round = 0; round < 30; round++) {
-      await fixture.wait(replica.propose(".".repeat(100_000)));
-      await fixture.wait(replica.snapshot());
+      await fixture.write(12, client);
       await fixture.runSeconds(1);
     }
     expect(fixture.log.baseIndex).toBeGreaterThan(lastIndex + 10);
@@ -232,10 +227,8 @@ describe("a scheduled backup", () => {
     const { client } = await restoreCluster(fixture, disk);
     const { index } = await fixture.wait(client.send("second cluster"));
     fixture.scenario.machine(1).disk.capacityBytes = 6_000_000;
-    const replica = await fixture.wait(client.replicate("counter", COUNTER));
     for (let round = 0; round < 30 && fixture.log.baseIndex < index; round++) {
-      await fixture.wait(replica.propose(".".repeat(200_000)));
-      await fixture.wait(replica.snapshot());
+      await fixture.write(25, client);
       await fixture.runSeconds(1);
     }
     expect(fixture.log.baseIndex).toBeGreaterThanOrEqual(index);

@@ -5,7 +5,8 @@ import type { LogEntry } from "../../src/client/types.ts";
 import { RECORD_KIND, recordKindAt } from "../../src/protocol/record.ts";
 import { findMissingCopies } from "../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
-import { CleaningFixture, COUNTER, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";
+import { CleaningFixture, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";
+import { JOURNAL } from "../support/simulator/journal-fixture.ts";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
 import { recoverOn } from "../support/simulator/recovery-commands.ts";
 import { contentsOf } from "../support/storage/log-fixture.ts";
@@ -40,10 +41,9 @@ describe("a cleaning", () => {
     const payloads = [third.index, third.index + 1].map((index) => fixture.client.entry(index));
     expect(await fixture.wait(Promise.all(payloads))).toEqual([third.bytes, null]);
     expect(await fixture.wait(fixture.client.retention())).toMatchObject({ firstIndex: 1 });
-    const { healthy, reports } = await fixture.wait(fixture.client.status());
-    expect([healthy, reports.flatMap(({ warnings }) => warnings)]).toEqual([true, []]);
-    const replica = await fixture.wait(fixture.client.replicate("counter", COUNTER));
-    expect(await fixture.wait(replica.read(({ count }) => count))).toBe(fixture.commands);
+    const { failureTolerance, reports } = await fixture.wait(fixture.client.status());
+    expect([failureTolerance, reports.flatMap(({ warnings }) => warnings)]).toEqual([1, []]);
+    expect(await fixture.readCount()).toBe(fixture.count);
   });
 
   it("changes neither the outcome of a retry nor that of a conditional append", async () => {
@@ -55,6 +55,23 @@ describe("a cleaning", () => {
     expect(retry).toMatchObject({ index, term, duplicate: true });
     await fixture.wait(client.send("next", { ifLast: index }));
     expect((await fixture.read()).length).toBe(2);
+  });
+
+  it("is no trim for the replicas of a state machine", async () => {
+    const fixture = await CleaningFixture.start();
+    const running = await fixture.wait(fixture.client.replicate("journal", JOURNAL));
+    await fixture.wait(running.propose("a"));
+    const saved = await fixture.wait(
+      running.read((state, position) => structuredClone({ state, position })),
+    );
+    await fixture.write(2);
+    await fixture.wait(running.propose("b"));
+    await fixture.churn();
+    for (const options of [{}, { saved }]) {
+      const replica = await fixture.wait(fixture.client.replicate("journal", JOURNAL, options));
+      expect(await fixture.wait(replica.read(({ lines }) => lines))).toEqual(["a", "b"]);
+    }
+    expect(await fixture.wait(running.propose("c"))).toBe(3);
   });
 
   it("lets a follower of the log continue, however far it has fallen behind", async () => {

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
-import { encodeValue } from "../../src/client/state-machine/plain-data.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
+import { encodeSnapshot } from "../../src/kv/store/snapshot.ts";
 import { EMPTY_COMPARE, encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import {
@@ -13,8 +13,11 @@ import {
   recordHeadersOf,
 } from "../../src/protocol/record.ts";
 import type { Request } from "../../src/protocol/requests.ts";
+import { cutIntoChunks } from "../../src/protocol/snapshots.ts";
 import {
   encodePrefixed,
+  encodeStorePayload,
+  PREFIX_BYTES,
   readPrefix,
   stateMachineChange,
 } from "../../src/protocol/state-machines.ts";
@@ -23,11 +26,14 @@ import { appendRequest, connectProposer, send } from "../support/etcd/raw-append
 import { identityOn } from "../support/etcd/server-identity.ts";
 import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
-import { op, putRequest, txnRequest } from "../support/etcd/store-fixture.ts";
+import { op, putRequest, StoreFixture, txnRequest } from "../support/etcd/store-fixture.ts";
 import { INVARIANTS } from "../support/simulator/invariants/index.ts";
-import { JOURNAL, JournalFixture, longLines } from "../support/simulator/journal-fixture.ts";
+import { JOURNAL, type JournalFixture } from "../support/simulator/journal-fixture.ts";
 
 const PUT = encodeCommand({ type: "put", request: putRequest("a", "1") });
+
+/** Returns what follows the prefix in the payload of a command. */
+const contentOf = (command: Uint8Array) => encodeStorePayload(0, command).subarray(PREFIX_BYTES);
 
 /** Returns the header and the first payload of the leader's last record. */
 function lastRecord({ scenario }: JournalFixture) {
@@ -70,7 +76,11 @@ describe("a client key", () => {
     };
     const invalid = {
       "a truncated command": () => replica.propose(Uint8Array.of(1)),
-      "another MessagePack type": () => replica.propose(Buffer.from(PUT)),
+      "another MessagePack type": () =>
+        send(
+          program.client,
+          appendRequest("command", encodePrefixed(prefix, Uint8Array.of(0xc4, PUT.length, ...PUT))),
+        ),
       "an empty key": () =>
         replica.propose(encodeCommand({ type: "put", request: putRequest("") })),
       "a key that is put twice": () =>
@@ -86,10 +96,7 @@ describe("a client key", () => {
       "another version in the prefix": () =>
         send(
           program.client,
-          appendRequest(
-            "command",
-            encodePrefixed({ ...prefix, version: 2 }, encodeValue("command", PUT)),
-          ),
+          appendRequest("command", encodePrefixed({ ...prefix, version: 2 }, contentOf(PUT))),
         ),
     };
     for (const [name, attempt] of Object.entries(forbidden))
@@ -111,19 +118,19 @@ describe("a client key", () => {
     const [store] = await sim.wait(sim.admin.stateMachines());
     const prefix = { id: store!.id, senderId: 1, version: 1, counter: 0 };
     const put = encodeCommand({ type: "put", request: putRequest("a", value) });
-    const payload = encodePrefixed(prefix, encodeValue("command", put));
+    const payload = encodePrefixed(prefix, contentOf(put));
     const batch = { count: 300, payloads: encodePayloads(Array(300).fill(payload)) };
     const request = { ...appendRequest("command", payload), ...batch };
     expect((await sim.failure(send(program.client, request))).code).toBe("REJECTED");
   });
 
-  it("has full use of the other state machines", async () => {
+  it("can replicate a state machine", async () => {
     const { sim } = await SimulatedKvFixture.start();
-    const key = toClientKey(sim.scenario.cluster.key);
-    const { replica } = await sim.replicate({ ...JOURNAL, version: 2 }, { key });
+    const { replica } = await sim.replicate(JOURNAL, {
+      key: toClientKey(sim.scenario.cluster.key),
+    });
     await sim.propose(replica, "a");
-    await sim.wait(replica.snapshot());
-    expect(sim.row).toMatchObject({ version: 2, snapshot: expect.any(Object) });
+    expect(await sim.lines(replica)).toEqual(["a"]);
   });
 
   it("cannot change the quota through a follower that does not know the store yet", async () => {
@@ -174,7 +181,7 @@ describe("a client key", () => {
     const request = { ...txnRequest([op.put("lock", "x".repeat(1_000))]), compare: [isFree] };
     const acquired = outcomeOf(service.api.txn(request, DEFAULT_CALL));
     const alwaysSucceeds = encodeCommand({ type: "txn", request: txnRequest([]) });
-    const forged = encodePrefixed(prefix, encodeValue("command", alwaysSucceeds));
+    const forged = encodePrefixed(prefix, contentOf(alwaysSucceeds));
     const { clientId, firstSequence } = header;
     await sim.wait(
       send(attacker.client, appendRequest("command", forged, clientId, firstSequence + 1)),
@@ -231,14 +238,25 @@ describe("a client key", () => {
 
   it("cannot corrupt a snapshot by making the leader reorder its chunks", async () => {
     const invariants = INVARIANTS.filter(({ name }) => name !== "A new replica can start");
-    const sim = await JournalFixture.start({}, invariants);
-    const { replica } = await sim.replicate();
-    const lines = longLines(0, 6);
-    await sim.propose(replica, ...lines);
-    const attempt = { id: replica.id, attemptId: 7, lastIncludedIndex: replica.appliedIndex };
-    const [first, second, third, ...rest] = sim.snapshotSteps(attempt, lines);
-    for (const step of [first!, third!, second!, third!, ...rest]) await step();
-    expect(sim.row.snapshot?.attemptId).toBe(7);
-    expect(await sim.linesOfNewReplica()).toEqual(lines);
+    const fixture = await SimulatedKvFixture.withoutStore(invariants);
+    await fixture.startServices();
+    const { sim, etcd } = fixture;
+    const { id } = (await sim.wait(sim.admin.stateMachines()))[0]!;
+    const source = new StoreFixture();
+    const value = "x".repeat(300);
+    source.put("a", value);
+    const parts = encodeSnapshot(source.store.contents());
+    const data = Array.from(cutIntoChunks(parts, 100), (chunk) => chunk.slice());
+    const bytes = data.reduce((sum, { length }) => sum + length, 0);
+    const fields = { id, attemptId: 7, lastIncludedIndex: etcd.lastIndex, bytes, version: 1 };
+    const [first, second, third, ...rest] = data.map((chunk, counter) =>
+      encodePrefixed({ id, senderId: 7, version: 1, counter }, chunk),
+    );
+    for (const [at, chunk] of [first!, third!, second!, third!, ...rest].entries())
+      await sim.wait(send(sim.admin, appendRequest("chunk", chunk, "c".repeat(32), at + 1)));
+    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    await sim.wait(send(sim.admin, appendRequest("snapshot", record)));
+    await fixture.startServices();
+    expect((await sim.wait(fixture.kv.get("a")))?.value).toBe(value);
   });
 });

@@ -1,10 +1,13 @@
 /** Tests the keys, watches, errors and life cycle of etcd servers, on a simulated cluster. */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import { encode } from "../../src/base/schema.ts";
 import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import { COMPARE_TARGET } from "../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/kv/etcd/server/server.ts";
+import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
+import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import {
   LEADER_CALL,
@@ -300,7 +303,7 @@ describe("the identity of a server", () => {
   it("changes if the state machine is deleted, which stops the server and its streams", async () => {
     const before = await statusOf(server);
     const { stream } = etcd.watch(server, createWatch("a"));
-    await wait(etcd.sim.admin.deleteStateMachine("kv", { allowReserved: true }));
+    await wait(etcd.sim.admin.deleteStore());
     await etcd.sim.until("the server stops", () => server.service.etcd === null);
     expect(server.events.map(({ type }) => type)).toEqual(["serving", "stopped", "deleted"]);
     expect(stream.outcome).toBe("etcdserver: server stopped");
@@ -310,36 +313,27 @@ describe("the identity of a server", () => {
   });
 });
 
-describe("another program that uses the name of the store", () => {
-  const FOREIGN = { initial: () => ({}), apply: (_state: object, _command: unknown) => null };
-  /** Starts a replica that bypasses the check of the reserved name. */
-  const intrude = () => wait(etcd.sim.admin.replicate("kv", FOREIGN, { allowReserved: true }));
+describe("a program that appends records of the store with the cluster key", () => {
+  const intrude = () => wait(connectProposer(etcd.sim.admin));
 
   async function problemOf({ service: { runner } }: Pick<SimulatedServer, "service">) {
     await etcd.sim.until("the service is down", () => runner.status().state === "down");
     return runner.status().problem;
   }
 
-  it("cannot replicate, upgrade or delete the state machine", async () => {
-    const { admin } = etcd.sim;
-    const { lastIndex } = etcd;
-    for (const call of [
-      () => admin.replicate("kv", FOREIGN),
-      () => admin.replicate("kv", { ...FOREIGN, version: 2 }),
-      () => admin.deleteStateMachine("kv"),
-    ])
-      expect((await etcd.sim.failure(call())).summary).toContain('"kv" is reserved');
-    expect(etcd.lastIndex).toBe(lastIndex);
-  });
-
-  it("stops the server with an unknown command, if it has the cluster key", async () => {
+  it("stops the server with an unknown command", async () => {
     await wait((await intrude()).propose(Uint8Array.of(63)));
     expect(await problemOf(server)).toContain("code 63 is unknown");
     expect(server.service.etcd).toBeNull();
   });
 
   it("keeps a server from starting if its snapshot is in the log", async () => {
-    await wait((await intrude()).snapshot());
+    const { id } = await intrude();
+    const fields = { id, attemptId: 1, lastIncludedIndex: etcd.lastIndex, bytes: 9, version: 1 };
+    const chunk = encodePrefixed({ id, senderId: 1, version: 1, counter: 0 }, Buffer.alloc(9, 99));
+    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    await wait(send(etcd.sim.admin, appendRequest("chunk", chunk, "c".repeat(32))));
+    await wait(send(etcd.sim.admin, appendRequest("snapshot", record)));
     const started = await etcd.spawnService(server.machine);
     expect(await problemOf(started)).toMatch(/cannot load the snapshot .*its format is unknown/);
   });

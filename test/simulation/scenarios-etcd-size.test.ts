@@ -125,7 +125,6 @@ describe("a starting server", () => {
       minLogBytes: 20_000,
       chunkBytes: 20_000,
       quietMs: 100,
-      maxJitterMs: 50,
     };
     server = await etcd.startServer();
     for (let i = 0; i < KEYS; i++) await etcd.put(server, `k${i}`, VALUE);

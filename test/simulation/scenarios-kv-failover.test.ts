@@ -176,7 +176,7 @@ describe("a watch of client.kv", () => {
       await sim.wait(kv.put("a", "old"));
       const watch = await fixture.watch("a");
       program.simClient.process.pause();
-      await sim.wait(sim.admin.deleteStateMachine("kv", { allowReserved: true }));
+      await sim.wait(sim.admin.deleteStore());
       if (change === "created again") await fixture.startServices();
       program.simClient.process.resume();
       expect((await sim.failure(watch.ended)).code).toBe("STORE_REPLACED");

@@ -1,19 +1,19 @@
 /** Tests the proposals, reads and life cycle of a state machine's replicas, on a simulated
  *  cluster. */
 
-import { getEventListeners } from "node:events";
-import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { SNAPSHOT_LIMITS } from "../../src/protocol/snapshots.ts";
-import type { ApplyContext, StateMachine } from "../../src/client/state-machine/types.ts";
-import { encodePrefixed } from "../../src/protocol/state-machines.ts";
+import { beforeEach, describe, expect, it, vi } from "vitest";
+import type { RaftError } from "../../src/client/errors.ts";
+import type { StateMachine } from "../../src/client/state-machine/types.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";
 import {
   JOURNAL,
   type Journal,
   JournalFixture,
+  type JournalReplica,
   longLines,
 } from "../support/simulator/journal-fixture.ts";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
+import { recoverOn } from "../support/simulator/recovery-commands.ts";
 
 let fixture: JournalFixture;
 
@@ -23,6 +23,10 @@ beforeEach(async () => {
 
 function lastIndex(): number {
   return fixture.scenario.replica(fixture.scenario.leader()!.id).log.lastIndex;
+}
+
+function save(replica: JournalReplica) {
+  return fixture.wait(replica.read((state, position) => structuredClone({ state, position })));
 }
 
 /** Drops or restores the datagrams from the nodes to `host`, but not those in the other
@@ -45,20 +49,6 @@ describe("StateMachineReplica.propose", () => {
     expect(await fixture.lines(ben.replica)).toEqual(journal);
     expect(results.map((lengths) => lengths.map((length) => journal[length - 1]))).toEqual(lines);
     for (const lengths of results) expect(lengths).toEqual(lengths.toSorted((a, b) => a - b));
-  });
-
-  it("gives every replica the same index and time for a command", async () => {
-    const seen: ApplyContext[][] = [[], []];
-    const [first, second] = seen.map((contexts): StateMachine<Journal, string, number> => ({
-      ...JOURNAL,
-      apply: (_state, _line, context) => contexts.push(context),
-    }));
-    const { replica } = await fixture.replicate(first);
-    await fixture.propose(replica, "a", "b");
-    await fixture.runFor(1_000);
-    await fixture.replicate(second);
-    expect(seen[0]!.map(({ index }) => index)).toEqual([replica.id + 1, replica.id + 2]);
-    expect(seen[1]).toEqual(seen[0]);
   });
 
   it("applies each command once if datagrams are lost or duplicated and the leader changes", async () => {
@@ -130,29 +120,16 @@ describe("StateMachineReplica.propose", () => {
     expect(await fixture.propose(program.replica, "a")).toEqual([1]);
   });
 
-  it("ends when its signal is aborted, and says whether the command may still apply", async () => {
-    const { replica, simClient } = await fixture.replicate();
-    const early = await fixture.failure(replica.propose("never", { signal: AbortSignal.abort() }));
-    expect(early.code).toBe("ABORTED");
-    setResponses(simClient.host, "cut");
-    const controller = new AbortController();
-    const late = replica.propose("a", { signal: controller.signal, timeoutMs: 600_000 });
-    await fixture.runFor(100);
-    controller.abort();
-    expect((await fixture.failure(late)).code).toBe("OUTCOME_UNKNOWN");
-    expect(await fixture.linesOfNewReplica()).toEqual(["a"]);
-  });
-
   it.each([
-    ["a function", { run: () => 1 }, "command.run is a function"],
-    ["an instance of a class", [new URL("http://a")], "command[0] is an instance of URL"],
-    ["more than 2 MiB", "x".repeat(2 << 20), "the limit is 2097128 bytes"],
+    ["no value", undefined, "its type is undefined"],
+    ["a bigint", { amount: 5n }, "cannot be converted to JSON"],
+    ["more than 2 MiB", "x".repeat(2 << 20), "limit"],
   ])("rejects a command with %s, and appends nothing", async (_, command, text) => {
     const { replica } = await fixture.replicate();
     const error = await fixture.failure(replica.propose(command as string));
     expect(error.code).toBe("INVALID_ARGUMENT");
     expect(error.message).toContain(text);
-    expect(lastIndex()).toBe(replica.id);
+    expect(lastIndex()).toBe(1);
     expect(await fixture.propose(replica, "x".repeat(2_097_100))).toEqual([1]);
   });
 });
@@ -164,7 +141,6 @@ describe("StateMachineReplica.read", () => {
     fixture.isolate(lagging);
     for (let large = 0; large < 4; large++) await fixture.propose(replica, "x".repeat(500_000));
     const count = ({ lines }: Journal): number => lines.length;
-    expect(await lagging.replica.read(count, { stale: true })).toBe(0);
     const read = lagging.replica.read(count);
     fixture.isolate(lagging, "heal");
     expect(await fixture.wait(read)).toBe(4);
@@ -202,24 +178,6 @@ describe("StateMachineReplica.read", () => {
     expect(await fixture.wait(Promise.all([first, second]))).toEqual([0, 1]);
   });
 
-  it("stops asking for a read index once every read that needs it has been aborted", async () => {
-    const program = await fixture.replicate();
-    const request = vi.spyOn(program.client["rpc"], "request");
-    fixture.isolate(program);
-    const controllers = [new AbortController(), new AbortController()];
-    for (const { signal } of controllers)
-      program.replica.read(() => 0, { signal, timeoutMs: Infinity }).catch(() => {});
-    await fixture.runFor(100);
-    const position = request.mock.calls.findIndex(([{ type }]) => type === "readIndex");
-    const outcomes: unknown[] = [];
-    for (const controller of controllers) {
-      controller.abort();
-      await fixture.runFor(100);
-      outcomes.push(request.mock.settledResults[position]?.type);
-    }
-    expect(outcomes).toEqual(["incomplete", "rejected"]);
-  });
-
   it("appends nothing, and passes on an error from the selector without stopping", async () => {
     const { replica } = await fixture.replicate();
     const error = new Error("no such account");
@@ -228,185 +186,16 @@ describe("StateMachineReplica.read", () => {
     });
     await expect(fixture.wait(read)).rejects.toBe(error);
     expect(await fixture.lines(replica)).toEqual([]);
-    expect(lastIndex()).toBe(replica.id);
-  });
-});
-
-describe("an apply that returns a new state", () => {
-  const reduce = ({ lines }: Journal, line: string) => ({ lines: [...lines, line] });
-
-  it("fails each proposal with the right form, and stops no replica", async () => {
-    const { client } = await fixture.connect();
-    const replica = await fixture.wait(client.replicate("journal", { ...JOURNAL, apply: reduce }));
-    for (const line of ["a", "b"])
-      expect(await fixture.failure(replica.propose(line))).toMatchObject({
-        code: "STATE_NOT_MUTATED",
-        advice: expect.stringContaining("state.value += n"),
-      });
-    expect(await fixture.wait(replica.read(({ lines }) => lines))).toEqual([]);
-    expect(await fixture.lines((await fixture.replicate()).replica)).toEqual(["a", "b"]);
-  });
-
-  it("causes one warning instead if a query could return the same value", async () => {
-    const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
-    const initial = () => ["a", "b"];
-    const apply = (state: string[], line: string) => state.filter((each) => each !== line);
-    const { client } = await fixture.connect();
-    const replica = await fixture.wait(client.replicate("lines", { initial, apply }));
-    expect(await fixture.wait(replica.propose("a"))).toEqual(["b"]);
-    expect(await fixture.wait(replica.propose("b"))).toEqual(["a"]);
-    expect(warn.mock.calls).toEqual([[expect.stringContaining("must mutate"), "RaftWarning"]]);
-  });
-
-  it("causes one warning instead if other commands mutate the state", async () => {
-    const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
-    const apply = (state: Journal, line: string) =>
-      line === "a" ? state.lines.push(line) : reduce(state, line);
-    const { client } = await fixture.connect();
-    const replica = await fixture.wait(client.replicate("journal", { ...JOURNAL, apply }));
-    for (const line of ["a", "b", "c"]) await fixture.wait(replica.propose(line));
-    expect(warn.mock.calls).toEqual([[expect.stringContaining("a new state"), "RaftWarning"]]);
-  });
-});
-
-describe("StateMachineReplica.watch", () => {
-  const text = ({ lines }: Journal): string => lines.join("");
-
-  it("starts with the state from a snapshot, and wakes every watch after an outage", async () => {
-    const { replica: writer } = await fixture.replicate();
-    await fixture.propose(writer, "a");
-    await fixture.wait(writer.snapshot());
-    await fixture.trim();
-    const reader = await fixture.replicate();
-    const watches = [reader.replica.watch(text), reader.replica.watch(text)];
-    const next = () => Promise.all(watches.map(async (watch) => (await watch.next()).value));
-    expect(await fixture.wait(next())).toEqual(["a", "a"]);
-    const waiting = next();
-    fixture.isolate(reader);
-    await fixture.propose(writer, "b");
-    await fixture.runFor(10_000);
-    fixture.isolate(reader, "heal");
-    expect(await fixture.wait(waiting)).toEqual(["ab", "ab"]);
-  });
-
-  it("yields once for the commands that a slow loop missed, and not for other entries", async () => {
-    const { replica } = await fixture.replicate();
-    const watch = replica.watch(text);
-    await watch.next();
-    await fixture.propose(replica, "a");
-    await fixture.propose(replica, "b");
-    expect((await fixture.wait(watch.next())).value).toBe("ab");
-    const waiting = watch.next();
-    await fixture.wait(fixture.admin.send("not a command"));
-    await fixture.wait(replica.snapshot());
-    await fixture.propose(replica, "c");
-    expect((await fixture.wait(waiting)).value).toBe("abc");
-  });
-
-  it("ignores a command without effect, but not changes that cancel each other", async () => {
-    const { replica } = await fixture.replicate({
-      ...JOURNAL,
-      apply: ({ lines }, line) => (line === "pop" ? lines.splice(-1).length : lines.push(line)),
-    });
-    const watch = replica.watch(text);
-    await watch.next();
-    const waiting = watch.next();
-    await fixture.propose(replica, "pop");
-    await fixture.propose(replica, "a");
-    expect((await fixture.wait(waiting)).value).toBe("a");
-    await fixture.propose(replica, "pop", "a");
-    expect((await fixture.wait(watch.next())).value).toBe("a");
-  });
-
-  it("ends new, busy and waiting loops on abort, and leaves no listener", async () => {
-    const { replica } = await fixture.replicate();
-    const controller = new AbortController();
-    const start = () => replica.watch(text, { signal: controller.signal });
-    const [busy, idle] = [start(), start()];
-    await Promise.all([busy.next(), idle.next()]);
-    const waiting = idle.next();
-    await fixture.runFor(10);
-    controller.abort();
-    const results = await fixture.wait(Promise.all([start().next(), busy.next(), waiting]));
-    expect(results.map(({ done }) => done)).toEqual([true, true, true]);
-    expect(getEventListeners(controller.signal, "abort")).toEqual([]);
-  });
-
-  it("fails busy and waiting loops with CLOSED when the client closes", async () => {
-    const { client, replica } = await fixture.replicate();
-    const [busy, idle] = [replica.watch(text), replica.watch(text)];
-    await Promise.all([busy.next(), idle.next()]);
-    const waiting = idle.next();
-    await fixture.runFor(10);
-    void client.close();
-    expect((await fixture.failure(waiting)).code).toBe("CLOSED");
-    expect((await fixture.failure(busy.next())).code).toBe("CLOSED");
-  });
-
-  it("never yields the half-updated state of a failed apply", async () => {
-    const { replica } = await fixture.replicate({
-      ...JOURNAL,
-      apply({ lines }, line) {
-        if (lines.push(line) === 2) throw new Error("too many lines");
-        return lines.length;
-      },
-    });
-    const seen: string[] = [];
-    const watching = (async () => {
-      for await (const value of replica.watch(text)) seen.push(value);
-    })();
-    void Promise.allSettled([replica.propose("a"), replica.propose("b")]);
-    expect((await fixture.failure(watching)).code).toBe("APPLY_FAILED");
-    expect(seen).not.toContain("ab");
-  });
-
-  it("passes on an error of select, and leaves the replica running", async () => {
-    const { replica } = await fixture.replicate();
-    const watch = replica.watch(({ lines }) => lines.map((line) => BigInt(line)));
-    await watch.next();
-    const failure = watch.next().catch((error: unknown) => error);
-    await fixture.propose(replica, "a");
-    expect(await fixture.wait(failure)).toBeInstanceOf(SyntaxError);
-    expect(await fixture.propose(replica, "b")).toEqual([2]);
-  });
-
-  it("rejects invalid arguments before the iteration", async () => {
-    const { replica } = await fixture.replicate();
-    expect(() => replica.watch(null as never)).toThrow(/select/);
-    expect(() => replica.watch(text, { stale: true } as never)).toThrow(/stale/);
+    expect(lastIndex()).toBe(1);
   });
 });
 
 describe("an idle replica", () => {
-  it("reports the term of a new leader", async () => {
-    const { scenario } = fixture;
-    const { replica } = await fixture.replicate();
-    await scenario.replaceLeader();
-    const { term } = scenario.replica(scenario.leader()!.id).core;
-    expect(term).toBeGreaterThan(1);
-    await fixture.until("the term", () => replica.appliedTerm === term);
-  });
-
-  it("reports a growing time since the last contact only while the leader lacks a quorum", async () => {
-    const { scenario } = fixture;
-    const { replica } = await fixture.replicate();
-    await fixture.runFor(5_000);
-    expect(replica.msSinceContact).toBeLessThan(1_100);
-    const leader = scenario.leader()!;
-    const others = scenario.cluster.others(leader);
-    for (const machine of others) machine.kill();
-    await fixture.runFor(5_000);
-    expect(replica.msSinceContact).toBeGreaterThan(3_900);
-    for (const machine of others) machine.start();
-    await fixture.until("contact", () => replica.msSinceContact < 100);
-  });
-
   it("finds the new leader by itself if the node that it polls has been deposed", async () => {
     const { scenario } = fixture;
     const writer = await fixture.replicate();
-    const idle = await fixture.replicate();
+    const apply = vi.fn(JOURNAL.apply);
+    const idle = await fixture.replicate({ ...JOURNAL, apply });
     const deposed = scenario.leader()!;
     // The replica misses the announcement of the new leader.
     fixture.isolate(idle);
@@ -415,10 +204,7 @@ describe("an idle replica", () => {
     await fixture.until("a new leader", () => ![null, deposed].includes(scenario.leader()));
     await fixture.propose(writer.replica, "a");
     fixture.isolate(idle, "heal");
-    await fixture.until(
-      "the command",
-      () => idle.replica.appliedIndex >= writer.replica.appliedIndex,
-    );
+    await fixture.until("the command", () => apply.mock.calls.length > 0);
   });
 });
 
@@ -435,26 +221,24 @@ describe("a replica whose apply function fails", () => {
     },
   };
 
-  it("stops, serves no read and writes no snapshot, while other replicas continue", async () => {
-    const snapshotLimits = { ...SNAPSHOT_LIMITS, minLogBytes: 100 };
-    const old = await fixture.replicate(OLD, { snapshotLimits });
+  it("stops and serves no read, while other replicas continue", async () => {
+    const old = await fixture.replicate(OLD);
     const { replica } = await fixture.replicate();
-    // The first line makes a snapshot due on the old replica.
-    await fixture.propose(replica, "x".repeat(200));
-    await fixture.propose(replica, "new", "after");
-    const expected = { code: "APPLY_FAILED", cause, details: { index: replica.id + 2 } };
-    expect(await fixture.failure(old.replica.closed)).toMatchObject(expected);
-    for (const call of [
-      () => old.replica.propose("a"),
-      () => old.replica.read(() => 0),
-      () => old.replica.read(() => 0, { stale: true }),
-      () => old.replica.snapshot(),
-    ])
+    await fixture.propose(replica, "before", "new", "after");
+    const expected = { code: "APPLY_FAILED", cause, details: { index: 3 } };
+    for (const call of [() => old.replica.read(() => 0), () => old.replica.propose("a")])
       expect(await fixture.failure(call())).toMatchObject(expected);
-    await fixture.runFor(20_000);
-    await fixture.wait(old.client.close());
-    expect(fixture.row.snapshot).toBeNull();
-    expect(await fixture.linesOfNewReplica()).toEqual(["x".repeat(200), "new", "after"]);
+    expect(await fixture.linesOfNewReplica()).toEqual(["before", "new", "after"]);
+  });
+
+  it("shows the beginning of the entry in its error", async () => {
+    const apply = (): never => {
+      throw new Error("no account");
+    };
+    const { replica } = await fixture.replicate({ ...JOURNAL, apply });
+    const { summary } = await fixture.failure(replica.propose("x".repeat(9_000)));
+    expect(summary).toContain('index 2: no account\nThe entry is: journal "xxx');
+    expect(summary.length).toBeLessThan(500);
   });
 
   it("gives each pending proposal its true outcome, and loses no command", async () => {
@@ -480,17 +264,7 @@ describe("a replica whose apply function fails", () => {
     const { replica } = await fixture.replicate({ ...JOURNAL, apply });
     const error = await fixture.failure(replica.propose("a"));
     expect(error).toMatchObject({ code: "APPLY_FAILED", cause });
-    expect(await fixture.failure(replica.read(() => 0, { stale: true }))).toBe(error);
-  });
-
-  it("does not blame apply for a command that cannot be decoded", async () => {
-    const { replica } = await fixture.replicate();
-    const prefix = { id: replica.id, senderId: 1, version: 1, counter: 0 };
-    await fixture.append("command", encodePrefixed(prefix, Uint8Array.of(0x92, 1)));
-    const error = await fixture.failure(replica.closed);
-    expect(error.code).toBe("APPLY_FAILED");
-    expect(error.summary).toContain("cannot decode the command");
-    expect(error.advice).not.toContain("Change apply()");
+    expect(await fixture.failure(replica.read(() => 0))).toBe(error);
   });
 
   it("stops if apply returns a promise", async () => {
@@ -502,96 +276,38 @@ describe("a replica whose apply function fails", () => {
   });
 });
 
-describe("RaftClient.deleteStateMachine", () => {
-  it("stops the old replicas, whose late records do not affect a new state machine of that name", async () => {
-    const old = await fixture.replicate();
-    const paused = await fixture.replicate();
-    await fixture.propose(old.replica, "old");
-    paused.simClient.process.pause();
-    const oldId = old.replica.id;
-    expect(await fixture.wait(fixture.admin.deleteStateMachine("journal"))).toMatchObject({
-      id: oldId,
-    });
-    expect((await fixture.failure(old.replica.closed)).code).toBe("STATE_MACHINE_DELETED");
-
-    const replica = await fixture.wait(old.client.replicate("journal", JOURNAL));
-    await fixture.propose(replica, "new");
-    await fixture.appendCommand(oldId, "late");
-    const attempt = { id: oldId, attemptId: 1, lastIncludedIndex: replica.appliedIndex };
-    for (const step of fixture.snapshotSteps(attempt, ["old"])) await step();
-    paused.simClient.process.resume();
-    const late = await fixture.failure(paused.replica.propose("late too"));
-    expect(["OUTCOME_UNKNOWN", "STATE_MACHINE_DELETED"]).toContain(late.code);
-    expect((await fixture.failure(paused.replica.closed)).code).toBe("STATE_MACHINE_DELETED");
-
-    expect(fixture.row).toEqual({ name: "journal", id: replica.id, snapshot: null, version: 1 });
-    expect(replica.id).toBeGreaterThan(oldId);
-    expect(await fixture.lines(replica)).toEqual(["new"]);
-    expect(await fixture.linesOfNewReplica()).toEqual(["new"]);
-  });
-
-  it("is not confirmed by a deposed leader that has never heard of the state machine", async () => {
-    const { scenario } = fixture;
-    const { client } = await fixture.connect();
-    await fixture.wait(client.stateMachines());
-    const machine = scenario.leader()!;
-    const deposed = scenario.replica(machine.id);
-    machine.process!.pause();
-    const { id, name } = await fixture.wait(client.replicate("journal", JOURNAL));
-    // A client that cannot reach the new leader asks other nodes to forward its request.
-    const respond = vi.fn();
-    const request = { type: "deleteStateMachine", id, name } as const;
-    expect(deposed.core.role).toBe("leader");
-    deposed.handleStateMachineRequest(request, respond, scenario.cluster.nowMs);
-    expect(respond.mock.calls).toMatchObject([[{ type: "rejected", code: "busy" }]]);
-  });
-
-  it("fails with STATE_MACHINE_NOT_FOUND for an unknown name", async () => {
-    const error = await fixture.failure(fixture.admin.deleteStateMachine("journal"));
-    expect(error.code).toBe("STATE_MACHINE_NOT_FOUND");
-  });
-});
-
 describe("RaftClient.replicate", () => {
-  it("creates one state machine if several clients start replicas at the same time", async () => {
-    const programs = [await fixture.connect(), await fixture.connect(), await fixture.connect()];
-    const replicas = await fixture.wait(
-      Promise.all(programs.map(({ client }) => client.replicate("journal", JOURNAL))),
-    );
-    expect(replicas.map(({ id }) => id)).toEqual([2, 2, 2]);
-    expect(lastIndex()).toBe(2);
-  });
-
   it("works in a new cluster while a node is down", async () => {
     fixture.scenario.leader()!.kill();
     const { replica } = await fixture.replicate();
     expect(await fixture.propose(replica, "a")).toEqual([1]);
   });
 
-  it("keeps the commands of state machines apart, and ignores user entries", async () => {
+  it("applies typed commands, and skips malformed entries and those of other names", async () => {
     const { client, replica } = await fixture.replicate();
-    const other = await fixture.wait(client.replicate("other", JOURNAL));
-    await fixture.propose(replica, "a");
-    await fixture.wait(client.send("user entry"));
-    await fixture.append("command", Uint8Array.of(1, 2, 3));
+    const other = await fixture.wait(client.replicate("journal2", JOURNAL));
+    await fixture.propose(replica, 'a #1" #2');
+    const invalidUtf8 = Buffer.concat([Buffer.from('journal "'), Uint8Array.of(255, 34)]);
+    const skipped = [
+      "journal",
+      "journal ",
+      "journal b",
+      'journal "b" #',
+      ' journal "b"',
+      invalidUtf8,
+    ];
+    await fixture.wait(client.send([...skipped, 'journal "typed"', 'journal  "é" #by-ana']));
     await fixture.propose(other, "b");
-    expect([await fixture.lines(replica), await fixture.lines(other)]).toEqual([["a"], ["b"]]);
+    expect(await fixture.lines(replica)).toEqual(['a #1" #2', "typed", "é"]);
+    expect(await fixture.linesOfNewReplica()).toEqual(await fixture.lines(replica));
+    expect(await fixture.lines(other)).toEqual(["b"]);
   });
 
-  it("rejects a seventeenth name, until a state machine is deleted", async () => {
-    const { client } = await fixture.connect();
-    const names = Array.from({ length: 17 }, (_, at) => `m${at}`);
-    const outcomes = await fixture.wait(
-      Promise.allSettled(names.map((name) => client.replicate(name, JOURNAL))),
-    );
-    expect(outcomes.filter(({ status }) => status === "rejected")).toMatchObject([
-      { reason: { code: "TOO_MANY_STATE_MACHINES" } },
-    ]);
-    const [first] = await fixture.wait(client.stateMachines());
-    await fixture.wait(client.replicate(first!.name, JOURNAL));
-    await fixture.wait(fixture.admin.deleteStateMachine(first!.name));
-    await fixture.wait(client.replicate("journal", JOURNAL));
-    expect(await fixture.wait(client.stateMachines())).toHaveLength(16);
+  it("gives the proposer's apply the same JSON value as that of any other replica", async () => {
+    const echo = { initial: () => ({}), apply: (_: object, command: unknown) => command };
+    const replica = await fixture.wait(fixture.admin.replicate("echo", echo));
+    const result = await fixture.wait(replica.propose({ at: new Date(0), size: NaN }));
+    expect(result).toEqual({ at: "1970-01-01T00:00:00.000Z", size: null });
   });
 
   it.each<[string, unknown, unknown, string]>([
@@ -599,37 +315,15 @@ describe("RaftClient.replicate", () => {
     ["a name with a space", "my bank", JOURNAL, "name must be"],
     ["a name of 33 characters", "x".repeat(33), JOURNAL, "name must be"],
     ["a missing definition", "a", undefined, "definition must be an object"],
-    ["a missing apply", "a", { initial: () => ({}) }, "definition.apply must be"],
-    ["an async apply", "a", { ...JOURNAL, apply: async () => 1 }, "but is an async function"],
-    ["a misspelled function", "a", { ...JOURNAL, snapshots: () => [] }, 'Did you mean "snapshot"'],
-    [
-      "snapshot without restore",
-      "a",
-      { ...JOURNAL, snapshot: () => [] },
-      "both snapshot and restore",
-    ],
+    ["a missing apply", "a", { initial: () => ({}) }, "the functions initial and apply"],
     ["a number as the state", "a", { ...JOURNAL, initial: () => 0 }, "such as { value: 0 }"],
-    [
-      "a class instance as the state",
-      "a",
-      { ...JOURNAL, initial: () => new URL("http://a") },
-      "state is an instance of URL",
-    ],
-  ])("rejects %s, and creates nothing", async (_, name, definition, text) => {
+  ])("rejects %s", async (_, name, definition, text) => {
     const error = await fixture.failure(
       fixture.admin.replicate(name as string, definition as typeof JOURNAL),
     );
     expect(error.code).toBe("INVALID_ARGUMENT");
     expect(error.message).toContain(text);
     expect(lastIndex()).toBe(1);
-  });
-
-  it("gives each replica a state of its own if initial() returns a constant", async () => {
-    const constant: Journal = { lines: [] };
-    const definition = { ...JOURNAL, initial: () => constant };
-    const { replica } = await fixture.replicate(definition);
-    await fixture.propose(replica, "a");
-    expect(await fixture.lines((await fixture.replicate(definition)).replica)).toEqual(["a"]);
   });
 
   it("accepts an instance of a class as the definition", async () => {
@@ -647,74 +341,154 @@ describe("RaftClient.replicate", () => {
     expect(await fixture.lines(replica)).toEqual(["> a"]);
   });
 
-  it("ends a pending start when its signal is aborted or the client is closed", async () => {
+  it("ends a pending start when the client is closed", async () => {
     const program = await fixture.connect({ timeoutMs: 600_000 });
     fixture.isolate(program);
-    const controller = new AbortController();
-    const aborted = program.client.replicate("a", JOURNAL, { signal: controller.signal });
-    const closed = program.client.replicate("b", JOURNAL);
+    const starting = program.client.replicate("journal", JOURNAL);
     await fixture.runFor(100);
-    const reason = "a reason need not be an Error";
-    controller.abort(reason);
-    await expect(fixture.wait(aborted)).rejects.toBe(reason);
     void program.client.close();
-    expect((await fixture.failure(closed)).code).toBe("CLOSED");
+    expect((await fixture.failure(starting)).code).toBe("CLOSED");
+  });
+
+  it("refuses a starting point beyond the end of the log", async () => {
+    const error = await fixture.failure(fixture.admin.replicate("journal", JOURNAL, { from: 3 }));
+    expect(error).toMatchObject({
+      code: "INVALID_ARGUMENT",
+      summary: expect.stringContaining("ends at index 1"),
+    });
+  });
+
+  it("applies only the commands after the position of a saved state", async () => {
+    const { client, replica } = await fixture.replicate();
+    await fixture.propose(replica, "a", "b");
+    const saved = JSON.parse(JSON.stringify(await save(replica)));
+    expect(saved.position).toEqual({ clusterId: client.clusterId, index: 3 });
+    await fixture.propose(replica, "c");
+    const apply = vi.fn(JOURNAL.apply);
+    const later = await fixture.wait(client.replicate("journal", { ...JOURNAL, apply }, { saved }));
+    expect(apply).toHaveBeenCalledTimes(1);
+    expect(await fixture.lines(later)).toEqual(["a", "b", "c"]);
+  });
+});
+
+describe("a trim", () => {
+  it("stops a new replica, which can start from a saved state or begin again", async () => {
+    const { client, replica } = await fixture.replicate();
+    await fixture.propose(replica, "a");
+    const tooOld = await save(replica);
+    await fixture.propose(replica, "b");
+    const saved = await save(replica);
+    await fixture.propose(replica, "c");
+    await fixture.wait(fixture.admin.trim(4));
+    for (const options of [{}, { saved: tooOld }, { from: 3 }])
+      expect(await fixture.failure(client.replicate("journal", JOURNAL, options))).toMatchObject({
+        code: "TRIMMED",
+        details: { firstIndex: 4 },
+        advice: expect.stringContaining("{ from: 4 }"),
+      });
+    const linesFrom = async (options: object) =>
+      fixture.lines(await fixture.wait(client.replicate("journal", JOURNAL, options)));
+    expect(await linesFrom({ saved })).toEqual(["a", "b", "c"]);
+    expect(await linesFrom({ from: 4 })).toEqual(["c"]);
+    expect(await fixture.propose(replica, "d")).toEqual([4]);
+  });
+
+  it("stops a replica that has not read a trimmed user entry, even if that was no command", async () => {
+    const behind = await fixture.replicate();
+    fixture.isolate(behind);
+    await fixture.runFor(2_000);
+    await fixture.wait(fixture.admin.send(["not a command", "retained"]));
+    await fixture.wait(fixture.admin.trim(3));
+    fixture.isolate(behind, "heal");
+    for (const call of [() => behind.replica.read(() => 0), () => behind.replica.propose("a")])
+      expect((await fixture.failure(call())).code).toBe("TRIMMED");
+  });
+
+  it("does not stop a replica if it deletes only internal entries after its position", async () => {
+    const { client, replica } = await fixture.replicate();
+    await fixture.propose(replica, "a");
+    const saved = await save(replica);
+    await fixture.scenario.replaceLeader();
+    await fixture.propose(replica, "b");
+    const { index } = (await save(replica)).position;
+    expect(await fixture.wait(fixture.admin.trim(index))).toBeGreaterThan(saved.position.index + 1);
+    const later = await fixture.wait(client.replicate("journal", JOURNAL, { saved }));
+    expect(await fixture.lines(later)).toEqual(["a", "b"]);
+  });
+});
+
+describe("a recovery", () => {
+  beforeEach(async () => {
+    // The invariants do not allow a machine to move to a recovered cluster.
+    fixture = await JournalFixture.start({}, []);
+  });
+
+  async function recover(): Promise<void> {
+    const { scenario } = fixture;
+    await fixture.runFor(1_000);
+    for (const machine of scenario.cluster.machines.values()) machine.kill();
+    await fixture.wait(recoverOn(scenario.cluster, scenario.machine(1)));
+    scenario.machine(1).start();
+    await fixture.runFor(5_000);
+  }
+
+  it("stops a running replica and refuses its saved state, but its jump is no trim", async () => {
+    const { replica: old } = await fixture.replicate();
+    await fixture.propose(old, "a");
+    const saved = await save(old);
+    await recover();
+    const { client, replica } = await fixture.replicate();
+    expect(await fixture.propose(replica, "b")).toEqual([2]);
+    expect(await fixture.linesOfNewReplica()).toEqual(["a", "b"]);
+    expect(await fixture.failure(client.replicate("journal", JOURNAL, { saved }))).toMatchObject({
+      code: "CLUSTER_REPLACED",
+      advice: expect.stringContaining("without the saved state"),
+    });
+    for (const call of [() => old.read(() => 0), () => old.propose("c")])
+      expect((await fixture.failure(call())).code).toBe("CLUSTER_REPLACED");
+  });
+
+  it("does not hide what the old cluster has trimmed", async () => {
+    await fixture.propose((await fixture.replicate()).replica, "a", "b");
+    await fixture.propose((await fixture.replicate()).replica, "c");
+    await fixture.wait(fixture.admin.trim(4));
+    await recover();
+    const { client } = await fixture.connect();
+    const outcome = await fixture.wait(
+      client.replicate("journal", JOURNAL).then(
+        (replica) => replica.read(({ lines }) => lines.join("")),
+        (error: RaftError) => error.code,
+      ),
+    );
+    expect(outcome).toBe("TRIMMED");
   });
 });
 
 describe("StateMachineReplica.close", () => {
   it("fails pending and later calls, stops applying, and leaves the client usable", async () => {
     const apply = vi.fn(JOURNAL.apply);
-    const { replica, client } = await fixture.replicate({ ...JOURNAL, apply });
-    const pending = Promise.allSettled([replica.propose("a"), replica.read(() => 0)]);
-    await fixture.wait(replica.close());
-    await replica.closed;
-    expect(await pending).toMatchObject([
-      { reason: { code: "OUTCOME_UNKNOWN" } },
-      { reason: { code: "CLOSED" } },
-    ]);
+    const { replica, client, simClient } = await fixture.replicate({ ...JOURNAL, apply });
+    setResponses(simClient.host, "cut");
+    const sent = replica.propose("a");
+    await fixture.runFor(50);
+    const pending = Promise.allSettled([sent, replica.propose("unsent"), replica.read(() => 0)]);
+    replica.close();
+    expect(await pending).toMatchObject(
+      ["OUTCOME_UNKNOWN", "CLOSED", "CLOSED"].map((code) => ({ reason: { code } })),
+    );
+    setResponses(simClient.host, "heal");
     expect((await fixture.failure(replica.propose("b"))).code).toBe("CLOSED");
-    await fixture.propose(await fixture.wait(client.replicate("journal", JOURNAL)), "c");
+    const next = await fixture.wait(client.replicate("journal", JOURNAL));
+    expect(await fixture.propose(next, "c")).toEqual([2]);
     await fixture.runFor(2_000);
     expect(apply).not.toHaveBeenCalled();
   });
-});
 
-describe("a malformed command", () => {
-  it.each([
-    ["throws", () => BigInt("x"), /BigInt/],
-    ["returns false", () => false, /it returned false/],
-    ["returns a reason", () => "too bad", /too bad/],
-    ["returns a promise", () => Promise.reject(new Error("late")), /must return a boolean/],
-  ])("is not appended if validate %s", async (_, reject, reason) => {
-    const validate = (line: string) => line !== "bad" || (reject() as never);
-    const { replica } = await fixture.replicate({ ...JOURNAL, validate });
-    const error = await fixture.failure(replica.propose("bad"));
-    expect(error).toMatchObject({
-      code: "INVALID_ARGUMENT",
-      summary: expect.stringMatching(reason),
-    });
-    expect(error.summary).toContain("The command is 'bad'");
-    expect(await fixture.propose(replica, "good")).toEqual([1]);
-    expect(replica.appliedIndex).toBe(replica.id + 1);
-  });
-
-  it("is applied if it is in the log, so that replicas with different checks do not diverge", async () => {
-    const { replica } = await fixture.replicate({ ...JOURNAL, validate: () => false });
-    await fixture.appendCommand(replica.id, "bad");
-    expect(await fixture.lines(replica)).toEqual(["bad"]);
-  });
-
-  it("appears in the error of apply with its index, as it was proposed", async () => {
-    const command = { amount: 5n, note: "x".repeat(9_000) };
-    const apply = (_: Journal, changed: typeof command): void => {
-      changed.amount = 0n;
-      throw new Error("no account");
-    };
-    const replica = await fixture.wait(fixture.admin.replicate("bank", { ...JOURNAL, apply }));
-    const { details, summary } = await fixture.failure(replica.propose(command));
-    expect(details).toEqual({ index: replica.id + 1, command });
-    expect(summary).toContain(`index ${replica.id + 1}: no account\nThe command is { amount: 5n,`);
-    expect(summary.length).toBeLessThan(500);
+  it("is implied by closing the client", async () => {
+    const { replica, client } = await fixture.replicate();
+    const read = replica.read(() => 0);
+    void client.close();
+    expect((await fixture.failure(read)).code).toBe("CLOSED");
+    expect((await fixture.failure(replica.propose("a"))).summary).toContain("replica");
   });
 });

@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { DELAY_MEMORY_MS } from "../../src/raft/adaptive-timeout.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";
+import { connectProposer } from "../support/etcd/raw-appends.ts";
 import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { diskWithSyncsOf, SLOW_CONDITIONS } from "../support/simulator/nemesis/slowness.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
@@ -138,11 +139,11 @@ describe("a client of a cluster with slow disks", () => {
     expect(await wait(client.leases())).toEqual([]);
   });
 
-  it("deletes a state machine with syncs of 2 s", async () => {
+  it("deletes the store with syncs of 2 s", async () => {
     const { client, wait, slowDown } = await setUp();
-    await wait(client.replicate("empty", { initial: () => ({}), apply() {} }));
+    await wait(connectProposer(client));
     slowDown(2_000);
-    await wait(client.deleteStateMachine("empty"));
+    await wait(client.deleteStore());
     expect(await wait(client.stateMachines())).toEqual([]);
   });
 

@@ -19,23 +19,15 @@ const REQUIRED_EVENTS: readonly StateMachineEvent[] = [
   "result",
   "refused proposal",
   "unknown outcome",
-  "linearizable read",
-  "explicit snapshot",
-  "snapshot of several chunks",
-  "interleaved attempts",
-  "outdated snapshot record",
-  "start from a snapshot",
-  "command between S and E",
-  "trim after a snapshot",
-  "re-creation",
-  "migration",
-  "command of an older version",
-  "snapshot record of an older version",
-  "stop: STATE_MACHINE_UPGRADED",
-  "stop: TRIMMED",
-  "stop: STATE_MACHINE_DELETED",
+  "read",
+  "typed command",
+  "malformed entry",
+  "start from a saved state after a trim",
+  "new beginning after a trim",
+  "trim overtakes a running replica",
   "stop: APPLY_FAILED",
   "start after a recovery",
+  "saved state refused after a recovery",
 ];
 
 /** Yields run plans with the default timings and little other load, because those run fastest. */
@@ -73,9 +65,6 @@ describe("replicas of state machines under random faults", () => {
           counts.set(event, (counts.get(event) ?? 0) + count);
       }
       expect(missingEvents()).toEqual([]);
-      expect(counts.get("snapshot"), "explicit and automatic snapshots").toBeGreaterThan(
-        counts.get("explicit snapshot") ?? 0,
-      );
     },
   );
 });

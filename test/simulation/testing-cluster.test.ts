@@ -21,7 +21,7 @@ describe("withTestCluster", () => {
     ),
   );
 
-  it("keeps a partitioned replica stale, and notifies it after the partition heals", () =>
+  it("fails the reads of a partitioned replica until the partition heals", () =>
     withTestCluster(async (cluster) => {
       const list = {
         initial: (): string[] => [],
@@ -35,9 +35,8 @@ describe("withTestCluster", () => {
       const other = await (await cluster.connect()).replicate("list", list);
       await other.propose("a");
       await expect(isolated.read(String)).rejects.toMatchObject({ isRetryable: true });
-      expect(await isolated.read(String, { stale: true })).toBe("");
       cluster.heal();
-      for await (const text of isolated.watch(String)) if (text === "a") break;
+      expect(await isolated.read(String)).toBe("a");
     }));
 
   it("grants the lock of a crashed client to another client", () =>

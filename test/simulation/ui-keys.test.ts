@@ -167,7 +167,7 @@ describe("the writes of the Keys view", () => {
     const { fixture, sim, put, read, write } = await start();
     await put(["a"]);
     const old = await read(KEY_A);
-    await sim.wait(sim.admin.deleteStateMachine("kv", { allowReserved: true }));
+    await sim.wait(sim.admin.deleteStore());
     await fixture.startServices();
     expect(await write(await read(KEY_A), "new")).toEqual({
       outcome: "done",

@@ -45,7 +45,7 @@ class Year {
     this.#etcd = etcd;
     this.#client = etcd.sim.admin;
     etcd.limits = { defaultQuotaBytes: 200_000, maxHistoryBytes: 16_000, historyShare: 0.25 };
-    const waits = { quietMs: 500, maxJitterMs: 200 };
+    const waits = { quietMs: 500 };
     etcd.snapshotLimits = { ...SNAPSHOT_LIMITS, ...waits, minLogBytes: 16_000, chunkBytes: 16_000 };
   }
 

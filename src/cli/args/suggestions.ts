@@ -60,15 +60,12 @@ export const COMMAND_GUESSES: Guesses = {
   recover: "force-new-cluster, up --force-new-cluster",
   "wipe ID": "reset, clean, clear, destroy, erase, rm",
   "lock NAME -- COMMAND": "locks, lease, elect, mutex, flock, exec, run",
-  "state-machine list":
-    "state-machines, statemachine, statemachines, sm, fsm, replicas, state-machine ls, state-machine show",
-  "state-machine delete NAME":
-    "state-machines delete, state-machine rm, state-machine remove, state-machine del, state-machine drop",
   ui: "dashboard, web, gui, console, visualize, iu",
   "simulate --scenario NAME --ui": "ui --scenario",
   "http PORT": "gateway, proxy, api, serve",
   bench: "benchmark, perf, check perf",
-  "help state-machines": "state-machines, statemachine, statemachines, fsm, replicate",
+  "help state-machines":
+    "state-machine, state-machines, statemachine, statemachines, fsm, replicate",
   "help metrics": "prometheus",
   "help etcd": "etcd, etcdctl, kubernetes, k8s, patroni, tls, certificates",
   help: "man, manual, docs, usage",

@@ -70,7 +70,7 @@ export const backupCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, store: {incomplete}, stateMachines: [{name, incomplete}]}",
+      "{cluster, directory, first, last, addedEntries, addedBytes, tookMs, store: {incomplete}}",
     fields: [
       ["first, last", "Indexes of the oldest and newest entry in the backup"],
       [

@@ -6,6 +6,7 @@ import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
+import { clearStore } from "../kv/clear.ts";
 import { explainKvError } from "../kv/failures.ts";
 import { importSnapshot } from "../kv/import.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
@@ -42,10 +43,11 @@ export const kvCommand: RaftCommand = {
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
+    "`kv clear` permanently deletes the store with all keys and leases, after confirmation. It needs the cluster key, and works even if the store has stopped or the disks are full.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
-    usage: "put|get|list|delete|watch|quota|import|defrag [ARGS]",
+    usage: "put|get|list|delete|watch|quota|import|defrag|clear [ARGS]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
@@ -102,6 +104,7 @@ export const kvCommand: RaftCommand = {
       ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
       ["import", "Prints {keys, leases, dataBytes, revision, oldestRevision}"],
       ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
+      ["clear", "Prints {cleared}, which is false if the cluster has no store yet"],
       [
         "code",
         "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv failures`",
@@ -147,6 +150,7 @@ export const kvCommand: RaftCommand = {
       context,
       async (opened) => {
         try {
+          if (action === "clear") return await clearStore(request, opened, context);
           if (action === "quota") return await showOrSetQuota(request, opened, context);
           return await ACTIONS[action](request, opened.client.kv, context, opened.timeoutMs);
         } catch (error) {

@@ -4,7 +4,7 @@ import { printableJson, shellQuote } from "../../base/text.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
-import { type NameSource, StateMachineNames } from "../../client/state-machine/names.ts";
+import { type NameSource, StateMachineNames } from "../../client/kv/names.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";

@@ -59,7 +59,7 @@ export const statusCommand: RaftCommand = {
         "scrubbedMs",
         "Time at which the node last finished checking its log for corruption, as Unix time in milliseconds",
       ],
-      ["stateMachines", "The state machines; see `raft state-machine --help`"],
+      ["stateMachines", "The key-value store, if it exists, with its latest snapshot"],
       ["state", "A service is starting, loading, waiting (for a quorum), serving or down"],
       ["warnings", "Problems in spite of which the service serves its clients"],
       [

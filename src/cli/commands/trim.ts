@@ -7,6 +7,7 @@ import { confirmTrim, formatAfterChange } from "../cluster/trimming.ts";
 import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import {
+  TRIMMED_COMMANDS_NOTE,
   TRIMMED_ENTRIES_NOTE,
   RETAINED_JSON_HELP,
   formatRetainedJson,
@@ -16,8 +17,9 @@ import {
 export const trimCommand: RaftCommand = {
   name: "trim",
   notes: [
-    "The command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store or a state machine cannot be trimmed.",
+    "The command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store cannot be trimmed.",
     TRIMMED_ENTRIES_NOTE,
+    TRIMMED_COMMANDS_NOTE,
     "To trim automatically, use `raft retention`.",
   ],
   positionals: {

@@ -30,7 +30,7 @@ import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
 import { formatStoreSummary, formatVerifyDefect } from "../output/log-defects.ts";
-import { formatComplete, storedJson } from "../output/stored-state-machines.ts";
+import { formatComplete } from "../output/stored-state-machines.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
 
 /** The result for one directory. */
@@ -69,7 +69,7 @@ export const verifyCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{ok, directories: [{directory, kind, ok, files: [{file, status, first, last, reason}], store: {keys, leases, dataBytes, revision}, stateMachines: [{name, incomplete}], problems}]}",
+      "{ok, directories: [{directory, kind, ok, files: [{file, status, first, last, reason}], store: {keys, leases, dataBytes, revision}, problems}]}",
     fields: [
       ["ok", "True if the command exits with code 0; in a directory, true if it has no problem"],
       ["kind", '"backup", "stopped node" or "running node"'],
@@ -173,7 +173,6 @@ function verificationJson(verification: Verification): object {
       reason,
     })),
     store: contents?.store ?? null,
-    stateMachines: storedJson(contents?.stored ?? null).stateMachines,
     problems,
   };
 }

@@ -24,6 +24,7 @@ export const KV_ARGUMENTS = {
   quota: ["[SIZE]"],
   import: ["FILE"],
   defrag: [],
+  clear: [],
 } as const;
 
 type Action = keyof typeof KV_ARGUMENTS;
@@ -41,7 +42,7 @@ const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]
   ["from", ["watch"]],
   ["count", ["watch"]],
   ["raw", ["get"]],
-  ["yes", ["delete"]],
+  ["yes", ["delete", "clear"]],
 ];
 
 /** The options that the user probably means by --revision, in the subcommands that lack it. */

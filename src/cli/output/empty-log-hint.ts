@@ -1,7 +1,7 @@
 /** Tells a user of the key-value store why `raft log` prints nothing. */
 
 import { ignoreRaftError } from "../../client/errors.ts";
-import type { NameSource } from "../../client/state-machine/names.ts";
+import type { NameSource } from "../../client/kv/names.ts";
 import type { LogPage } from "../../client/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { RESERVED_NAME } from "../../protocol/state-machines.ts";

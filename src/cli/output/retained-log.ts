@@ -11,6 +11,10 @@ import type { JsonHelp } from "../command.ts";
 export const TRIMMED_ENTRIES_NOTE =
   "Trimmed entries are permanently deleted from every node. To keep a copy, run `raft backup` first. Disk space is freed in whole files of up to 32 MB.";
 
+/** The paragraph of the help of `raft trim` and `raft retention` about users' state machines. */
+export const TRIMMED_COMMANDS_NOTE =
+  "The commands of your own state machines are user entries. Once any user entry is trimmed, a replica can start only from a state that its program has saved after that entry, or must begin again. See `raft help state-machines trimming`.";
+
 /** The help text for the output of {@link formatRetainedJson}. */
 export const RETAINED_JSON_HELP: JsonHelp = {
   shape: "{cluster, bytes, ageMs, first, cleanedBefore, last, logBytes, defaultBytes}",

@@ -6,7 +6,7 @@
 
 import { formatList } from "../../base/lists.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { advice, labeled, lines } from "../../diagnostics/format.ts";
+import { labeled, lines } from "../../diagnostics/format.ts";
 import {
   formatStateMachine,
   RESERVED_NAME,
@@ -77,16 +77,8 @@ export function deleteAdvice(
   rows: readonly StateMachineRow[],
   suggestions: CommandSuggestions,
 ): string {
-  const commands = rows
-    .filter((row) => !isStore(row))
-    .map(({ name }) => suggestions.command(`state-machine delete ${name}`));
-  const steps = lines(
-    commands.length > 0 &&
-      advice("To give up the state, so that replicas start from the initial state:", ...commands),
-    rows.some(isStore) &&
-      `To give up the keys and leases, see '${suggestions.executable} help etcd delete-the-store'.`,
-  );
-  return `${sentence} ${steps}`;
+  if (!rows.some(isStore)) return sentence;
+  return `${sentence} To give up the keys and leases, see '${suggestions.executable} help etcd delete-the-store'.`;
 }
 
 /** Explains what to do if the running cluster lacks the same parts as a backup or a node's log. */
@@ -120,9 +112,6 @@ export function storedJson(stored: StoredStateMachines | null) {
   const incomplete = incompleteRows(stored);
   return {
     store: rows.some(isStore) ? { incomplete: incomplete.some(isStore) } : null,
-    stateMachines: rows
-      .filter((row) => !isStore(row))
-      .map((row) => ({ name: row.name, incomplete: incomplete.includes(row) })),
   };
 }
 

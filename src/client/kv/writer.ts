@@ -9,16 +9,16 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { decodeReplies } from "../../protocol/kv/query-codec.ts";
-import { encodeStorePayload, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { encodeStorePayload } from "../../protocol/state-machines.ts";
 import { isRaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
-import { findOrCreate } from "../state-machine/table.ts";
 import type { AppendResult } from "../types.ts";
 import { QUOTA_QUERY } from "./conversions.ts";
 import { appendFailedError, replyError, resultFailedError, unavailableError } from "./errors.ts";
 import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
+import { createStore } from "./table.ts";
 
 /** A write that waits until the client knows the ID of the store. */
 interface WaitingWrite extends PendingCall {
@@ -112,7 +112,7 @@ export class StoreWriter {
       const served = await this.#reads.send(QUOTA_QUERY, "quota", limits);
       if (served !== null || !createsStore) return served?.storeId ?? null;
       const access = { rpc: this.#group.rpc, limit: () => limits, signal: limits.signal };
-      await findOrCreate(access, RESERVED_NAME);
+      await createStore(access);
     }
   }
 

@@ -1,169 +1,116 @@
-/** Builds the errors of state machines and their replicas. */
+/** Builds the errors of the replicas of state machines. */
 
-import { inspect } from "node:util";
 import { messageOf, printable } from "../../base/text.ts";
-import type { LogIndex } from "../../base/types.ts";
-import {
-  formatStateMachine,
-  MAX_STATE_MACHINES,
-  type StateMachineRow,
-} from "../../protocol/state-machines.ts";
-import { RaftError, reworded } from "../errors.ts";
+import type { ClusterId, LogIndex } from "../../base/types.ts";
+import { shortId } from "../../diagnostics/format.ts";
+import { RaftError, reworded, SAFE_TO_RETRY } from "../errors.ts";
 import { outcomeUnknownError } from "../failures.ts";
 
-/** The length at which a message cuts off a command, in characters. */
-const MAX_SHOWN_COMMAND_LENGTH = 300;
-
-const REJECTED_BY_VALIDATE = "invalid argument: validate() rejected the command";
+/** The length at which a message cuts off an entry, in characters. */
+const MAX_SHOWN_ENTRY_LENGTH = 300;
 
 const UNKNOWN_OUTCOME_ADVICE =
   "The command is applied at most once, possibly later. Propose it again only if it has an ID by which apply() recognizes a duplicate.";
 
-/** Returns the error of a replica that could not apply the command at `index`. */
+function formatReplica(name: string): string {
+  return `the replica of state machine "${name}"`;
+}
+
+/** Returns the error of a replica that could not apply the entry at `index`. */
 export function applyFailedError(
   name: string,
   index: LogIndex,
-  command: unknown,
+  entry: string,
   cause: unknown,
 ): RaftError {
-  const summary = `the replica of state machine "${name}" has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}\nThe command is ${formatUserValue(command)}`;
+  const ellipsis = entry.length > MAX_SHOWN_ENTRY_LENGTH ? "..." : "";
+  const shown = printable(entry.slice(0, MAX_SHOWN_ENTRY_LENGTH)) + ellipsis;
+  const summary = `${formatReplica(name)} has stopped, because it cannot apply the command at index ${index}: ${messageOf(cause)}\nThe entry is: ${shown}`;
   const advice =
-    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica. To reject a command, apply() must return a result that says so, instead of throwing. To keep malformed commands out of the log, define validate().";
-  return new RaftError("APPLY_FAILED", summary, { details: { index, command }, advice, cause });
+    "The command is committed and stays in the log, so every replica must apply it. Change apply() to handle the command, then start a new replica. To reject a command, apply() must return a result that says so, instead of throwing.";
+  return new RaftError("APPLY_FAILED", summary, { details: { index }, advice, cause });
 }
 
-/** The advice for an `apply` that returns the next state. */
-export const MUTATE_STATE_ADVICE = [
-  "apply() must mutate its first argument. What it returns is only the result of propose().",
-  "  wrong: apply: (state, n) => ({ ...state, value: state.value + n })",
-  "  right: apply: (state, n) => { state.value += n; }",
-  "To keep a reducer, let the state hold its value:",
-  "  apply: (state, command) => { state.current = reducer(state.current, command); }",
-  "If the value is only meant as a result, wrap it, as in { preview: result }.",
-].join("\n");
-
-/** Returns the error for a command for which `apply` has returned the next state. */
-export function stateNotMutatedError(name: string, index: LogIndex): RaftError {
-  const summary = `the command at index ${index} has not changed state machine "${name}", because apply() returned a new state instead of mutating the state`;
-  const hint = "The command stays in the log, so a corrected apply() may still apply it.";
-  return new RaftError("STATE_NOT_MUTATED", summary, { hint, advice: MUTATE_STATE_ADVICE });
-}
-
-/** Returns the warning for a result that is either the next state or the answer to a query. */
-export function ignoredStateWarning(name: string, index: LogIndex): RaftError {
-  const summary = `apply() of state machine "${name}" seems to have returned a new state for the command at index ${index}, but a returned value never replaces the state`;
-  return new RaftError("STATE_NOT_MUTATED", summary, { advice: MUTATE_STATE_ADVICE });
-}
-
-/** Returns the error for a command that the definition's `validate` has rejected. */
-export function invalidCommandError(command: unknown, cause: unknown): RaftError {
-  const summary = `${REJECTED_BY_VALIDATE}: ${messageOf(cause)}\nThe command is ${formatUserValue(command)}`;
-  const advice = "Nothing was proposed. Correct the command.";
+/** Returns the error for a command that `JSON.stringify` cannot convert. */
+export function invalidCommandError(cause: unknown): RaftError {
+  const summary = `invalid argument: the command cannot be converted to JSON: ${messageOf(cause)}`;
+  const advice =
+    "Nothing was proposed. Use only objects, arrays, strings, numbers, booleans and null.";
   return new RaftError("INVALID_ARGUMENT", summary, { advice, cause });
 }
 
-/** Reports whether `propose` failed because the definition's `validate` rejected the command. */
-export function isRejectedByValidate(error: unknown): boolean {
-  return error instanceof RaftError && error.summary.startsWith(REJECTED_BY_VALIDATE);
-}
-
-/** Formats a command or state for a message, on one line of limited length. */
-export function formatUserValue(value: unknown): string {
-  const text = inspect(value, {
-    depth: 4,
-    maxArrayLength: 16,
-    compact: true,
-    breakLength: Infinity,
-  });
-  const isCut = text.length > MAX_SHOWN_COMMAND_LENGTH;
-  return printable(text.slice(0, MAX_SHOWN_COMMAND_LENGTH)) + (isCut ? "..." : "");
-}
-
-/** Returns the error of a replica that has read a command which no `propose` could have written. */
-export function decodeFailedError(name: string, index: LogIndex, cause: unknown): RaftError {
-  const summary = `the replica of state machine "${name}" has stopped, because it cannot decode the command at index ${index}: ${messageOf(cause)}`;
-  const advice =
-    "No replica can pass this command. Find the program that appended it, then delete the state machine or restore the cluster from an earlier backup.";
-  return new RaftError("APPLY_FAILED", summary, {
-    details: { index, command: undefined },
+/** Returns the error of a replica that needs the entries from `next` on, which were trimmed. */
+export function entriesTrimmedError(name: string, next: LogIndex, firstIndex: LogIndex): RaftError {
+  const summary = `${formatReplica(name)} has stopped, because it needs the entries from index ${next} on, but those before index ${firstIndex} have been trimmed`;
+  const advice = `The trimmed entries may have included commands, so the replica cannot skip them. A state that was saved at index ${firstIndex - 1} or later can continue. To give up the state and begin again at the oldest retained entry, pass the option { from: ${firstIndex} } to replicate() for every replica, without a saved state.`;
+  return new RaftError("TRIMMED", summary, {
+    details: { requestedIndex: next, firstIndex },
     advice,
-    cause,
   });
 }
 
-/** Returns the error for a state that could not be turned into a snapshot. */
-export function captureFailedError(name: string, cause: unknown): RaftError {
-  const summary = `cannot write a snapshot of state machine "${name}": ${messageOf(cause)}`;
-  const advice =
-    "The log cannot be trimmed until a snapshot is written. Keep only plain data in the state, or convert the state with snapshot() and restore().";
-  return new RaftError("SNAPSHOT_FAILED", summary, { advice, cause });
-}
-
-/** Returns the error for a complete snapshot that could not be turned into a state. */
-export function restoreFailedError(name: string, cause: unknown): RaftError {
-  const summary = `cannot load the snapshot of state machine "${name}": ${messageOf(cause)}`;
-  const advice =
-    "Nothing was changed. Check that restore() and migrate() accept the snapshots of every version of the program.";
-  return new RaftError("SNAPSHOT_FAILED", summary, { advice, cause });
-}
-
-/** Returns the error of a replica that has read the record that deletes its state machine. */
-export function deletedError(name: string, index: LogIndex): RaftError {
-  const summary = `the replica of state machine "${name}" has stopped, because the state machine was deleted at index ${index}`;
-  const advice = "A new replica of this name would create a new, empty state machine.";
-  return new RaftError("STATE_MACHINE_DELETED", summary, { advice });
-}
-
-/** Returns the error of a replica whose version is lower than that of its state machine. */
-export function upgradedError({ name, version }: StateMachineRow, ownVersion: number): RaftError {
-  const summary = `state machine "${name}" has been upgraded to version ${version}, but this program has version ${ownVersion}`;
-  const advice = `The state is intact. Run a program that has version ${version} or later.`;
-  return new RaftError("STATE_MACHINE_UPGRADED", summary, { details: { version }, advice });
-}
-
-/** Returns the error for a state machine whose snapshot or later commands are not in the log. */
-export function incompleteError(name: string, reason: string): RaftError {
-  const summary = `state machine "${name}" is incomplete: ${reason}`;
+/** Returns the error for a saved state that belongs to another cluster than the client. */
+export function otherClusterError(name: string, savedId: ClusterId, ownId: ClusterId): RaftError {
+  const summary = `cannot start ${formatReplica(name)} from the saved state, because that state is from another cluster (ID ${shortId(savedId)}) than the one that responds (ID ${shortId(ownId)})`;
   const hint =
-    "This happens if a cluster is restored or recovered from a log that lacks a part of the state machine.";
+    "A restore or recovery creates a new cluster, whose log may lack commands that the saved state includes.";
   const advice =
-    "Nothing was changed. Restore the cluster from a complete backup, or delete the state machine to start again from its initial state.";
-  return new RaftError("STATE_MACHINE_INCOMPLETE", summary, { hint, advice });
+    "Nothing was changed. To rebuild the state from this cluster's log, start the replica without the saved state.";
+  return new RaftError("CLUSTER_REPLACED", summary, { hint, advice });
 }
 
-/** Returns the error for a new name while the table is full. */
-export function tooManyError(name: string, existing: readonly string[]): RaftError {
-  const summary = `cannot create ${formatStateMachine(name)}: the cluster already has the maximum of ${MAX_STATE_MACHINES} state machines (${existing.join(", ")})`;
-  const advice = "Nothing was changed. Delete a state machine that is no longer needed.";
-  return new RaftError("TOO_MANY_STATE_MACHINES", summary, { advice });
+/** Returns the error for a starting point that the log has not reached. */
+export function beyondLogError(name: string, from: LogIndex, lastIndex: LogIndex): RaftError {
+  const summary = `invalid argument: ${formatReplica(name)} cannot start at index ${from}, because the log ends at index ${lastIndex}`;
+  const advice = "Nothing was changed. Correct the option from or saved.";
+  return new RaftError("INVALID_ARGUMENT", summary, { advice });
 }
 
 /** Converts the error that ended a replica's reading of the log into the reason for its stop. */
 export function readFailedError(name: string, cause: RaftError): RaftError {
-  const heading = `the replica of state machine "${name}" has stopped`;
-  if (cause.code !== "TRIMMED")
-    return reworded(cause, `${heading}: ${cause.summary}`, { advice: cause.advice, cause });
-  const summary = `${heading}, because it fell behind and the log was trimmed past index ${cause.details.requestedIndex}`;
-  const advice = "Start a new replica, which loads the latest snapshot.";
-  return reworded(cause, summary, { hint: null, advice, cause });
+  const summary = `${formatReplica(name)} has stopped: ${cause.summary}`;
+  return reworded(cause, summary, { advice: cause.advice, cause });
 }
 
 /** Returns the error for a call to a replica that has been closed. */
-export function replicaClosedError(name: string): RaftError {
-  return new RaftError("CLOSED", `the replica of state machine "${name}" is closed`, {
+export function closedError(name: string): RaftError {
+  return new RaftError("CLOSED", `${formatReplica(name)} is closed`, {
     advice: "Nothing was changed. It is safe to retry with a new replica.",
   });
 }
 
+/** Returns the error for a call whose replica has not applied the entry at `index` in time. */
+export function laggingError(appliedIndex: LogIndex, index: LogIndex): RaftError {
+  const summary = `the replica did not catch up in time: it has reached index ${appliedIndex}, but the call needs index ${index}`;
+  return new RaftError("NO_RESPONSE", summary, { advice: SAFE_TO_RETRY });
+}
+
 /**
- * Returns the error for a proposal that is or may be in the log, but has no result.
+ * Returns the error of a proposal that has no result.
  *
- * @param cause - The error of the append or the reason for the replica's stop, if there is one.
+ * @param error - The error of the append, or of the wait for the result.
+ * @param committedAt - The index of the command, or null if the append has failed.
+ * @param stopReason - The reason why the replica has stopped, or null if it still runs.
  */
-export function unknownProposalError(summary: string, cause?: RaftError): RaftError {
-  const causes =
-    cause?.code === "OUTCOME_UNKNOWN"
-      ? cause.details
-      : { isClusterReplaced: cause?.code === "CLUSTER_REPLACED" };
-  return outcomeUnknownError(summary, { advice: UNKNOWN_OUTCOME_ADVICE, cause }, causes);
+export function proposalError(
+  error: unknown,
+  committedAt: LogIndex | null,
+  stopReason: Error | null,
+): unknown {
+  if (!(error instanceof RaftError)) return error;
+  const mayBeInLog =
+    committedAt !== null || error.code === "OUTCOME_UNKNOWN" || error.code === "REQUEST_ID_EXPIRED";
+  // A replica that stops closes its session, so the session's error does not name the real reason.
+  const cause = stopReason instanceof RaftError ? stopReason : error;
+  if (!mayBeInLog) return cause;
+  // The advice of `send` would suggest a retry with a request ID, which `propose` does not take.
+  const options = { advice: UNKNOWN_OUTCOME_ADVICE, cause };
+  if (cause.code === "OUTCOME_UNKNOWN")
+    return outcomeUnknownError(cause.summary, options, cause.details);
+  const summary =
+    committedAt === null
+      ? `outcome unknown: the command has no result, because ${cause.summary}`
+      : `outcome unknown: the command was committed at index ${committedAt}, but has no result, because ${cause.summary}`;
+  const isClusterReplaced = cause.code === "CLUSTER_REPLACED";
+  return outcomeUnknownError(summary, options, { isClusterReplaced });
 }

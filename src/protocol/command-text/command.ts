@@ -8,7 +8,6 @@ import {
   RESERVED_NAME,
   type StateMachineRow,
 } from "../state-machines.ts";
-import { formatPlainData } from "./plain-data.ts";
 import { formatStoreCommand } from "./store-command.ts";
 
 /** The default limit on the text of a command, in UTF-16 code units. */
@@ -28,13 +27,12 @@ export function formatCommand(
 ): string | null {
   const content = payload.subarray(PREFIX_BYTES);
   const encoded = name === RESERVED_NAME ? byteArrayIn(content) : null;
-  const text =
-    encoded === null ? formatPlainData(content, maxLength) : formatStoreCommand(encoded, maxLength);
+  const text = encoded === null ? null : formatStoreCommand(encoded, maxLength);
   return text === null ? null : shorten(text, maxLength);
 }
 
 /**
- * Formats the payload of a command for the web page: `put color = blue`, or `bank: { add: 5 }`.
+ * Formats the payload of a command for the web page: `put color = blue`.
  *
  * @param rows - The known state machines. If the command's state machine is not among them, the
  *   label shows its ID instead of its name.

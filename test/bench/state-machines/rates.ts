@@ -5,7 +5,7 @@
 import { EntryFormat, MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import { LoadGenerator } from "../../../src/bench/load-generator.ts";
 import type { LoadStats, LoadTarget } from "../../../src/bench/types.ts";
-import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
+import type { SavedState } from "../../../src/index.ts";
 import { systemClock } from "../../../src/os/clock.ts";
 import { median } from "../../support/quantile.ts";
 import { LibraryLoad } from "../library-load.ts";
@@ -15,7 +15,7 @@ import {
   type RunResult,
   type ScenarioContext,
 } from "../scenario.ts";
-import { checkAgreement, createPuts, STORE, summarize } from "./store.ts";
+import { checkAgreement, createPuts, STORE, type Store, summarize } from "./store.ts";
 
 /** The parameters of the measurement. */
 export const RATE_SETTINGS = {
@@ -23,8 +23,8 @@ export const RATE_SETTINGS = {
   /** The number of rounds among which `--seconds` is divided. One more round warms up. */
   rounds: 5,
   keys: 10_000,
-  /** The length of a value. An encoded command then has 100 bytes. */
-  valueBytes: 75,
+  /** The length of a value. A command then has 100 bytes of JSON. */
+  valueBytes: 71,
 } as const;
 
 /** The aim for the rate of proposals, as a percentage of the rate of `send`. */
@@ -41,22 +41,24 @@ export async function measureRates(context: ScenarioContext): Promise<RunResult>
   const client = await cluster.client();
   // Create the commands in advance, because the load for `send` also reuses its entries.
   const puts = Array.from({ length: keys }, createPuts(keys, valueBytes));
-  const sends = new LibraryLoad([client], encodeValue("command", puts[0]).length);
+  const sends = new LibraryLoad([client], JSON.stringify(puts[0]).length);
   const seconds = context.seconds / rounds;
   let proposed = 0;
+  let saved: SavedState<Store> | undefined;
   const runRound = async (outstanding: number): Promise<Round> => {
     context.signal.throwIfAborted();
     // No replica runs during `send`, because it would read those entries and so slow `send` down.
     const send = await sends.run(outstanding, seconds, WARM_UP_SECONDS);
-    const replica = await client.replicate("rates", STORE);
+    const replica = await client.replicate("rates", STORE, { saved });
     const propose = await runCalls(outstanding, seconds, (_entry, options) =>
-      replica.propose(puts[proposed++ % keys]!, options),
+      replica.propose(puts[proposed++ % keys]!, { timeoutMs: options?.timeoutMs }),
     );
     const read = await runCalls(outstanding, seconds, (_entry, options) =>
-      replica.read((state) => ({ index: state.commands }), options),
+      replica.read((state) => ({ index: state.commands }), { timeoutMs: options?.timeoutMs }),
     );
     checkAgreement([await replica.read(summarize)], proposed);
-    await replica.close();
+    saved = await replica.read((state, position) => ({ state, position }));
+    replica.close();
     return { send, propose, read };
   };
   const measurements: Measurement[] = [];
@@ -67,6 +69,12 @@ export async function measureRates(context: ScenarioContext): Promise<RunResult>
     for (let i = 0; i < rounds; i++) results.push(await runRound(outstanding));
     measurements.unshift(...summarizeRounds(outstanding, results));
   }
+  const startedMs = performance.now();
+  const replica = await client.replicate("rates", STORE);
+  const replayRate =
+    (1_000 * (await client.retention()).lastIndex) / (performance.now() - startedMs);
+  checkAgreement([await replica.read(summarize), summarize(saved!.state)], proposed);
+  measurements.push({ ...measurement("start: entries", replayRate, "/s"), workload: "start" });
   const verified = proposed + (await sends.verify());
   await cluster.end();
   return { measurements, verified };

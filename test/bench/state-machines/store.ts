@@ -1,14 +1,12 @@
 /** Defines the key-value store that the state machine benchmarks replicate, and its commands. */
 import { createHash } from "node:crypto";
-import type { LogIndex, StateMachine, StateMachineReplica } from "../../../src/index.ts";
+import type { StateMachine } from "../../../src/index.ts";
 
 /** The state of the store. */
 export interface Store {
   readonly values: Map<string, string>;
   /** The number of commands that have been applied. */
   commands: number;
-  /** A checksum of the indexes of all applied commands, in order. */
-  history: number;
 }
 
 /** The only command, which sets the value of a key. */
@@ -19,11 +17,9 @@ export interface Put {
 
 /** The result of a command. */
 export interface PutResult {
-  readonly index: LogIndex;
+  /** The number of commands that have been applied. */
+  readonly index: number;
 }
-
-/** A replica of the store. */
-export type StoreReplica = StateMachineReplica<Store, Put, PutResult>;
 
 /** The values by which two replicas are compared. */
 export interface StoreSummary {
@@ -33,20 +29,16 @@ export interface StoreSummary {
   readonly digest: string;
 }
 
-/** The store. It has no `snapshot` function of its own, like most programs. */
+/** The store. */
 export const STORE: StateMachine<Store, Put, PutResult> = {
-  initial: () => ({ values: new Map(), commands: 0, history: 0 }),
-  apply(state, { key, value }, { index }) {
+  initial: () => ({ values: new Map(), commands: 0 }),
+  apply(state, { key, value }) {
     state.values.set(key, value);
-    state.commands++;
-    state.history = (Math.imul(state.history, 31) + index) | 0;
-    return { index };
+    return { index: ++state.commands };
   },
 };
 
 const KEY_DIGITS = 8;
-/** The bytes that a key and its value take in a snapshot, apart from the text of the value. */
-export const ITEM_OVERHEAD_BYTES = KEY_DIGITS + 3;
 
 /**
  * Returns a function that creates commands. They overwrite `keys` keys in turn, each time with a
@@ -60,23 +52,9 @@ export function createPuts(keys: number, valueBytes: number): () => Put {
   });
 }
 
-/** Proposes `count` commands, with `outstanding` of them in flight. */
-export async function proposeMany(
-  replica: StoreReplica,
-  nextPut: () => Put,
-  count: number,
-  outstanding: number,
-): Promise<void> {
-  let remaining = count;
-  const proposeInTurn = async (): Promise<void> => {
-    while (remaining-- > 0) await replica.propose(nextPut(), { timeoutMs: 60_000 });
-  };
-  await Promise.all(Array.from({ length: outstanding }, proposeInTurn));
-}
-
-/** Summarizes a state, so that it can be compared with the state in another process. */
-export function summarize({ values, commands, history }: Store): StoreSummary {
-  const hash = createHash("sha256").update(`${history}\n`);
+/** Summarizes a state, so that it can be compared with that of another replica. */
+export function summarize({ values, commands }: Store): StoreSummary {
+  const hash = createHash("sha256");
   for (const [key, value] of values) hash.update(`${key}=${value}\n`);
   return { commands, digest: hash.digest("hex") };
 }

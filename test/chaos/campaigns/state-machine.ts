@@ -1,14 +1,15 @@
 /**
  * The `state-machine` campaign: kills nodes while the replicas of a bank propose transfers.
  *
- * Every kill races with a snapshot. After the kill, one replica is replaced by a new one, which
- * loads the latest snapshot. The bank counts how often it has applied each transfer, so a lost or
- * repeated transfer is visible in its state.
+ * Every kill races with a read that saves a state. After the kill, one replica is replaced by a new
+ * one, which starts from the latest saved state or replays the log. The bank counts how often it
+ * has applied each transfer, so a lost or repeated transfer is visible in its state.
  */
 import { isDeepStrictEqual } from "node:util";
 import {
   type RaftClient,
   RaftError,
+  type SavedState,
   type StateMachine,
   type StateMachineReplica,
 } from "../../../src/index.ts";
@@ -42,7 +43,8 @@ interface BankStats {
   transfers: number;
   /** The number of transfers with an unknown outcome. */
   unknown: number;
-  snapshots: number;
+  /** The number of states that were saved. */
+  saves: number;
 }
 
 /** A bank that rejects overdrafts, so that its balances depend on the order of the transfers. */
@@ -64,7 +66,7 @@ export const stateMachineCampaign = defineClusterCampaign({
   name: "state-machine",
   title: "State machines after kill -9",
   description:
-    "Three replicas of a bank propose transfers and write snapshots while the leader, or sometimes every node, is killed with SIGKILL. After each kill, a new replica starts from the latest snapshot.",
+    "Three replicas of a bank propose transfers and save their states while the leader, or sometimes every node, is killed with SIGKILL. After each kill, a new replica starts from a saved state or from the log.",
   unit: "kills",
   targets: { ci: 25, hour: 200 },
   requirement:
@@ -74,10 +76,10 @@ export const stateMachineCampaign = defineClusterCampaign({
   unitsPerWorker: 25,
   unitsPerRound: 50,
   load: { clients: 1, sendersPerClient: 1, readersPerClient: 0, maxDelayMs: 20 },
-  createStats: (): BankStats => ({ transfers: 0, unknown: 0, snapshots: 0 }),
-  summarize: ({ failedChecks, completed }, { transfers, unknown, snapshots }) =>
+  createStats: (): BankStats => ({ transfers: 0, unknown: 0, saves: 0 }),
+  summarize: ({ failedChecks, completed }, { transfers, unknown, saves }) =>
     `${failedChecks} violations in ${completed} kills. ${formatNumber(transfers)} transfers were acknowledged, ` +
-    `${formatNumber(unknown)} had an unknown outcome, and ${formatNumber(snapshots)} snapshots were written.`,
+    `${formatNumber(unknown)} had an unknown outcome, and ${formatNumber(saves)} states were saved.`,
   async prepareFaults(context, stats) {
     const { nodes, random, defer } = context;
     const tellers = new Tellers(context, stats);
@@ -93,13 +95,13 @@ export const stateMachineCampaign = defineClusterCampaign({
     return async () => {
       const leader = await nodes.leader(killedTerm);
       killedTerm = leader.term;
-      const snapshot = tellers.snapshot(between(random, 0, REPLICA_COUNT - 1));
+      const saving = tellers.save(between(random, 0, REPLICA_COUNT - 1));
       await sleep(random() * 30);
       const ids = random() < 0.15 ? nodes.ids : [leader.id];
       await Promise.all(ids.map((id) => nodes.node(id).kill()));
       for (const id of ids) nodes.restart(id);
       await waitForProgress(context, nowNs(), "a kill");
-      await snapshot;
+      await saving;
       await tellers.replace(between(random, 0, REPLICA_COUNT - 1));
       // Let the load build up again.
       await sleep(random() * 300);
@@ -116,6 +118,7 @@ class Tellers {
   readonly #replicas: StateMachineReplica<Bank, Transfer, void>[] = [];
   readonly #acknowledged: number[] = [];
   readonly #refused: number[] = [];
+  #saved: SavedState<Bank> | undefined;
   #nextId = 1;
 
   constructor(context: RoundContext, stats: BankStats) {
@@ -125,14 +128,15 @@ class Tellers {
 
   /** Starts a new replica at `position`, checks its state, and closes the previous replica. */
   async replace(position: number): Promise<void> {
-    const { nodes } = this.#context;
+    const { nodes, random } = this.#context;
     this.#clients[position] ??= await nodes.client({ timeoutMs: RECOVERY_TIMEOUT_MS });
     const previous = this.#replicas[position];
     const acknowledged = [...this.#acknowledged];
-    const replica = await this.#clients[position].replicate("bank", BANK);
-    await replica.read((bank) => this.#check(bank, acknowledged), { stale: true });
+    const saved = random() < 0.5 ? structuredClone(this.#saved) : undefined;
+    const replica = await this.#clients[position].replicate("bank", BANK, { saved });
+    await replica.read((bank) => this.#check(bank, acknowledged));
     this.#replicas[position] = replica;
-    await previous?.close();
+    previous?.close();
   }
 
   /** Proposes one random transfer, and records its outcome. */
@@ -154,13 +158,14 @@ class Tellers {
     await sleep(random() * 10);
   }
 
-  /** Writes a snapshot. A kill may make the attempt fail. */
-  async snapshot(position: number): Promise<void> {
+  /** Saves the state of a replica. A kill may make the read fail. */
+  async save(at: number): Promise<void> {
     try {
-      await this.#replicas[position]!.snapshot();
-      this.#stats.snapshots += 1;
+      const replica = this.#replicas[at]!;
+      this.#saved = await replica.read((state, position) => structuredClone({ state, position }));
+      this.#stats.saves += 1;
     } catch (error) {
-      if (!(error instanceof RaftError) || error.code === "SNAPSHOT_FAILED") throw error;
+      if (!(error instanceof RaftError) || !error.isRetryable) throw error;
     }
   }
 

@@ -26,21 +26,13 @@ test("writes, reads and watches the store under a lock", async () => {
   await watch.return();
 });
 
-test.each([
-  ["literals", (value) => value],
-  ["clones", (value) => structuredClone(value)],
-])("preserves %s in commands and snapshots", async (name, convert) => {
-  const data = {
-    map: new Map([["set", new Set([1n, new Date(5)])]]),
-    arrays: [Uint8Array.of(1), Float64Array.of(0.5)],
-  };
-  const definition = { ...list, initial: () => convert([data]) };
-  const first = await client.replicate(name, definition);
-  await first.propose(convert(data));
-  await first.snapshot();
-  await first.propose(convert(data));
-  const second = await client.replicate(name, definition);
-  expect(await second.read((state) => state)).toStrictEqual([data, data, data]);
+test("skips a malformed command, and starts a replica from a saved state", async () => {
+  const first = await client.replicate("list", list);
+  await first.propose({ a: [1] });
+  const saved = await first.read((state, position) => structuredClone({ state, position }));
+  await client.send(["list {", "list 2"]);
+  const second = await client.replicate("list", list, { saved });
+  expect(await second.read((state) => state)).toEqual([{ a: [1] }, 2]);
 });
 
 test.each([
@@ -49,7 +41,7 @@ test.each([
 ])("recognizes the %s of a Node.js function in apply", async (name, apply, message) => {
   const replica = await client.replicate(name, { ...list, apply });
   await expect(replica.propose(1)).rejects.toThrow(message);
-  await expect(replica.closed).rejects.toBeInstanceOf(RaftError);
+  await expect(replica.read(String)).rejects.toBeInstanceOf(RaftError);
 });
 
 test("throws the reason of an aborted signal", async () => {

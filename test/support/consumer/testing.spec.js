@@ -1,23 +1,24 @@
 /** Uses `raft-lan/testing` in concurrent tests. Jest and Vitest run this file with fake timers. */
 
-import { checkStateMachine } from "raft-lan/testing";
+import { withTestCluster } from "raft-lan/testing";
 
-const check = (timeOf) =>
-  checkStateMachine(
-    {
-      initial: () => new Map(),
-      apply: (state, command, context) =>
-        state.set(command.id, { ...structuredClone(command), at: new Date(timeOf(context)) }).size,
-    },
-    { command: (random) => ({ id: Math.floor(random() * 20), tags: new Set(["a"]) }) },
-  );
+const list = { initial: () => [], apply: (state, item) => state.push(item) };
 
 test("has fake timers", () => expect(setTimeout).toHaveProperty("clock"));
 
-test.concurrent("accepts the leader's time", async () => {
-  expect(await check(({ timeMs }) => timeMs)).toMatchObject({ commands: 100, restores: 4 });
+test.concurrent("replicates a list across a crash of the leader", async () => {
+  await withTestCluster(async (cluster) => {
+    const replica = await (await cluster.connect()).replicate("list", list);
+    await replica.propose("a");
+    cluster.crash(await cluster.leader());
+    expect(await replica.propose("b")).toBe(2);
+  });
 });
 
-test.concurrent("reports the local time, although it stands still", async () => {
-  await expect(check(() => Date.now())).rejects.toThrow("calls Date.now()");
+test.concurrent("uses the store", async () => {
+  await withTestCluster(async (cluster) => {
+    const { kv } = await cluster.connect();
+    await kv.put("color", "red");
+    expect(await kv.get("color")).toMatchObject({ value: "red" });
+  });
 });

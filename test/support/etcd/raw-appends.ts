@@ -1,13 +1,29 @@
 /** Provides the means to append records to the store that no store service would append. */
 
+import { seededRandom } from "../../../src/base/random.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
+import { SessionGroup } from "../../../src/client/session-group.ts";
+import { Session } from "../../../src/client/session.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { AppendKind, Request } from "../../../src/protocol/requests.ts";
+import { encodeStorePayload } from "../../../src/protocol/state-machines.ts";
+import { entropyOf } from "../../../src/sim/random-streams.ts";
 
-/** Starts a replica that proposes any bytes to a store without a snapshot, and applies nothing. */
-export function connectProposer(client: RaftClient) {
-  const ignoring = { initial: () => ({}), apply: (_state: object, _command: Uint8Array) => null };
-  return client.replicate("kv", ignoring, { allowReserved: true });
+const TIMEOUT_MS = 30_000;
+
+/** The number of proposers so far, which gives each one a session ID of its own. */
+let proposerCount = 0;
+
+/** Creates the store if necessary, and returns a session that appends any bytes as its commands. */
+export async function connectProposer(client: RaftClient) {
+  if ((await client.stateMachines()).length === 0)
+    await send(client, { type: "createStateMachine", name: "kv" }, TIMEOUT_MS);
+  const { id } = (await client.stateMachines())[0]!;
+  const session = new Session(
+    new SessionGroup(client["rpc"], entropyOf(seededRandom(++proposerCount)), TIMEOUT_MS),
+    "command",
+  );
+  return { id, propose: (command: Uint8Array) => session.send(encodeStorePayload(id, command)) };
 }
 
 /** Returns a request that appends one payload as an entry of the session `clientId`. */

@@ -7,7 +7,6 @@
 import type { Random } from "../../../src/base/random.ts";
 import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
-import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/commands.ts";
 import type { RequestOp, TxnRequest } from "../../../src/protocol/kv/messages.ts";
 import type { StoreQuery } from "../../../src/protocol/kv/queries.ts";
@@ -17,6 +16,8 @@ import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
 import {
   encodePrefixed,
+  encodeStorePayload,
+  PREFIX_BYTES,
   type PayloadPrefix,
   stateMachineChange,
 } from "../../../src/protocol/state-machines.ts";
@@ -224,8 +225,10 @@ export class HostileRequests {
     const version = this.#random() < 0.9 ? 1 : this.#pick([0, 2, 65_535]);
     const prefix = { id: this.#stateMachineId(), senderId, counter: counter + 1, version };
     const command = this.#command();
-    const value = this.#random() < 0.9 ? command : this.#pick([Buffer.from(command), {}, null]);
-    return encodePrefixed(prefix, encodeValue("command", value));
+    const content = encodeStorePayload(0, command).subarray(PREFIX_BYTES);
+    // The other contents are MessagePack values of the wrong types.
+    const wrong = [Uint8Array.of(0xc4, 1, 0), Uint8Array.of(0x80), Uint8Array.of(0xc0)];
+    return encodePrefixed(prefix, this.#random() < 0.9 ? content : this.#pick(wrong));
   }
 
   #snapshotRecord(): Uint8Array {

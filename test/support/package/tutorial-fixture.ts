@@ -97,7 +97,7 @@ export class TutorialFixture {
     this.#compare(step, await this.#perform(step));
     if (!step.words.includes("leader")) return;
     // Press Enter only when a new leader has committed one of the program's commands.
-    await this.#machine.runUntil(["log", "--all"], /no-op.*\n.*"counter": 1\)/);
+    await this.#machine.runUntil(["log", "--all"], /no-op.*\n.*counter 1 /);
     program.write("\n");
   }
 
@@ -140,17 +140,23 @@ function parseSteps(lines: readonly string[]): Step[] {
     .split(/\n(?=(?:\$|[A-Z]>) )/)
     .map((text) => {
       const [typed = "", ...documented] = text.split("\n");
-      const [prompt = "", ...words] = typed.split(" ");
+      const [prompt = "", ...words] = Array.from(
+        typed.matchAll(/'(.*?)'|\S+/g),
+        ([word, quoted]) => quoted ?? word,
+      );
       return { prompt, words, documented };
     });
 }
 
-/** Removes the alignment, durations, sizes and node IDs from a line of output. */
+/** Removes the alignment, durations, IDs, and the index of a command from a line of output. */
 function normalize(line: string): string {
   return line
     .trim()
     .replaceAll(/ +/g, " ")
     .replaceAll(/\b\d+ ?(ms|s|m)\b/g, "TIME")
-    .replaceAll(/[\d.]+ (bytes|kB)\b/g, "SIZE")
+    .replace(
+      /^\d+ (counter \d+)( #\S+)?$/,
+      (_, command, id) => `INDEX ${command}${id ? " #ID" : ""}`,
+    )
     .replaceAll(/\bnode \d\b/g, "node N");
 }

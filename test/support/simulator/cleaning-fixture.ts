@@ -1,9 +1,12 @@
-/** Provides a simulated cluster with small disks, whose log a state machine soon fills. */
+/** Provides a simulated cluster with small disks, whose log the store soon fills. */
 
 import type { RaftClient } from "../../../src/client/client.ts";
+import { isRaftError } from "../../../src/client/errors.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/protocol/snapshots.ts";
+import type { SimMachine } from "../../../src/sim/machine.ts";
+import { SimStoreService } from "../../../src/testing/store-service.ts";
 import type { Invariant } from "./invariants/invariant.ts";
 import { SMALL_LOG_LIMITS } from "./plan.ts";
 import { ScenarioFixture } from "./scenario-fixture.ts";
@@ -11,47 +14,53 @@ import { ScenarioFixture } from "./scenario-fixture.ts";
 /** The size of each disk. The default size limit is a quarter of it. */
 export const DISK_BYTES = 1_500_000;
 
-/** A state machine that counts its commands. */
-export const COUNTER = {
-  initial: () => ({ count: 0 }),
-  apply: (state: { count: number }, _padding: string) => (state.count += 1),
-};
-
-const LIMITS = { ...SNAPSHOT_LIMITS, quietMs: 500, maxJitterMs: 200, chunkBytes: 8_000 };
+const LIMITS = { ...SNAPSHOT_LIMITS, quietMs: 500, chunkBytes: 8_000 };
 /** Each snapshot uses a session, and must not evict those of the user entries. */
 const LOG_LIMITS = { ...SMALL_LOG_LIMITS, maxSessions: 1_000 };
 const PADDING = ".".repeat(8_000);
+/** The interval at which the fixture starts the store services that are missing. */
+const SUPERVISION_INTERVAL_MS = 20;
 
-/** A cluster with a client that may administer it, and one replica of {@link COUNTER}. */
+/** A cluster with a store, and a client that may administer it. */
 export class CleaningFixture {
   readonly scenario: ScenarioFixture;
   readonly client: RaftClient;
-  /** The number of commands that have been applied. */
-  commands = 0;
-  readonly #replica: Awaited<ReturnType<typeof replicate>>;
+  /** The number of calls of `put` that have succeeded. The key "count" has the same value. */
+  count = 0;
+  readonly #services = new Map<SimMachine, SimStoreService>();
 
-  private constructor(
-    scenario: ScenarioFixture,
-    client: RaftClient,
-    replica: Awaited<ReturnType<typeof replicate>>,
-  ) {
+  private constructor(scenario: ScenarioFixture, client: RaftClient) {
     this.scenario = scenario;
     this.client = client;
-    this.#replica = replica;
   }
 
   /** @param invariants - As for `ScenarioFixture`. */
-  static async start(invariants?: readonly Invariant[]): Promise<CleaningFixture> {
-    const scenario = await ScenarioFixture.bootstrapped({ limits: LOG_LIMITS }, invariants);
-    for (const { disk } of scenario.cluster.machines.values()) disk.capacityBytes = DISK_BYTES;
-    const client = await scenario.connectClient(scenario.machine(1).host, {
-      snapshotLimits: LIMITS,
-    });
-    const replica = await scenario.waitFor("a replica", replicate(client));
-    const fixture = new CleaningFixture(scenario, client, replica);
+  static async start(
+    invariants?: readonly Invariant[],
+    diskBytes = DISK_BYTES,
+  ): Promise<CleaningFixture> {
+    const plan = { limits: LOG_LIMITS, store: true };
+    const scenario = await ScenarioFixture.bootstrapped(plan, invariants);
+    for (const { disk } of scenario.cluster.machines.values()) disk.capacityBytes = diskBytes;
+    const client = await scenario.connectClient(scenario.machine(1).host);
+    const fixture = new CleaningFixture(scenario, client);
+    fixture.#superviseServices();
+    await fixture.put(0);
     // Let the nodes notice the size of their disks.
     await fixture.runSeconds(3);
     return fixture;
+  }
+
+  /** Keeps a service running beside each node that has the store, as a real node does. */
+  #superviseServices(): void {
+    const { cluster } = this.scenario;
+    for (const machine of cluster.machines.values())
+      if (machine.node?.hasStore() && this.#services.get(machine)?.program.process.alive !== true)
+        this.#services.set(
+          machine,
+          new SimStoreService(cluster, machine, { snapshotLimits: LIMITS }),
+        );
+    cluster.scheduler.at(cluster.nowMs + SUPERVISION_INTERVAL_MS, () => this.#superviseServices());
   }
 
   /** The log of the current leader. */
@@ -69,11 +78,28 @@ export class CleaningFixture {
     return this.scenario.runFor((1_000 * seconds) / this.scenario.cluster.electionTimeoutMs);
   }
 
-  /** Appends commands of 8 kB each, followed by a snapshot that makes them obsolete. */
-  async write(commands: number): Promise<void> {
+  /**
+   * Appends puts of 8 kB each, and then raises the key "count". The condition of the large puts
+   * never holds, so they fill the log without enlarging the store's history and snapshots.
+   */
+  async put(commands: number, { kv } = this.client): Promise<void> {
     for (let i = 0; i < commands; i++)
-      this.commands = await this.wait(this.#replica.propose(PADDING));
-    await this.wait(this.#replica.snapshot());
+      await this.wait(kv.put("padding", PADDING, { ifValue: "never" })).catch((error: unknown) => {
+        if (!isRaftError(error, "CONDITION_FAILED")) throw error;
+      });
+    await this.wait(kv.put("count", String(this.count + 1)));
+    this.count += 1;
+  }
+
+  /** Works like `put`, and then writes a snapshot that makes the commands obsolete. */
+  async write(commands: number, client = this.client): Promise<void> {
+    await this.put(commands, client);
+    await this.wait(client.kv.defragment());
+  }
+
+  /** Reads the key "count". */
+  async readCount({ kv } = this.client): Promise<number> {
+    return Number((await this.wait(kv.get("count")))?.value);
   }
 
   /** Writes commands until the leader has deleted everything that its log has now. */
@@ -90,8 +116,4 @@ export class CleaningFixture {
   read(options: LogOptions = {}): Promise<LogEntry[]> {
     return this.wait(Array.fromAsync(this.client.log(options)));
   }
-}
-
-function replicate(client: RaftClient) {
-  return client.replicate("counter", COUNTER);
 }

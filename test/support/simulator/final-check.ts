@@ -1,9 +1,9 @@
 /** Checks the responses that clients received against the log on the disks at the end of a run. */
 
-import { digestOfRange, digestPrefixes, type FinalLog } from "./history.ts";
+import { digestOfRange, digestPrefixes, type FinalLog, type Operation } from "./history.ts";
 import type { Observations } from "./invariants/invariant.ts";
 import { checkHistory } from "./linearizability.ts";
-import type { DurableRecord } from "./record-tree.ts";
+import { type DurableRecord, payloadHash } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
 /**
@@ -17,7 +17,7 @@ export function checkClientHistory(
   const violations: string[] = [...workload.violations];
   const last = longestLogTip(observations);
   const log = toFinalLog(last);
-  violations.push(...checkHistory(workload.operations, log));
+  violations.push(...checkHistory([...workload.operations, ...proposalsIn(last)], log));
   const prefixes = digestPrefixes(log);
   for (const { client, node, from, index, count, digest } of workload.staleReads) {
     const to = index ?? 0;
@@ -30,6 +30,20 @@ export function checkClientHistory(
       );
   }
   return violations;
+}
+
+/**
+ * Returns a send with an unknown outcome for each entry of state-machine-workload.ts, which checks
+ * those entries itself.
+ */
+function proposalsIn(last: DurableRecord | null): readonly Operation[] {
+  const call = { client: "replica", node: null, callNs: 0, returnNs: null, requestId: null };
+  const result = { outcome: "unknown", index: null, count: 1, term: null } as const;
+  const sends: Operation[] = [];
+  for (let record = last; record !== null; record = record.previous)
+    for (const { text } of record.namedEntries)
+      sends.push({ kind: "send", ...call, ...result, ifLast: null, payloads: [payloadHash(text)] });
+  return sends;
 }
 
 /** Returns the last record of the longest durable log that contains all committed entries. */

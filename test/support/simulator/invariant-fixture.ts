@@ -39,6 +39,7 @@ export function recordOf(
     previous: null,
     firstEntry: null,
     cleaning: null,
+    namedEntries: [],
     copiedHashes: [],
     leaseChange: null,
     payloads: [],

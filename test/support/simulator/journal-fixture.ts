@@ -4,27 +4,12 @@
  * command was lost, repeated or reordered.
  */
 
-import { encode } from "../../../src/base/schema.ts";
-import type { LogIndex } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { SessionGroup } from "../../../src/client/session-group.ts";
-import { Session } from "../../../src/client/session.ts";
-import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
+import type { ClientOptions } from "../../../src/client/options.ts";
 import type { StateMachineReplica } from "../../../src/client/state-machine/replica.ts";
-import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/protocol/snapshots.ts";
 import type { StateMachine } from "../../../src/client/state-machine/types.ts";
-import type { AppendKind } from "../../../src/protocol/requests.ts";
-import {
-  encodePrefixed,
-  lastIncludedIndexOf,
-  type StateMachineChange,
-  stateMachineChange,
-  type StateMachineRow,
-} from "../../../src/protocol/state-machines.ts";
-import type { SimClient, SimClientSettings } from "../../../src/sim/client.ts";
-import { entropyOf } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/sim/client.ts";
 import { ScenarioFixture } from "./scenario-fixture.ts";
 
 /** The state of the journal. */
@@ -41,9 +26,6 @@ export const JOURNAL = {
   apply: ({ lines }: Journal, line: string): number => lines.push(line),
 };
 
-/** The size of a chunk in these tests. A journal with a few long lines needs several chunks. */
-export const CHUNK_BYTES = 100;
-
 /** A client, together with the simulated process in which it runs. */
 export interface Program {
   readonly client: RaftClient;
@@ -53,15 +35,12 @@ export interface Program {
 /** A bootstrapped cluster of three nodes, and shortcuts for running replicas on it. */
 export class JournalFixture {
   readonly scenario: ScenarioFixture;
-  /** The client that administers the cluster and appends hand-made records. */
+  /** The client that administers the cluster. */
   readonly admin: RaftClient;
-  readonly #sessions: SessionGroup;
 
   private constructor(scenario: ScenarioFixture, admin: RaftClient) {
     this.scenario = scenario;
     this.admin = admin;
-    const entropy = entropyOf(scenario.cluster.randomStream("hand-made records"));
-    this.#sessions = new SessionGroup(admin["rpc"], entropy);
   }
 
   /** Starts the cluster. */
@@ -73,16 +52,15 @@ export class JournalFixture {
   }
 
   /** Starts a client process on a machine of its own. */
-  async connect(settings: Partial<SimClientSettings> = {}): Promise<Program> {
-    const snapshotLimits = { ...SNAPSHOT_LIMITS, chunkBytes: CHUNK_BYTES };
-    const simClient = this.scenario.cluster.addClient({ snapshotLimits, ...settings });
+  async connect(settings: Partial<ClientOptions> = {}): Promise<Program> {
+    const simClient = this.scenario.cluster.addClient(settings);
     return { client: await this.wait(simClient.connect()), simClient };
   }
 
   /** Starts a client process with a replica of the state machine "journal". */
   async replicate(
     definition: StateMachine<Journal, string, number> = JOURNAL,
-    settings: Partial<SimClientSettings> = {},
+    settings: Partial<ClientOptions> = {},
   ): Promise<Program & { readonly replica: JournalReplica }> {
     const program = await this.connect(settings);
     return {
@@ -145,61 +123,10 @@ export class JournalFixture {
     return lines;
   }
 
-  /** The row of the journal at the end of the leader's log. */
-  get row(): StateMachineRow {
-    const { log } = this.scenario.replica(this.scenario.leader()!.id);
-    return log.state.summary.stateMachines.rows.find(({ name }) => name === "journal")!;
-  }
-
-  /** Trims every entry that the journal does not need. */
-  async trim(): Promise<void> {
-    await this.wait(this.admin.trim(lastIncludedIndexOf(this.row) + 1));
-  }
-
   /** Cuts or heals all links between a client and the nodes. */
   isolate({ simClient }: Program, change: "cut" | "heal" = "cut"): void {
     const { cluster } = this.scenario;
     cluster.partition([simClient], [...cluster.machines.values()], change);
-  }
-
-  /** Appends a hand-made record, and returns its index. */
-  async append(kind: AppendKind, payload: Uint8Array | readonly Uint8Array[]): Promise<LogIndex> {
-    const session = new Session(this.#sessions, kind);
-    const { index } = await this.wait(session.send(payload));
-    session.close();
-    return index;
-  }
-
-  /** Appends a command for the state machine `id`, as a replica that no longer exists would. */
-  appendCommand(id: LogIndex, line: string): Promise<LogIndex> {
-    const prefix = { id, senderId: 1, version: 1, counter: 0 };
-    return this.append("command", encodePrefixed(prefix, encodeValue("command", line)));
-  }
-
-  /**
-   * Returns the steps of an attempt to write a snapshot, so that a test can interleave them with
-   * other events. Each step appends one chunk, except the last, which appends the snapshot record.
-   */
-  snapshotSteps(
-    attempt: Omit<Extract<StateMachineChange, { type: "snapshot" }>, "type" | "bytes" | "version">,
-    lines: string[],
-  ): (() => Promise<LogIndex>)[] {
-    const { id, attemptId } = attempt;
-    const chunks = Array.from(captureSnapshot({}, { lines }, CHUNK_BYTES), (chunk) =>
-      chunk.slice(),
-    );
-    const bytes = chunks.reduce((sum, { length }) => sum + length, 0);
-    const record = encode(stateMachineChange, { type: "snapshot", ...attempt, bytes, version: 1 });
-    return [
-      ...chunks.map(
-        (chunk, counter) => () =>
-          this.append(
-            "chunk",
-            encodePrefixed({ id, senderId: attemptId, version: 1, counter }, chunk),
-          ),
-      ),
-      () => this.append("snapshot", record),
-    ];
   }
 }
 

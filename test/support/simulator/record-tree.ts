@@ -24,7 +24,10 @@ import {
 } from "../../../src/protocol/state-machines.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 
-/** A command of a state machine, or a chunk of a snapshot. */
+/** The beginning of every name in `REGISTER_MACHINE_NAMES`. */
+const NAME_PREFIX = "registers";
+
+/** A command of the store, or a chunk of a snapshot. */
 export interface PrefixedPayload extends PayloadPrefix {
   readonly index: LogIndex;
   readonly content: Uint8Array;
@@ -57,6 +60,8 @@ export interface DurableRecord {
   readonly stateMachineChange: StateMachineChange | null;
   /** The commands or chunks in this record. Empty for other kinds of record. */
   readonly prefixedPayloads: readonly PrefixedPayload[];
+  /** The user entries in this record that begin with the name of a simulated state machine. */
+  readonly namedEntries: readonly { readonly index: LogIndex; readonly text: string }[];
   /** The `payloadHash` of each entry in the record, or null unless it is a user entry. */
   readonly payloads: readonly (string | null)[];
   /**
@@ -172,6 +177,7 @@ function createRecord(
     leaseChange,
     stateMachineChange: command.stateMachineChange ?? null,
     prefixedPayloads: prefixedPayloadsOf(header, payloads),
+    namedEntries: header.kind === RECORD_KIND.client ? namedEntriesOf(header, payloads) : [],
     payloads: header.kind === RECORD_KIND.client ? hashes : hashes.map(() => null),
     bodyHash: payloadHash(record.subarray(8)),
   };
@@ -182,6 +188,17 @@ function userRecordHashes(records: Uint8Array): readonly string[] {
   return recordHeadersOf(records).flatMap(({ kind, bytes }) => {
     end += bytes;
     return kind === RECORD_KIND.client ? payloadHash(records.subarray(end - bytes + 8, end)) : [];
+  });
+}
+
+function namedEntriesOf(
+  { firstIndex }: RecordHeader,
+  payloads: readonly Uint8Array[],
+): DurableRecord["namedEntries"] {
+  return payloads.flatMap(({ buffer, byteOffset, length }, at) => {
+    const bytes = Buffer.from(buffer, byteOffset, length);
+    const isNamed = bytes.toString("latin1", 0, NAME_PREFIX.length) === NAME_PREFIX;
+    return isNamed ? [{ index: firstIndex + at, text: bytes.toString() }] : [];
   });
 }
 

@@ -8,7 +8,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import type { SimClientSettings } from "../../../src/sim/client.ts";
+import type { ClientOptions } from "../../../src/client/options.ts";
 import type { ProcessExit } from "../../../src/sim/machine.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
 import { recordsIn, textsIn } from "../storage/log-fixture.ts";
@@ -201,9 +201,9 @@ export class ScenarioFixture {
   /**
    * Connects a new client. The client runs on `host` if given, and on its own machine otherwise.
    *
-   * @param settings - Overrides the client's options, such as `snapshotLimits` and `timeoutMs`.
+   * @param settings - Overrides the client's options, such as `timeoutMs`.
    */
-  connectClient(host?: string, settings: Partial<SimClientSettings> = {}): Promise<RaftClient> {
+  connectClient(host?: string, settings: Partial<ClientOptions> = {}): Promise<RaftClient> {
     const timeoutMs = this.cluster.electionTimeoutMs * 20;
     return this.waitFor(
       "a client",

@@ -1,12 +1,12 @@
 /** Derives all changes of the key-value store from the committed log of a simulated run. */
 
-import { decodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import type { KeyValue } from "../../../src/protocol/kv/messages.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 import { decodeCommand } from "../../../src/protocol/kv/commands.ts";
 import { DEFAULT_LAYOUT } from "../../../src/kv/store/layout.ts";
 import { Store } from "../../../src/kv/store/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { byteArrayIn } from "../../../src/protocol/state-machines.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";
 import type { DurableRecord } from "./record-tree.ts";
 
@@ -38,7 +38,7 @@ export class StoreLog {
       this.hasSnapshot ||= kind === RECORD_KIND.snapshot;
       if (kind !== RECORD_KIND.command) continue;
       for (const { content, index } of prefixedPayloads) {
-        const command = decodeCommand(decodeValue(content) as Uint8Array);
+        const command = decodeCommand(byteArrayIn(content)!);
         const { events } = this.store.apply(command, { index, timeMs }).change;
         this.changes.push(...[...events].map(({ kv }) => toVersion(kv)));
       }

@@ -206,7 +206,6 @@ export class StoreServers {
         minLogBytes: pick(this.#random, [2_000, 16_000]),
         growthFactor: 1,
         quietMs: electionTimeoutMs * 2,
-        maxJitterMs: 0,
         chunkBytes: 1_000,
       },
       onEvent: (event) => {

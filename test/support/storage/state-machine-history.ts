@@ -1,20 +1,22 @@
 /** Builds the log of a cluster with state machines in memory, and remembers its past tables. */
 
 import { encode } from "../../../src/base/schema.ts";
-import { Applier } from "../../../src/client/state-machine/applier.ts";
-import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
-import { captureSnapshot } from "../../../src/client/state-machine/snapshot-format.ts";
 import {
   encodePayloads,
   encodeRecord,
   isSessionKind,
   NO_CLIENT,
+  payloadsOf,
   RECORD_KIND,
   recordHeadersOf,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
+import { cutIntoChunks } from "../../../src/protocol/snapshots.ts";
 import {
   encodePrefixed,
+  lastIncludedIndexOf,
+  PREFIX_BYTES,
+  readPrefix,
   type StateMachineChange,
   stateMachineChange,
   type StateMachineRow,
@@ -29,11 +31,6 @@ import { BOOTSTRAP_RECORD, CLIENT_ID } from "./log-fixture.ts";
 interface State {
   readonly applied: number[];
 }
-
-const DEFINITION = {
-  initial: (): State => ({ applied: [] }),
-  apply: (state: State, index: number) => state.applied.push(index),
-};
 
 /** A log that has one entry per record, and begins with a no-op. */
 export class StateMachineHistory {
@@ -88,7 +85,7 @@ export class StateMachineHistory {
     this.#commands.push({ id, index });
     const payload = encodePrefixed(
       { id, senderId: 1, version: this.versionAt(id), counter: index },
-      encodeValue("command", index),
+      Buffer.from(String(index)),
     );
     return this.append(RECORD_KIND.command, payload);
   }
@@ -98,7 +95,8 @@ export class StateMachineHistory {
     const version = this.versionAt(id, lastIncludedIndex);
     const attemptId = this.lastIndex;
     let [counter, bytes] = [0, 0];
-    for (const chunk of captureSnapshot({}, this.stateAt(id, lastIncludedIndex), 16)) {
+    const state = Buffer.from(JSON.stringify(this.stateAt(id, lastIncludedIndex)));
+    for (const chunk of cutIntoChunks([state], 16)) {
       const prefix = { id, senderId: attemptId, version, counter: counter++ };
       this.append(RECORD_KIND.chunk, encodePrefixed(prefix, chunk));
       bytes += chunk.length;
@@ -130,17 +128,20 @@ export class StateMachineHistory {
 
 /** Returns the state that a new replica computes from a log. */
 export function loadState(log: OfflineLog, row: StateMachineRow): State {
-  const ignore = (): void => {};
-  const listener = { onApplied: ignore, onFailed: ignore, onWarning: ignore, onChunk: ignore };
-  const applier = new Applier(
-    row,
-    { ...DEFINITION, version: row.version },
-    DEFINITION.initial(),
-    listener,
-  );
-  while (applier.appliedIndex < log.lastIndex) {
-    const { bytes } = log.read(applier.appliedIndex + 1, 0);
-    applier.handleRecord(recordHeadersOf(bytes)[0]!, bytes, 0);
+  const commands: number[] = [];
+  let snapshot = "";
+  for (let index = lastIncludedIndexOf(row) + 1; index <= log.lastIndex;) {
+    const { bytes } = log.read(index, 0);
+    const { kind, lastIndex } = recordHeadersOf(bytes)[0]!;
+    index = lastIndex + 1;
+    if (kind !== RECORD_KIND.command && kind !== RECORD_KIND.chunk) continue;
+    const payload = payloadsOf(bytes, 0)![0]!;
+    const prefix = readPrefix(payload, 0, payload.length)!;
+    const text = Buffer.from(payload.subarray(PREFIX_BYTES)).toString();
+    if (prefix.id !== row.id) continue;
+    if (kind === RECORD_KIND.command) commands.push(Number(text));
+    else if (prefix.senderId === row.snapshot?.attemptId) snapshot += text;
   }
-  return applier.state;
+  const { applied } = row.snapshot === null ? { applied: [] } : (JSON.parse(snapshot) as State);
+  return { applied: [...applied, ...commands] };
 }

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { LogOptions } from "../../../src/client/options.ts";
-import { entriesOf, followRecords, readLog } from "../../../src/client/reader.ts";
+import { entriesOf, readLog } from "../../../src/client/reader.ts";
 import type { ReadRequest } from "../../../src/protocol/requests.ts";
 import { pageOfKinds } from "../../support/client/record-page.ts";
 
@@ -39,12 +39,6 @@ describe("a read that meets an intact record of an unknown kind", () => {
   it("succeeds if the requested range does not include the record", async () => {
     expect(await read({ to: 2 })).toEqual({ indexes: [1, 2], error: null });
     expect(await read({ from: 4 })).toEqual({ indexes: [4], error: null });
-  });
-
-  it("stops a replica after the records before it", async () => {
-    const pages = followRecords(fetchPage, 1);
-    expect((await pages.next()).value?.records).toHaveLength(2);
-    await expect(pages.next()).rejects.toMatchObject(TOO_OLD);
   });
 
   it("reports corruption instead if the checksum of the record is wrong", async () => {

@@ -4,7 +4,6 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { printable } from "../../../src/base/text.ts";
 import { formatEntryLine } from "../../../src/cli/output/entries.ts";
-import { encodeValue } from "../../../src/client/state-machine/plain-data.ts";
 import { formatCommand, formatCommandLabel } from "../../../src/protocol/command-text/command.ts";
 import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/commands.ts";
 import type {
@@ -13,12 +12,10 @@ import type {
   RangeRequest,
   TxnRequest,
 } from "../../../src/protocol/kv/messages.ts";
-import { encodePrefixed } from "../../../src/protocol/state-machines.ts";
+import { encodeStorePayload } from "../../../src/protocol/state-machines.ts";
 import { MAX_LABEL_BYTES } from "../../../src/trace/events.ts";
 
-const prefixed = (content: Uint8Array) =>
-  encodePrefixed({ id: 2, senderId: 1, version: 1, counter: 0 }, content);
-const payloadOf = (command: unknown) => prefixed(encodeValue("command", command));
+const payloadOf = (command: Uint8Array) => encodeStorePayload(2, command);
 const range = (key: string, end = "") => ({
   key: Buffer.from(key),
   rangeEnd: Buffer.from(end),
@@ -91,20 +88,6 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
   ["set the store's cluster ID to ab", { type: "setClusterId", clusterId: "ab", revision: 0 }],
 ];
 
-const shared = { a: 1 };
-const VALUES: [string, unknown][] = [
-  [
-    '{ type: "add", "a b": [70, -1, 1.5, null, true] }',
-    { type: "add", "a b": [70, -1, 1.5, null, true] },
-  ],
-  ["[{ a: 64 }, { a: undefined }, {}]", [{ a: 64 }, { a: undefined }, {}]],
-  ['Map { "k" => Set [1n, 1180591620717411303424n] }', new Map([["k", new Set([1n, 2n ** 70n])]])],
-  ["[1970-01-01T00:00:01.500Z, Invalid Date]", [new Date(1_500), new Date(NaN)]],
-  ['[bytes "\\xff", bytes "hi"]', [Uint8Array.of(255), Buffer.from("hi")]],
-  ['"\\"\\x1b"', '"\x1b'],
-  ["[{ a: 1 }, <repeated>]", [shared, shared]],
-];
-
 describe("formatCommand", () => {
   it.each(STORE_COMMANDS)("shows the store's command: %s", (text, command) => {
     const bytes = payloadOf(encodeCommand(command));
@@ -112,53 +95,21 @@ describe("formatCommand", () => {
     expect(formatEntryLine(entry, "kv")).toBe(`7  (${text})`);
   });
 
-  it.each(VALUES)("shows a program's command: %s", (text, value) => {
-    expect(formatCommand(payloadOf(value), "bank")).toBe(text);
-  });
-
-  it("can read every value that the library encodes", () => {
-    const kinds = {
-      withBigInt: true,
-      withDate: true,
-      withMap: true,
-      withSet: true,
-      withTypedArray: true,
-    };
-    const values = fc.anything({ ...kinds, key: fc.stringMatching(/^[a-c ]{0,3}$/) });
-    fc.assert(
-      fc.property(values, (value) => formatCommand(payloadOf(value), "bank", 1e6) !== null),
-    );
-  });
-
-  it("reads no more of a large command than it shows", () => {
-    const beginning = payloadOf(Array.from({ length: 100_000 }, () => 1)).subarray(0, 40);
-    expect(formatCommand(beginning, "bank", 9)).toBe("[1, 1, 1…");
-    expect(formatCommand(prefixed(Buffer.alloc(1e6, 0x91)), "bank", 4)).toBe("[[[…");
-    expect(formatCommand(prefixed(Buffer.from("d47240ddffffffff", "hex")), "bank")).toBe("{ …");
-  });
-
   it("returns null for a truncated, overlong or unknown command", () => {
-    for (const hex of ["", "a561", "0101", "c1", "d47800"])
-      expect(formatCommand(prefixed(Buffer.from(hex, "hex")), "bank")).toBeNull();
     for (const bytes of [[1, 1, 9], [5, 1, 1], [63]])
       expect(formatCommand(payloadOf(Uint8Array.from(bytes)), "kv")).toBeNull();
   });
 });
 
 describe("formatCommandLabel", () => {
-  it("names the state machine, unless it is the store", () => {
+  it("shows a command of the store, or says that it is malformed", () => {
     const payload = payloadOf(encodeCommand(put("color", "blue")));
     expect(formatCommandLabel(payload, [{ id: 2, name: "kv" }])).toBe("put color = blue");
-    expect(formatCommandLabel(payload, [{ id: 2, name: "bank" }])).toMatch(/^bank: bytes "/);
-    expect(formatCommandLabel(payloadOf(5), [{ id: 9, name: "kv" }])).toBe("state machine 2: 5");
     expect(formatCommandLabel(Uint8Array.of(1), [])).toBe("malformed command");
   });
 
   it("returns one short and printable line for a corrupted command", () => {
-    const commands = [
-      ...STORE_COMMANDS.map(([, each]) => encodeCommand(each)),
-      ...VALUES.map(([, each]) => each),
-    ];
+    const commands = STORE_COMMANDS.map(([, each]) => encodeCommand(each));
     const edits = fc.array(fc.tuple(fc.integer({ min: 24, max: 60 }), fc.nat(255)));
     const property = fc.property(fc.constantFrom(...commands), edits, (command, changes) => {
       const payload = payloadOf(command);

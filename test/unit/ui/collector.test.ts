@@ -218,35 +218,30 @@ describe("Collector", () => {
     const fixture = await CleaningFixture.start();
     await fixture.wait(fixture.client.send("old"));
     await fixture.churn();
-    await fixture.wait(fixture.client.deleteStateMachine("counter"));
+    await fixture.wait(fixture.client.deleteStore());
     const page = await CollectorFixture.connect(fixture.scenario);
     expect((await page.runFor(3_000)).entries).toMatchObject([{ text: "old" }]);
   });
 
-  it("shows a command with the name of its state machine, in the list and in the logs", async () => {
-    const { scenario, page } = await watchCluster();
-    const client = await scenario.connectClient();
-    const definition = { initial: () => ({}), apply: () => null };
-    const bank = await scenario.waitFor("a replica", client.replicate("bank", definition));
-    await scenario.waitFor("a long command", bank.propose("😀".repeat(100)));
-    await scenario.waitFor("a command", bank.propose({ add: 5 }));
+  it("shows a command of the store, in the list and in the logs", async () => {
+    const fixture = await CleaningFixture.start();
+    const page = await CollectorFixture.connect(fixture.scenario);
+    await fixture.wait(fixture.client.kv.put("a", "😀".repeat(100)));
+    await fixture.wait(fixture.client.kv.put("color", "blue"));
     const { entries, labels } = await page.runFor(3_000);
-    expect(entries).toMatchObject([{ text: "bank: { add: 5 }" }, { kind: "command" }]);
+    expect(entries[0]).toMatchObject({ kind: "command", text: "put color = blue" });
     expect(labels.slice(-2).map(({ text }) => text)).toEqual([
-      `bank: "${"😀".repeat(28)}…`,
-      "bank: { add: 5 }",
+      expect.stringMatching(/^put a = (😀)+…$/u),
+      "put color = blue",
     ]);
   });
 
-  it("lists the locks and the state machines, and no locks without a leader", async () => {
+  it("lists the locks, and no locks without a leader", async () => {
     const { scenario, page, leader, follower } = await watchCluster();
     const client = await scenario.connectClient(undefined, { userHost: "ana@lab-07" });
     void client.withLock("printer", () => new Promise(() => {}));
-    const counter = { initial: () => ({}), apply: () => null };
-    await scenario.waitFor("a replica", client.replicate("counter", counter));
     expect(await page.runFor(3_000)).toMatchObject({
       locks: [{ name: "printer", kind: "lock", holder: "ana@lab-07" }],
-      stateMachines: [{ name: "counter", snapshotIndex: null }],
     });
     leader.kill();
     follower.kill();

@@ -13,5 +13,5 @@ Buffer.prototype.indexOf = function (value, ...rest) {
 Object.assign(globalThis, {
   Buffer,
   // The platform only decides how suggested commands are quoted.
-  process: { platform: "linux", emitWarning: console.warn },
+  process: { platform: "linux" },
 });

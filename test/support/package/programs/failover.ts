@@ -15,7 +15,10 @@ const CONCURRENT_SENDS = 20;
 const client = await RaftClient.connect({ timeoutMs: Number.MAX_SAFE_INTEGER });
 const followed: string[] = [];
 const following = (async () => {
-  for await (const { bytes } of client.follow()) followed.push(new TextDecoder().decode(bytes));
+  for await (const { bytes } of client.follow()) {
+    const text = new TextDecoder().decode(bytes);
+    if (!text.startsWith("counter ")) followed.push(text);
+  }
 })().catch((error: unknown) => error);
 
 const counter = await client.replicate("counter", {

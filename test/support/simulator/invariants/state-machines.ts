@@ -1,6 +1,6 @@
 /**
- * Defines the invariants of state machines that concern the log and the nodes. The replicas are
- * checked by state-machine-workload.ts.
+ * Defines the invariants of the store that concern the log and the nodes. Its services are checked
+ * by store-workload.ts.
  */
 
 import type { LogIndex } from "../../../../src/base/types.ts";

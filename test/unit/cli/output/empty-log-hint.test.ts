@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { CommandContext } from "../../../../src/cli/command.ts";
 import { withEmptyLogHint } from "../../../../src/cli/output/empty-log-hint.ts";
-import type { NameSource } from "../../../../src/client/state-machine/names.ts";
+import type { NameSource } from "../../../../src/client/kv/names.ts";
 import type { LogPage } from "../../../../src/client/types.ts";
 import { stub } from "../../../support/stub.ts";
 

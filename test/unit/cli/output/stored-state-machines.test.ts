@@ -54,11 +54,10 @@ describe("the messages about the key-value store", () => {
   it("list the store apart from the state machines", () => {
     const stateMachines = rowsOf("kv", "a");
     expect(successorAdvice(stateMachines, SUGGESTIONS)).toMatch(
-      /load the store and no replica can start.*\n +raft state-machine delete a\n.*help etcd delete-the-store/,
+      /load the store and no replica can start.*help etcd delete-the-store/,
     );
     expect(storedJson({ stateMachines, firstIndex: 9 })).toEqual({
       store: { incomplete: true },
-      stateMachines: [{ name: "a", incomplete: true }],
     });
   });
 });

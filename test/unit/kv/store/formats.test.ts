@@ -5,7 +5,6 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
 import { encodeSnapshot, InvalidSnapshotError } from "../../../../src/kv/store/snapshot.ts";
 import { type SnapshotBlock, writeBlocks } from "../../../../src/kv/store/snapshot-blocks.ts";
 import { BinaryReader, BinaryWriter } from "../../../../src/protocol/kv/binary.ts";
@@ -216,7 +215,7 @@ describe("a command", () => {
     const inner = Array.from({ length: 64 }, () => op.range("a", "b", { limit: 1 }));
     const command = inTxn(Array.from({ length: 64 }, () => op.txn(inner)));
     // In Protocol Buffers, each range takes 4 bytes of framing and 8 for its fields.
-    expect(encodeValue("command", encodeCommand(command)).length).toBeLessThan(64 * 64 * 12);
+    expect(encodeCommand(command).length).toBeLessThan(64 * 64 * 12);
   });
 
   it("can have the deepest nesting that is valid", () => {

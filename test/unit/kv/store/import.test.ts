@@ -3,7 +3,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
-import { encodeValue } from "../../../../src/client/state-machine/plain-data.ts";
 import { encodeCommand } from "../../../../src/protocol/kv/commands.ts";
 import {
   EMPTY_IMPORT,
@@ -13,7 +12,7 @@ import {
   type ImportRequest,
 } from "../../../../src/protocol/kv/import.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
-import { PREFIX_BYTES } from "../../../../src/protocol/state-machines.ts";
+import { encodeStorePayload } from "../../../../src/protocol/state-machines.ts";
 import { revisionFromClock } from "../../../../src/protocol/successor.ts";
 import {
   clientOf,
@@ -72,8 +71,8 @@ describe("an import", () => {
     const versions = lengths.map((length, at) => versionOf(`${at}`, "v".repeat(length), 2 + at));
     let largestBytes = 0;
     const client = clientOf(fixture, (request) => {
-      const content = encodeValue("command", encodeCommand({ type: "import", request }));
-      largestBytes = Math.max(largestBytes, PREFIX_BYTES + content.length);
+      const payload = encodeStorePayload(2, encodeCommand({ type: "import", request }));
+      largestBytes = Math.max(largestBytes, payload.length);
     });
     await importFile(fileOf({ versions }), client);
     expect(fixture.list().map(({ length }) => length - 2)).toEqual(lengths);

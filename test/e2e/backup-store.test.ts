@@ -1,31 +1,29 @@
-/** Tests state machines with `raft backup`, `raft verify`, `raft restore` and `raft recover`. */
+/** Tests the store with `raft backup`, `raft verify`, `raft restore` and `raft recover`. */
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { type ProcessFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
-/** A snapshot of this size does not fit into one backup file. */
-const LARGE_SNAPSHOT_BYTES = 36e6;
-const [FIRST_FILE, SECOND_FILE] = ["0000000001.log", "0000000002.log"];
-const COMPLETE = 'The log has the complete state of state machine "counter".';
-const INCOMPLETE = /[Ss]tate machine "counter" is incomplete in .*: the log begins at index \d+/;
+/** A snapshot of a store with this many megabytes does not fit into one backup file. */
+const LARGE_STORE_MEGABYTES = 36;
+const MEGABYTE = "x".repeat(1e6);
+const [FIRST_FILE, SECOND_FILE, THIRD_FILE] = [
+  "0000000001.log",
+  "0000000002.log",
+  "0000000003.log",
+];
+const COMPLETE = "The log has the complete state of the key-value store.";
+const INCOMPLETE = /[Tt]he key-value store is incomplete in .*: the log begins at index \d+/;
 
-interface State {
-  value: number;
+/** Adds to the key "counter". */
+async function add(client: RaftClient, amount: number): Promise<void> {
+  await client.kv.put("counter", String((await readCounter(client)) + amount));
 }
 
-/** Starts a replica of a counter. `pad` returns the number of bytes to add to each snapshot. */
-function startCounter(client: RaftClient, pad = () => 0, name = "counter") {
-  return client.replicate(name, {
-    initial: (): State => ({ value: 0 }),
-    // A byte string counts as 1. Its only purpose is to make the log grow.
-    apply: (state, command: number | Uint8Array) =>
-      (state.value += typeof command === "number" ? command : 1),
-    snapshot: (state) => [state.value, new Uint8Array(pad())],
-    restore: ([value]) => ({ value: value as number }),
-  });
+async function enlarge({ kv }: RaftClient): Promise<void> {
+  for (let key = 0; key < LARGE_STORE_MEGABYTES; key++) await kv.put(`${key}`, MEGABYTE);
 }
 
 /** Starts a one-node cluster, and returns it with a client and a path for its backup. */
@@ -40,7 +38,7 @@ function connect(fixture: ProcessFixture): Promise<RaftClient> {
   return fixture.client({ timeoutMs: 20_000 });
 }
 
-/** Trims every entry that the first state machine does not need. */
+/** Trims every entry that the store does not need. */
 async function trimToSnapshot(client: RaftClient): Promise<void> {
   const [row] = await client.stateMachines();
   const index = row!.snapshot!.lastIncludedIndex + 1;
@@ -62,8 +60,8 @@ async function expectIncomplete(fixture: ProcessFixture, directory: string): Pro
   expect(await fixture.run(["verify", directory])).toMatchObject({ code: 7, stdout });
 }
 
-async function readCounter(client: RaftClient, name?: string): Promise<number> {
-  return (await startCounter(client, undefined, name)).read(({ value }) => value);
+async function readCounter({ kv }: RaftClient): Promise<number> {
+  return Number((await kv.get("counter"))?.value ?? 0);
 }
 
 function recover(fixture: ProcessFixture, id: number, ...flags: string[]) {
@@ -79,22 +77,18 @@ function recover(fixture: ProcessFixture, id: number, ...flags: string[]) {
   ]);
 }
 
-describe("a backup with state machines", () => {
+describe("a backup with a store", () => {
   it("restores the full state if it begins after the create record was trimmed", async () => {
     const { fixture, client, backup } = await startSingleNode();
-    const counter = await startCounter(client);
-    await counter.propose(5);
-    await counter.snapshot();
+    await add(client, 5);
+    await client.kv.defragment();
     await trimToSnapshot(client);
     expect(await fixture.mustRun(["backup", backup])).toContain(COMPLETE);
-    await counter.propose(2);
-    await (await startCounter(client, undefined, "later")).propose(3);
-    expect(JSON.parse(await fixture.mustRun(["backup", backup, "--json"])).stateMachines).toEqual([
-      { name: "counter", incomplete: false },
-      { name: "later", incomplete: false },
-    ]);
-    const both = 'The log has the complete state of state machines "counter" and "later".';
-    expect(await fixture.mustRun(["verify", backup])).toContain(both);
+    await add(client, 2);
+    expect(JSON.parse(await fixture.mustRun(["backup", backup, "--json"])).store).toEqual({
+      incomplete: false,
+    });
+    expect(await fixture.mustRun(["verify", backup])).toContain(COMPLETE);
     const { recordIndex } = (await client.stateMachines())[0]!.snapshot!;
     const tooEarly = ["restore", backup, "--id", "2", "--to", String(recordIndex - 1)];
     await fixture.node(1).kill();
@@ -106,30 +100,27 @@ describe("a backup with state machines", () => {
     );
 
     const restored = await restore(fixture, backup);
-    expect(restored.stdout).toContain(both);
+    expect(restored.stdout).toContain(COMPLETE);
     expect(restored.stderr).not.toContain("incomplete");
     expect(await readCounter(restored.client)).toBe(7);
-    // A new member learns of the state machines from the restored node's first segment header.
+    // A new member learns of the store from the restored node's first segment header.
     await fixture.up(3).waitForLine(/members add 3/);
     await fixture.mustRun(["members", "add", "3"]);
     await fixture.runUntil(["transfer-leader", "3"], 0);
-    expect(await readCounter(restored.client, "later")).toBe(3);
     expect(await readCounter(await connect(fixture))).toBe(7);
   });
 
   it("restores the full state from an older snapshot if it ends in the middle of a later one", async () => {
     const { fixture, client, backup } = await startSingleNode();
-    let padding = 0;
-    const counter = await startCounter(client, () => padding);
-    await counter.propose(5);
-    await counter.snapshot();
+    await enlarge(client);
+    await add(client, 5);
+    await client.kv.defragment();
     await trimToSnapshot(client);
-    await counter.propose(2);
-    padding = LARGE_SNAPSHOT_BYTES;
-    await counter.snapshot();
+    await add(client, 2);
+    await client.kv.defragment();
     await fixture.mustRun(["backup", backup]);
-    // This is the log that a run leaves if it is killed while it writes its second file.
-    rmSync(join(backup, SECOND_FILE));
+    // This is the log that a run leaves if it is killed while it writes its third file.
+    rmSync(join(backup, THIRD_FILE));
 
     const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stdout).toContain(COMPLETE);
@@ -138,9 +129,9 @@ describe("a backup with state machines", () => {
 
   it("is incomplete if its first run ends before the snapshot record, until the next run", async () => {
     const { fixture, client, backup } = await startSingleNode();
-    const counter = await startCounter(client, () => LARGE_SNAPSHOT_BYTES);
-    await counter.propose(5);
-    await counter.snapshot();
+    await enlarge(client);
+    await add(client, 5);
+    await client.kv.defragment();
     await trimToSnapshot(client);
     await fixture.mustRun(["backup", backup]);
     rmSync(join(backup, SECOND_FILE));
@@ -150,17 +141,13 @@ describe("a backup with state machines", () => {
     rmSync(join(backup, SECOND_FILE));
     const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stderr).toMatch(INCOMPLETE);
-    await expect(startCounter(restored.client)).rejects.toMatchObject({
-      code: "STATE_MACHINE_INCOMPLETE",
-    });
   });
 
   it("is incomplete without files that it needs, until the next snapshot", async () => {
     const { fixture, client, backup } = await startSingleNode();
-    const counter = await startCounter(client);
-    await counter.propose(5);
+    await add(client, 5);
     await fixture.mustRun(["backup", backup]);
-    await counter.propose(2);
+    await add(client, 2);
     await fixture.mustRun(["backup", backup]);
     renameSync(join(backup, FIRST_FILE), join(fixture.directory, FIRST_FILE));
 
@@ -171,9 +158,9 @@ describe("a backup with state machines", () => {
     expect(json.code).toBe(7);
     expect(JSON.parse(json.stdout)).toMatchObject({
       error: expect.stringMatching(INCOMPLETE),
-      stateMachines: [{ name: "counter", incomplete: true }],
+      store: { incomplete: true },
     });
-    await counter.snapshot();
+    await client.kv.defragment();
     expect(await fixture.run(["backup", "-q", backup])).toMatchObject({ code: 0, stderr: "" });
     expect(await readCounter((await restore(fixture, backup)).client)).toBe(7);
   });
@@ -181,13 +168,15 @@ describe("a backup with state machines", () => {
   it("keeps up with the default size limit in steps of 100 MB, and continues if a cleaning has passed it", async () => {
     const { fixture, client, backup } = await startSingleNode();
     const abandoned = join(fixture.directory, "abandoned");
-    const counter = await startCounter(client);
+    await add(client, 0);
     await fixture.mustRun(["backup", abandoned]);
-    const megabyte = new Uint8Array(1e6);
+    // The condition never holds, so the log grows, but the store does not.
+    const putMegabyte = () =>
+      expect(client.kv.put("padding", MEGABYTE, { ifValue: "never" })).rejects.toThrow();
     for (let step = 0; step < 3; step++) {
-      for (let i = 0; i < 10; i++)
-        await Promise.all(Array.from({ length: 10 }, () => counter.propose(megabyte)));
-      await counter.snapshot();
+      for (let i = 0; i < 10; i++) await Promise.all(Array.from({ length: 10 }, putMegabyte));
+      await add(client, 100);
+      await client.kv.defragment();
       if (step === 2)
         await until("the log is cleaned", async () => (await client.retention()).cleanedBefore > 1);
       expect(await fixture.mustRun(["backup", backup])).toContain(COMPLETE);
@@ -197,12 +186,12 @@ describe("a backup with state machines", () => {
   });
 });
 
-describe("an incomplete state machine", () => {
-  it("is named by restore, verify and recover, and accepts no replica until it is deleted", async () => {
+describe("an incomplete store", () => {
+  it("is named by restore, verify and recover, and works again once it is cleared", async () => {
     const { fixture, client, backup } = await startSingleNode();
-    await (await startCounter(client)).propose(5);
+    await add(client, 5);
     await fixture.mustRun(["backup", backup]);
-    await (await startCounter(client, undefined, "intact")).propose(3);
+    await add(client, 3);
     await fixture.mustRun(["backup", backup]);
     rmSync(join(backup, FIRST_FILE));
 
@@ -210,10 +199,6 @@ describe("an incomplete state machine", () => {
     await expectFailure(fixture, ["restore", backup, "--id", "2"], 8, INCOMPLETE);
     const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stderr).toMatch(INCOMPLETE);
-    expect(restored.stdout).toContain('the complete state of state machine "intact".');
-    await expect(startCounter(restored.client)).rejects.toMatchObject({
-      code: "STATE_MACHINE_INCOMPLETE",
-    });
     await fixture.node(2).stop();
     await expectIncomplete(fixture, fixture.dataDirOf(2));
     const recovered = await recover(fixture, 2);
@@ -221,22 +206,15 @@ describe("an incomplete state machine", () => {
     await fixture.restart(2).ready();
 
     const successor = await connect(fixture);
-    await expect(startCounter(successor)).rejects.toMatchObject({
-      code: "STATE_MACHINE_INCOMPLETE",
-    });
-    expect(await readCounter(successor, "intact")).toBe(3);
-    const [, command = ""] = /raft (state-machine delete .*)/.exec(recovered.stderr) ?? [];
-    await fixture.mustRun([...command.split(" "), "--yes"]);
+    await expect(successor.kv.get("counter", { timeoutMs: 2_000 })).rejects.toThrow();
+    await fixture.mustRun(["kv", "clear", "--yes"]);
     expect(await readCounter(successor)).toBe(0);
   });
 });
 
 describe("raft recover --discard-corrupt", () => {
-  it("names the state machines that lose entries, and those that need a snapshot before the trim", async () => {
-    const { fixture, client } = await startSingleNode();
-    await (await startCounter(client, undefined, "lost")).propose(1);
-    await client.send("precious");
-    await (await startCounter(client)).propose(5);
+  /** Corrupts the entry "precious" in the first of several segments, and recovers the node. */
+  async function corruptAndRecover(fixture: ProcessFixture, client: RaftClient) {
     while (readdirSync(fixture.dataDirOf(1)).filter((name) => name.endsWith(".log")).length < 3)
       await client.send("x".repeat(900_000));
     await fixture.node(1).stop();
@@ -244,47 +222,30 @@ describe("raft recover --discard-corrupt", () => {
     const bytes = readFileSync(file);
     bytes.write("PRECIOUS", bytes.indexOf("precious"));
     writeFileSync(file, bytes, { flag: "r+" });
+    const result = await recover(fixture, 1, "--discard-corrupt");
+    expect(result.code, result.stderr).toBe(0);
+    return result;
+  }
 
-    const { code, stdout, stderr } = await recover(fixture, 1, "--discard-corrupt");
-    expect(code, stderr).toBe(0);
+  it("says that the store loses entries", async () => {
+    const { fixture, client } = await startSingleNode();
+    await add(client, 1);
+    await client.send("precious");
+    const { stderr } = await corruptAndRecover(fixture, client);
+    expect(stderr).toMatch(/incomplete for the key-value store.*help etcd delete-the-store/);
+  });
+
+  it("says that an intact store needs a snapshot before the trim", async () => {
+    const { fixture, client } = await startSingleNode();
+    await client.send("precious");
+    await add(client, 5);
+    const { stdout, stderr } = await corruptAndRecover(fixture, client);
     expect(stdout).toContain(COMPLETE);
-    expect(stderr).toMatch(/incomplete for state machine "lost".*\n.* state-machine delete lost/);
-    expect(stderr).toContain('a replica of state machine "counter" and call snapshot()');
+    expect(stderr).toContain("run 'raft kv defrag'");
     await fixture.restart(1).ready();
     const successor = await connect(fixture);
-    await successor.deleteStateMachine("lost");
-    await (await startCounter(successor)).snapshot();
+    await successor.kv.defragment();
     await successor.trim(Number(/trim --before (\d+)/.exec(stderr)?.[1]));
     expect(await readCounter(successor)).toBe(5);
-  });
-});
-
-describe("a replica of a cluster that is restored", () => {
-  it("stops and appends nothing, even if it is ahead of the backup or is writing a snapshot", async () => {
-    const { fixture, client, backup } = await startSingleNode();
-    const ahead = await startCounter(client);
-    await ahead.propose(5);
-    await fixture.mustRun(["backup", backup]);
-    await ahead.propose(2);
-    // The node dies after the writer has captured the state, so the first chunk stays in flight.
-    const writer = await startCounter(await connect(fixture), () => {
-      fixture.node(1).signal("SIGKILL");
-      return 1e6;
-    });
-    const snapshot = writer.snapshot().catch((error: unknown) => error);
-    await fixture.node(1).exited;
-    const proposal = ahead.propose(100).catch((error: unknown) => error);
-
-    const restored = await restore(fixture, backup);
-    for (const replica of [ahead, writer])
-      await expect(replica.closed).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
-    expect(await proposal).toMatchObject({ code: "OUTCOME_UNKNOWN" });
-    expect(await snapshot).toBeInstanceOf(Error);
-    await expect(ahead.propose(1)).rejects.toMatchObject({ code: "CLUSTER_REPLACED" });
-    expect(await readCounter(restored.client)).toBe(5);
-    const kinds = parseLog(await fixture.mustRun(["log", "--all", "--json"])).map(
-      ({ kind }) => kind,
-    );
-    expect(kinds.filter((kind) => /command|chunk|snapshot/.test(`${kind}`))).toEqual(["command"]);
   });
 });

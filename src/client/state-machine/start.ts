@@ -1,0 +1,82 @@
+/** Checks the arguments of `RaftClient.replicate`, and starts a replica at the right position. */
+
+import { assert } from "../../base/assert.ts";
+import type { ClusterId, LogIndex } from "../../base/types.ts";
+import type { SessionGroup } from "../session-group.ts";
+import {
+  checkArgument,
+  checkOptions,
+  integerBetween,
+  objectWith,
+  type Rule,
+  RULES,
+  type Rules,
+} from "../validation.ts";
+import { beyondLogError, otherClusterError } from "./errors.ts";
+import { type ReadPages, ReplicaLog } from "./replica-log.ts";
+import { StateMachineReplica } from "./replica.ts";
+import type { ReplicateOptions, SavedState, StateMachine } from "./types.ts";
+
+const STATE_RULE: Rule = {
+  expected: "an object that apply() can mutate, such as { value: 0 }",
+  accepts: (value) => typeof value === "object" && value !== null && !("then" in value),
+};
+
+const DEFINITION_RULE = objectWith("an object with the functions initial and apply", {
+  initial: RULES.function,
+  apply: RULES.function,
+});
+
+const OPTION_RULES: Rules<ReplicateOptions<object>> = {
+  from: integerBetween(1),
+  saved: objectWith("an object with the state and the position that read() has passed on", {
+    state: STATE_RULE,
+    position: objectWith("a position", { clusterId: RULES.id, index: RULES.index }),
+  }),
+  timeoutMs: RULES.duration,
+};
+
+/** Implements `RaftClient.replicate`. */
+export async function startReplica<State extends object, Command, Result>(
+  group: SessionGroup,
+  readPages: ReadPages,
+  name: string,
+  definition: StateMachine<State, Command, Result>,
+  options: ReplicateOptions<State>,
+): Promise<StateMachineReplica<State, Command, Result>> {
+  checkArgument("name", name, RULES.clusterName);
+  checkArgument("definition", definition, DEFINITION_RULE);
+  checkOptions(options, OPTION_RULES);
+  const { saved, from = 1 } = options;
+  const state = saved?.state ?? definition.initial();
+  checkArgument("the result of initial()", state, STATE_RULE);
+
+  const log = new ReplicaLog(name, group, readPages);
+  try {
+    const commitIndex = await log.readIndex(log.deadlineMs(options));
+    group.rpc.throwIfClosed();
+    // A client never changes its cluster, so the replica cannot continue across a restore either.
+    const { clusterId } = group.rpc.tracker.binding;
+    assert(clusterId !== null, "a client has a read index, but no cluster");
+    const start = { state, position: saved?.position ?? { clusterId, index: from - 1 } };
+    checkPosition(name, start, clusterId, commitIndex);
+    const replica = new StateMachineReplica(name, definition, start, log);
+    await replica.catchUp(commitIndex, Infinity);
+    return replica;
+  } catch (error) {
+    log.close(error as Error);
+    throw error;
+  }
+}
+
+/** Throws unless the position is part of the log of the cluster `clusterId`. */
+function checkPosition(
+  name: string,
+  { position }: SavedState<object>,
+  clusterId: ClusterId,
+  commitIndex: LogIndex,
+): void {
+  if (position.clusterId !== clusterId)
+    throw otherClusterError(name, position.clusterId, clusterId);
+  if (position.index > commitIndex) throw beyondLogError(name, position.index + 1, commitIndex);
+}
