@@ -59,6 +59,8 @@ export interface Predecessor {
   readonly checksum: number;
   /** The last index that the cluster skips after `index`. protocol/successor.ts explains why. */
   readonly gapEnd: LogIndex;
+  /** The time from which `gapEnd` was derived, or null if the clock was unusable. */
+  readonly clockMs: WallMs | null;
   /** The gaps that earlier restores and recoveries have left in the inherited log, oldest first. */
   readonly earlierGaps: readonly IndexGap[];
 }

@@ -23,6 +23,7 @@ import type { LogIndex } from "../base/types.ts";
 import { readU32, readU64, writeU32, writeU64 } from "./bytes.ts";
 import {
   encodePayloads,
+  encodeRangePayload,
   encodeRecord,
   NO_CLIENT,
   payloadsOf,
@@ -207,12 +208,12 @@ export class RangeCleaner {
 const CRC_POLYNOMIAL = 0xedb8_8320;
 
 /**
- * Encodes the placeholder for the records from `firstIndex` to `end`. Its payload is the four bytes
- * that give it the checksum of `end`.
+ * Encodes the placeholder for the records from `firstIndex` to `end`. Its payload ends with the
+ * four bytes that give it the checksum of `end`.
  *
  * A CRC adds the last four bytes to its register, and then shifts the register 32 times. Both steps
- * are linear, and the shifts can be undone. The payload is therefore the difference between the
- * checksum with a payload of zeros and the wanted checksum, shifted back.
+ * are linear, and the shifts can be undone. The bytes are therefore the difference between the
+ * checksum with four zeros and the wanted checksum, shifted back.
  */
 function encodePlaceholder(firstIndex: LogIndex, end: RunEnd, prevChecksum: number): Uint8Array {
   const fields = {
@@ -221,14 +222,15 @@ function encodePlaceholder(firstIndex: LogIndex, end: RunEnd, prevChecksum: numb
     kind: RECORD_KIND.placeholder,
     timeMs: 0,
     clientId: NO_CLIENT,
-    firstSequence: end.lastIndex,
+    firstSequence: 0,
   };
-  const payload = Buffer.alloc(4);
-  const encode = (): Uint8Array => encodeRecord(fields, encodePayloads([payload]), prevChecksum);
+  const filler = Buffer.alloc(4);
+  const encode = (): Uint8Array =>
+    encodeRecord(fields, encodePayloads([encodeRangePayload(end.lastIndex, filler)]), prevChecksum);
   let register = readU32(encode(), 0) ^ end.checksum;
   for (let shift = 0; shift < 32; shift += 1)
     register = register < 0 ? ((register ^ CRC_POLYNOMIAL) << 1) | 1 : register << 1;
-  payload.writeInt32LE(register);
+  filler.writeInt32LE(register);
   const record = encode();
   assert(readU32(record, 0) === end.checksum, "a placeholder has the wrong checksum");
   return record;

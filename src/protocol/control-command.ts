@@ -12,7 +12,13 @@ import { writeU16 } from "./bytes.ts";
 import { type Cleaning, cleaningPayload } from "./cleaning.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import { type LeaseChange, leaseChange } from "./leases.ts";
-import { isTableChangeKind, RECORD_KIND, type RecordKind, payloadsOf } from "./record.ts";
+import {
+  isTableChangeKind,
+  RECORD_KIND,
+  type RecordKind,
+  payloadsOf,
+  rangeContentOf,
+} from "./record.ts";
 import { type RevocationChange, revocationChange } from "./revocations.ts";
 import { retentionPolicy, members } from "./schemas.ts";
 import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
@@ -95,7 +101,9 @@ export function raisesToUnsupportedFormat(
  */
 export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): ControlCommand | null {
   if (kind === RECORD_KIND.configuration || kind === RECORD_KIND.successor) {
-    const members = decodeMembers(payload);
+    const members = decodeMembers(
+      kind === RECORD_KIND.successor ? rangeContentOf(payload) : payload,
+    );
     return members === null ? null : { members };
   }
   if (kind === RECORD_KIND.trim) {

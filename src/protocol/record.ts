@@ -19,8 +19,8 @@
  * decoder can read a record from offset 8. The checksum is the CRC-32 of everything from offset 4,
  * seeded with the checksum of the previous record, so it covers the entire log up to this record.
  *
- * A record outside a client session has the sequence number 0. In a successor record and a
- * placeholder, that field is the last index that the record covers.
+ * A record outside a client session has the sequence number 0. A successor record and a placeholder
+ * cover a range of indexes. Their payload begins with the last index of that range, in 8 bytes.
  */
 
 import { assert } from "../base/assert.ts";
@@ -181,6 +181,7 @@ export const NO_CLIENT = "00000000000000000000000000000000";
 const LENGTH_OFFSET = 4;
 const BODY_OFFSET = 8;
 const TERM_OFFSET = 19;
+const RANGE_END_BYTES = 8;
 
 /** The header fields that the leader supplies when it creates a record. */
 export type RecordFields = Pick<
@@ -347,7 +348,7 @@ export function writeRecord(
   writeU32(bytes, at, checksum);
   return {
     firstIndex,
-    lastIndex: lastIndexOf(fields, count),
+    lastIndex: coversRange(kind) ? rangeEndOf(payloads) : firstIndex + count - 1,
     count,
     term,
     kind,
@@ -359,17 +360,28 @@ export function writeRecord(
   };
 }
 
-function lastIndexOf(
-  { kind, firstIndex, firstSequence }: Pick<RecordFields, "kind" | "firstIndex" | "firstSequence">,
-  count: number,
-): LogIndex {
-  const lastIndex = firstIndex + count - 1;
-  return coversRange(kind) ? Math.max(lastIndex, firstSequence) : lastIndex;
-}
-
 /** Reports whether records of a kind cover a range of indexes at which there are no entries. */
 export function coversRange(kind: RecordKind): boolean {
   return kind === RECORD_KIND.successor || kind === RECORD_KIND.placeholder;
+}
+
+/** Encodes the payload of a record that covers the indexes up to `lastIndex`. */
+export function encodeRangePayload(lastIndex: LogIndex, content: Uint8Array): Uint8Array {
+  const payload = new Uint8Array(RANGE_END_BYTES + content.length);
+  writeU64(payload, 0, lastIndex);
+  payload.set(content, RANGE_END_BYTES);
+  return payload;
+}
+
+/** Returns a view of the `content` in a result of {@link encodeRangePayload}. */
+export function rangeContentOf(payload: Uint8Array): Uint8Array {
+  return payload.subarray(RANGE_END_BYTES);
+}
+
+/** Returns the last index in the payload array of a record that covers a range, or 0 if invalid. */
+function rangeEndOf(payloads: Uint8Array): LogIndex {
+  const payload = firstPayloadOf(payloads);
+  return payload.length < RANGE_END_BYTES ? 0 : readU64(payload, 0);
 }
 
 /** Reports whether a record is the first one that a restored or recovered cluster appended. */
@@ -412,8 +424,11 @@ export function readRecordHeader(bytes: Uint8Array, offset: number): RecordHeade
   const count = readU32(bytes, offset + 66);
   if (!isKind(kind)) return `unknown record kind ${kind}`;
   if (count < 1 || count > MAX_ENTRIES_PER_RECORD) return "invalid entry count in a record";
-  const lastIndex = lastIndexOf({ kind, firstIndex, firstSequence }, count);
-  if (firstIndex < 1 || !Number.isSafeInteger(lastIndex)) return "invalid index in a record";
+  const lastIndex = coversRange(kind)
+    ? rangeEndOf(bytes.subarray(offset + PAYLOADS_OFFSET, offset + size))
+    : firstIndex + count - 1;
+  if (firstIndex < 1 || lastIndex < firstIndex + count - 1 || !Number.isSafeInteger(lastIndex))
+    return "invalid index in a record";
   if (term < 1 || !Number.isSafeInteger(term)) return "invalid term in a record";
   if (!Number.isSafeInteger(timeMs) || !Number.isSafeInteger(firstSequence + count))
     return "invalid timestamp or sequence number in a record";

@@ -61,6 +61,7 @@ export const predecessor = struct({
   term: uint,
   checksum: u32,
   gapEnd: uint,
+  clockMs: nullable(uint),
   earlierGaps: list(indexGap, MAX_EARLIER_GAPS),
 });
 

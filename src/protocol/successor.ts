@@ -35,10 +35,7 @@ const REVISIONS_PER_MS = 50;
 const MIN_CLOCK_MS = Date.UTC(2020, 0);
 /** The last time from which a gap is derived. It leaves over 10^14 indexes below 2^53. */
 const MAX_CLOCK_MS = Date.UTC(2090, 0);
-/**
- * The approximate length of a gap if the clock is unusable. Such a gap ends at a multiple of this
- * number, and no other gap does.
- */
+/** The approximate length of a gap if the clock is unusable. */
 const CLOCKLESS_GAP_INDEXES = 1_000_000_000;
 /** The number of revisions that the store skips if the clock gives no higher revision. */
 export const CLOCKLESS_GAP_REVISIONS = 1_000_000_000;
@@ -51,8 +48,7 @@ export const CLOCKLESS_GAP_REVISIONS = 1_000_000_000;
  */
 export function gapEndFromClock(lastIndex: LogIndex, nowMs: WallMs): LogIndex | null {
   const end = Math.floor(nowMs - MIN_CLOCK_MS) * INDEXES_PER_MS;
-  if (end <= lastIndex + 1 || nowMs >= MAX_CLOCK_MS) return null;
-  return end % CLOCKLESS_GAP_INDEXES === 0 ? end + INDEXES_PER_MS : end;
+  return end <= lastIndex + 1 || nowMs >= MAX_CLOCK_MS ? null : end;
 }
 
 /**
@@ -73,9 +69,8 @@ export function revisionFromClock(timeMs: WallMs): number {
  * Returns the revision that corresponds to the time at which a successor was created, or 0 if the
  * clock was unusable. The time is that of the gap, because the commands have checked that clock.
  */
-export function successorRevision({ gapEnd }: Pick<Predecessor, "gapEnd">): number {
-  if (gapEnd % CLOCKLESS_GAP_INDEXES === 0) return 0;
-  return revisionFromClock(MIN_CLOCK_MS + gapEnd / INDEXES_PER_MS);
+export function successorRevision({ clockMs }: Pick<Predecessor, "clockMs">): number {
+  return clockMs === null ? 0 : revisionFromClock(clockMs);
 }
 
 /** Returns the index of the first new entry in a restored or recovered cluster. */

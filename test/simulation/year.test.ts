@@ -166,8 +166,8 @@ it("runs for a year without chores", { timeout: 1_800_000 }, async () => {
     if (reset !== null) year.setClocks(errorMs, [reset]);
     await year.backUp();
     year.setClocks(DAY_MS);
-    // With its header and a placeholder, each user entry takes about 160 bytes.
-    const userBytes = 160 * year.entries.length;
+    // With its header and a placeholder, each user entry takes about 170 bytes.
+    const userBytes = 170 * year.entries.length;
     for (const { disk } of year.machines)
       expect(disk.usedBytes(), `a disk on day ${day}`).toBeLessThan(1_100_000 + 3 * userBytes);
     expect(year.backup.usedBytes(), `the backup on day ${day}`).toBeLessThan(

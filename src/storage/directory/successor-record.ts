@@ -6,7 +6,13 @@
 import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../os/disk.ts";
 import { encodeMembers } from "../../protocol/control-command.ts";
-import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
+import {
+  encodePayloads,
+  encodeRangePayload,
+  encodeRecord,
+  NO_CLIENT,
+  RECORD_KIND,
+} from "../../protocol/record.ts";
 import type { LogStore } from "../log/store.ts";
 import { initialStateOf } from "./initial-state.ts";
 
@@ -49,7 +55,8 @@ export function encodeSuccessorRecord(
     kind: RECORD_KIND.successor,
     timeMs,
     clientId: NO_CLIENT,
-    firstSequence: predecessor.gapEnd,
+    firstSequence: 0,
   };
-  return encodeRecord(fields, encodePayloads([encodeMembers(members)]), predecessor.checksum);
+  const payload = encodeRangePayload(predecessor.gapEnd, encodeMembers(members));
+  return encodeRecord(fields, encodePayloads([payload]), predecessor.checksum);
 }

@@ -159,7 +159,7 @@ function startSuccessorLog(copy: BackupWriter, successor: Uint8Array): AppendEnt
   };
   add(successor);
   return (kind, payload) => {
-    const fields = { ...last, firstIndex: last.lastIndex + 1, kind, firstSequence: 0 };
+    const fields = { ...last, firstIndex: last.lastIndex + 1, kind };
     add(encodeRecord(fields, encodePayloads([payload]), last.checksum));
     return last.firstIndex;
   };
@@ -304,12 +304,14 @@ function successorRecordFor(
 ): BootstrapRecord & { readonly predecessor: Predecessor } {
   const { lastIndex: recordEnd, term, checksum } = log.headerAt(lastIndex);
   assert(recordEnd === lastIndex, "the log ends in the middle of a record");
+  const clockGapEnd = gapEndFromClock(log.lastIndex, nowMs);
   const predecessor = {
     clusterId: log.logId,
     index: lastIndex,
     term,
     checksum,
-    gapEnd: gapEndFromClock(log.lastIndex, nowMs) ?? gapEndWithoutClock(log.lastIndex),
+    gapEnd: clockGapEnd ?? gapEndWithoutClock(log.lastIndex),
+    clockMs: clockGapEnd === null ? null : Math.floor(nowMs),
     earlierGaps: earlierGaps.slice(-MAX_EARLIER_GAPS),
   };
   return { cluster, initialMembers: [{ id, incarnation }], predecessor };

@@ -70,6 +70,7 @@ export const bootstrapRecord: BootstrapRecord = {
     term: 3,
     checksum: 0xfedc_ba98,
     gapEnd: 1e9,
+    clockMs: null,
     earlierGaps: [{ from: 6, to: 9 }],
   },
 };

@@ -5,7 +5,9 @@ import type { ReadQueueDependencies } from "../../../src/node/replica/read-queue
 import { type Respond, rejection } from "../../../src/node/responses.ts";
 import { readU32 } from "../../../src/protocol/bytes.ts";
 import {
+  coversRange,
   encodePayloads,
+  encodeRangePayload,
   encodeRecord,
   RECORD_KIND,
   type RecordHeader,
@@ -218,10 +220,11 @@ export class FakeLeader {
       bytes: 0,
     };
     this.headers.push(header);
+    const empty = new Uint8Array(0);
     const isClientRecord = kind === RECORD_KIND.client;
     this.payloads[firstIndex] = isClientRecord
       ? dummyPayloads(count)
-      : encodePayloads([new Uint8Array(0)]);
+      : encodePayloads([coversRange(kind) ? encodeRangePayload(header.lastIndex, empty) : empty]);
     return header;
   }
 

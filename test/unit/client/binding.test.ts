@@ -199,6 +199,7 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
       term: 1,
       checksum: 0,
       gapEnd: 1e9,
+      clockMs: null,
       earlierGaps: [],
     };
     const cluster = new FakeCluster(3);

@@ -83,7 +83,7 @@ describe("RaftClient.log", () => {
 
   it("finds the last N entries in a few requests, even if the log's indexes have a huge gap", async () => {
     const { cluster, read } = await setUp(100);
-    cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.successor);
+    cluster.log.appendRecord("0".repeat(32), 0, 1e9 - 101, RECORD_KIND.successor);
     cluster.commit(["end"]);
     expect(await read({ last: 4 })).toEqual(["99 e97", "100 e98", "101 e99", "1000000001 end"]);
     expect(cluster.requests.length).toBeLessThan(6);
@@ -111,7 +111,7 @@ describe("RaftClient.log", () => {
 describe("RaftClient.pages", () => {
   it("returns the next existing index if a read starts in a gap in the log's indexes", async () => {
     const { cluster, client } = await setUp(100);
-    cluster.log.appendRecord("0".repeat(32), 1e9, 1e9 - 101, RECORD_KIND.successor);
+    cluster.log.appendRecord("0".repeat(32), 0, 1e9 - 101, RECORD_KIND.successor);
     cluster.commit(["end"]);
     const { value } = await cluster.time.settled(client.pages({ from: 102, to: 1_101 }).next());
     expect(value?.next).toBe(1e9 + 1);

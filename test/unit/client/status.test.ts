@@ -133,6 +133,7 @@ describe("mergeStatus", () => {
       term: 2,
       checksum: 0,
       gapEnd: 1e9,
+      clockMs: null,
       earlierGaps: [],
     };
     const successor = { ...leaderReportWith(35), predecessor, commitIndex: 1_000_000_003 };

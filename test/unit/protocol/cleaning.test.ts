@@ -9,6 +9,7 @@ import {
   encodeRecord,
   MAX_RECORD_BYTES,
   NO_CLIENT,
+  readRecordHeader,
   RECORD_KIND,
   recordHeadersOf,
   type RecordKind,
@@ -42,6 +43,18 @@ function clean(records: Uint8Array, pieceBytes?: number) {
 }
 
 describe("RangeCleaner", () => {
+  it("stores the end of a placeholder in its payload, and not as a sequence number", () => {
+    const noop = [RECORD_KIND.noop, [new Uint8Array(0)]] as [RecordKind, Uint8Array[]];
+    const [piece] = clean(encodeLog([noop, noop, noop]));
+    expect(recordHeadersOf(piece!.bytes)).toMatchObject([{ lastIndex: 3, firstSequence: 0 }]);
+  });
+
+  it("writes a placeholder that is invalid if it ends before it begins", () => {
+    const { bytes } = clean(encodeLog([[RECORD_KIND.noop, [new Uint8Array(0)]]]))[0]!;
+    bytes.fill(0, bytes.length - 12);
+    expect(readRecordHeader(bytes, 0)).toBe("invalid index in a record");
+  });
+
   it.each([1, 2, 3, 4, 5])(
     "keeps the user records and the chain of checksums (seed %d)",
     (seed) => {

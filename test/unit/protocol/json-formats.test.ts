@@ -45,6 +45,7 @@ const IDENTITY: Identity = {
       term: 3,
       checksum: 4_275_878_552,
       gapEnd: 1e9,
+      clockMs: null,
       earlierGaps: [{ from: 6, to: 9 }],
     },
   },
@@ -68,13 +69,13 @@ const IDENTITY_TEXT = [
   '"bootstrapRecord":{"cluster":"test","initialMembers":[{"id":2,',
   '"incarnation":"22222222222222222222222222222222"}],',
   '"predecessor":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","index":12,"term":3,',
-  '"checksum":4275878552,"gapEnd":1000000000,',
+  '"checksum":4275878552,"gapEnd":1000000000,"clockMs":null,',
   '"earlierGaps":[{"from":6,"to":9}]}},"createdAtMs":1700000000000,"member":true,',
   '"successors":[{"clusterId":"dddddddddddddddddddddddddddddddd","resumed":true}],',
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
   '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
   '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
-  '"requiresKey":true,"lastUsedMs":1700000000001}}\n76023fa7\n',
+  '"requiresKey":true,"lastUsedMs":1700000000001}}\n22e4fe75\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -102,6 +103,7 @@ const REPORT: NodeReport = {
     term: 3,
     checksum: 4_275_878_552,
     gapEnd: 1e9,
+    clockMs: null,
     earlierGaps: [{ from: 6, to: 9 }],
   },
   predecessorVoters: 3,
@@ -188,7 +190,7 @@ const REPORT: NodeReport = {
 const REPORT_TEXT = [
   '{"cluster":"test","auth":"none","clusterId":"cccccccccccccccccccccccccccccccc",',
   '"createdAtMs":1700000000000,"predecessor":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",',
-  '"index":12,"term":3,"checksum":4275878552,"gapEnd":1000000000,',
+  '"index":12,"term":3,"checksum":4275878552,"gapEnd":1000000000,"clockMs":null,',
   '"earlierGaps":[{"from":6,"to":9}]},"predecessorVoters":3,"id":1,',
   '"incarnation":"11111111111111111111111111111111",',
   '"bootId":"bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb","version":"1.0.0","state":"non-member",',

@@ -61,6 +61,7 @@ describe("SafetyChecker", () => {
       term: 1,
       checksum: 12,
       gapEnd: 1e9,
+      clockMs: null,
       earlierGaps: [],
     };
     const checker = new SafetyChecker((message) => violations.push(message), predecessor);

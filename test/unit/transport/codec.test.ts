@@ -56,6 +56,7 @@ describe("encoding of a node's metadata in a handshake", () => {
         term: big,
         checksum: 0xffff_ffff,
         gapEnd: big,
+        clockMs: big,
         earlierGaps: Array.from({ length: MAX_EARLIER_GAPS }, () => ({ from: big, to: big })),
       };
       const hello: NodeHello = {

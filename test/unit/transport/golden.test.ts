@@ -48,6 +48,7 @@ import {
 } from "../../../src/protocol/leases.ts";
 import {
   encodePayloads,
+  encodeRangePayload,
   encodeRecord,
   isSessionKind,
   NO_CLIENT,
@@ -165,7 +166,11 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["client", [bytes, new Uint8Array(300)], null],
   ["noop", [new Uint8Array(0)], null],
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
-  ["successor", [encodeMembers(configuration.members)], { members: configuration.members }],
+  [
+    "successor",
+    [encodeRangePayload(2 ** 45, encodeMembers(configuration.members))],
+    { members: configuration.members },
+  ],
   ["trim", [encodeTrim(index, 500)], { firstEntry: index, lastClientIndex: 500 }],
   ["copy", [encodeCopy(piece)], null],
   ["cleaning", [encodeCleaning(cleaning)], { cleaning }],
@@ -301,7 +306,7 @@ function recordSample([name, payloads, expectedCommand]: (typeof records)[number
     const command = expectedCommand === null ? null : decodeControlCommand(kind, views[0]!);
     return { verified, payloads: views.map((payload) => new Uint8Array(payload)), command };
   };
-  const lastIndex = index + payloads.length - 1;
+  const lastIndex = kind === RECORD_KIND.successor ? 2 ** 45 : index + payloads.length - 1;
   const checksum = new DataView(written.buffer).getUint32(0);
   const expectedHeader = {
     ...fields,

@@ -62,6 +62,7 @@ describe("resolveIdConflict", () => {
     term: 1,
     checksum: 1,
     gapEnd: 1e9,
+    clockMs: null,
     earlierGaps: [],
   };
   const addedToSuccessor = { ...member, bootstrapRecord: { ...recordOf("1h"), predecessor } };

@@ -478,15 +478,17 @@ describe("the gap before a successor's entries", () => {
   });
 
   it("gives a revision that grows by 50,000 per second, and has 14 digits until 2083", () => {
-    const revisionAt = (nowMs: number) => successorRevision({ gapEnd: gapEndFromClock(1, nowMs)! });
+    const revisionAt = (nowMs: number) => successorRevision({ clockMs: nowMs });
     expect(revisionAt(NOW_MS + 1_000) - revisionAt(NOW_MS)).toBe(50_000);
     expect(revisionAt(Date.UTC(2083, 0))).toBeLessThan(1e14);
   });
 
-  it("gives no revision without a clock, even at a time whose index is a round number", () => {
-    expect(successorRevision({ gapEnd: gapEndWithoutClock(END) })).toBe(0);
-    const gapEnd = gapEndFromClock(1, Date.UTC(2020, 0) + 25e10)!;
-    expect(successorRevision({ gapEnd })).toBeGreaterThanOrEqual(1.25e13);
+  it("gives no revision without a clock", () => {
+    expect(successorRevision({ clockMs: null })).toBe(0);
+  });
+
+  it("follows the clock exactly, even at a time whose index is a round number", () => {
+    expect(gapEndFromClock(1, Date.UTC(2020, 0) + 25e10)).toBe(1e15);
   });
 
   it.each([1, 499_999_999, 999_999_999, END + 7])(
@@ -513,6 +515,7 @@ describe("countEntriesBetween", () => {
         ...fields,
         index: GAP_END + 1,
         gapEnd: 2 * GAP_END,
+        clockMs: null,
         earlierGaps: [{ from: 32, to: GAP_END }],
       };
       expect(countEntriesBetween(twice, after, to)).toBe(entries);
