@@ -18,7 +18,6 @@ export {
   type RaftErrorDetails,
 } from "./client/errors.ts";
 export type * from "./client/kv/types.ts";
-export type { AcquireOptions, AcquireResult, JobResult, RenewOptions } from "./client/leases.ts";
 export type {
   AddMemberOptions,
   CallOptions,
@@ -58,14 +57,13 @@ export type {
 } from "./client/state-machine/types.ts";
 export type { StateMachineChange, StateMachineStatus } from "./protocol/state-machines.ts";
 export type { ClusterKey } from "./transport/key.ts";
-export type { HeldLock, LeaseChange, LeaseKind, Lease } from "./protocol/leases.ts";
+export type { HeldLock, LockInfo } from "./client/lock-keys.ts";
 export type {
   NodeReport,
   PeerReport,
   ServiceReport,
   StoreUsage,
 } from "./protocol/status-report.ts";
-export { type LeaseAction, LeaseDeadlines } from "./client/lease-deadlines.ts";
 export type { LockCallback, WithLockOptions } from "./client/with-lock.ts";
 export type { Diagnostic } from "./diagnostics/diagnostics.ts";
 export type { PeerName } from "./diagnostics/format.ts";

@@ -42,10 +42,10 @@ export function isClusterName(value: unknown): value is string {
   return typeof value === "string" && /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,31}$/.test(value);
 }
 
-/** The default time to live of a lease, which is also the minimum. */
+/** The default time to live of a lock, which is also the minimum. */
 export const DEFAULT_TTL_MS = 5_000;
 
-/** The longest time to live that a client can request. */
+/** The longest time to live of a lock. */
 export const MAX_TTL_MS = 600_000;
 
 /** The default and maximum lifetime of a certificate from `raft key cert`, which is ten years. */

@@ -28,7 +28,6 @@ import {
   rejectionOf,
   trimBlockedError,
 } from "./failures.ts";
-import { LeaseClientBase } from "./leases.ts";
 import {
   type ClientOptions,
   type JoinOptions,
@@ -43,6 +42,7 @@ import {
 import type { RpcClient } from "./rpc.ts";
 import { diagnoseJoining } from "./status-diagnostics.ts";
 import { isComplete, mergeStatus } from "./status.ts";
+import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "./timeouts.ts";
 import type { ClusterStatus, RetentionInfo, LeaderInfo, TransferResult } from "./types.ts";
 import {
   checkArgument,
@@ -128,14 +128,58 @@ const RETENTION_POLICY_RULES: Rules<RetentionPolicy> = {
 };
 
 /** Provides the administrative methods of `RaftClient`, which extends this class. */
-export class AdminClient extends LeaseClientBase {
+export class AdminClient {
+  /** @internal */
+  protected readonly rpc: RpcClient;
+  /** The timeout that the user has chosen for all calls, if any. */
+  readonly #timeoutMs: number | undefined;
   /** The "user@host" under which nodes and other users see this client. */
   protected readonly userHost: string;
 
   /** @internal */
   constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
-    super(rpc, timeoutMs);
+    this.rpc = rpc;
+    this.#timeoutMs = timeoutMs;
     this.userHost = userHost;
+  }
+
+  /**
+   * The current time on the client's monotonic clock.
+   *
+   * @internal
+   */
+  protected get nowMs(): MonotonicMs {
+    return this.rpc.clock.monotonicMs();
+  }
+
+  /**
+   * Returns the deadline of a call that starts now.
+   *
+   * @internal
+   */
+  protected deadlineMs({ timeoutMs }: CallOptions = {}): MonotonicMs {
+    return this.nowMs + (timeoutMs ?? this.#timeoutMs ?? DEFAULT_CALL_TIMEOUT_MS);
+  }
+
+  /**
+   * Returns the time limit of a call that starts now and sends several requests.
+   *
+   * @internal
+   */
+  protected timeLimit(options: CallOptions = {}): TimeLimit {
+    return { startedMs: this.nowMs, deadlineMs: this.deadlineMs(options) };
+  }
+
+  /**
+   * Returns the time limit for a change that starts now, after the leader has been found. That is
+   * the call's `limit` if the caller has chosen a timeout, and otherwise `CHANGE_TIMEOUT_MS` from
+   * now.
+   *
+   * @internal
+   */
+  protected changeTimeLimit({ timeoutMs }: CallOptions, limit: TimeLimit): TimeLimit {
+    const isChosen = timeoutMs !== undefined || this.#timeoutMs !== undefined;
+    return isChosen ? limit : this.timeLimit({ timeoutMs: CHANGE_TIMEOUT_MS });
   }
 
   /**

@@ -45,13 +45,11 @@ export const REJECTION_ACTIONS: Readonly<Record<RejectionCode, "redirect" | "ret
   forbidden: "fail",
   trimmed: "fail",
   "bad request": "fail",
-  "lock lost": "fail",
 };
 
 /** The type of the successful response to each type of request. */
 const RESPONSE_TYPES = {
   append: "appended",
-  lockedAppend: "appended",
   read: "records",
   readIndex: "readIndex",
   status: "status",
@@ -61,7 +59,6 @@ const RESPONSE_TYPES = {
   members: "done",
   retention: "retained",
   trim: "retained",
-  leases: "leases",
   sessions: "sessions",
   readEntries: "entries",
   resume: "done",
@@ -129,8 +126,6 @@ export abstract class Call<R extends Request = Request> {
   deadlineMs: MonotonicMs;
   /** The encoded request, which all attempts share. Null until the first attempt is prepared. */
   body: Uint8Array | null = null;
-  /** A fixed time between retransmissions. Null if the retry policy chooses the time. */
-  retryIntervalMs: number | null = null;
   traits = NO_TRAITS;
   /** The number of attempts since the last response or rejection, or since the route changed. */
   unansweredAttempts = 0;
@@ -238,14 +233,13 @@ export abstract class Call<R extends Request = Request> {
     this.lastRejection = rejection;
     this.hasEarlierOpenAttempt = this.openAttemptIds.some((other) => other < attemptId);
     if (rejection.code === "unknown") return;
-    // If an entry after the index `ifLast` is committed, or the caller has lost its lock, then no
-    // other attempt can succeed either, because both conditions are permanent.
+    // If an entry after the index `ifLast` is committed, then no other attempt can succeed either.
     const ifLast = "ifLast" in this.request ? this.request.ifLast : null;
     const isConditionOutdated =
       rejection.code === "last index mismatch" &&
       ifLast !== null &&
       (rejection.number ?? 0) > ifLast;
-    if (isConditionOutdated || rejection.code === "lock lost") this.#canNeverApply = true;
+    if (isConditionOutdated) this.#canNeverApply = true;
     this.openAttemptIds = this.openAttemptIds.filter((other) => other !== attemptId);
   }
 

@@ -1,7 +1,6 @@
 /**
  * Defines `RaftClient`, the entry point of the client library. This file has the methods that
- * append and read entries. The class inherits its administrative methods from admin.ts and its
- * lease methods from leases.ts.
+ * append and read entries. The class inherits its administrative methods from admin.ts.
  */
 
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
@@ -25,7 +24,7 @@ import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { delayReason } from "./failures.ts";
 import { StoreClient } from "./kv/store-client.ts";
 import { deleteStore, listStateMachines } from "./kv/table.ts";
-import type { KvClient } from "./kv/types.ts";
+import type { KvCallOptions, KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./system.ts";
 import { REVOCATION_POLL_TIMEOUT_MS } from "./timeouts.ts";
 import {
@@ -57,6 +56,8 @@ import type { ReplicateOptions, StateMachine } from "./state-machine/types.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
+import { LockContender } from "./lock-contender.ts";
+import { describeLocks, type LockInfo, LOCKS_PREFIX } from "./lock-keys.ts";
 import { type LockCallback, withLock, type WithLockOptions } from "./with-lock.ts";
 
 /** The time for which `clusters` collects responses to its discovery queries. */
@@ -164,7 +165,7 @@ export class RaftClient extends AdminClient {
    * @param entries - Up to 16,384 entries of about 2 MiB in total. Strings are encoded as UTF-8.
    * @throws {RaftError} If `isRetryable` is true, this call appended nothing, so retry it
    *   unchanged. After `OUTCOME_UNKNOWN`, retry only with the error's `requestId`. A retry does not
-   *   help after `LAST_INDEX_MISMATCH`, `LEASE_LOST`, `REQUEST_ID_REUSED` or `REQUEST_ID_EXPIRED`.
+   *   help after `LAST_INDEX_MISMATCH`, `REQUEST_ID_REUSED` or `REQUEST_ID_EXPIRED`.
    *
    * @example
    * const { index } = await client.send("hello");
@@ -361,29 +362,70 @@ export class RaftClient extends AdminClient {
    *
    * The callback's signal is aborted if the lock is lost, if no renewal has been confirmed for half
    * of the TTL, or if the client is closed. The callback must then stop within 0.3 TTL (1.5 s by
-   * default). Nothing can force it to stop, so pass the fencing token with every write.
+   * default). Nothing can force it to stop, so pass the lock with every write to the store.
    *
-   * Calls for the same name exclude each other, even on one client. The lock is not reentrant, so a
-   * nested call for the same name waits until its `waitMs` has passed.
+   * Calls for the same name exclude each other, even on one client, and are served in order of
+   * arrival. The lock is not reentrant, so a nested call for the same name waits until its `waitMs`
+   * has passed.
    *
-   * @param name - The name of the lock, with 1 to 64 bytes and no control characters.
+   * @param name - The name of the lock, with 1 to 64 bytes and no slash or control characters.
    * @returns The result of the callback. If the callback throws, the call rejects with that error.
    * @throws {RaftError} `LEASE_LOST` if the lock was lost or in doubt before the callback ended,
    *   even if the callback returned normally. If it threw, its error is the `cause`. After any
    *   other error of this method, the callback has not been called: `LOCK_BUSY` or the cause of an
    *   outage if `waitMs` has passed, `UNREACHABLE` if the client has never found its cluster,
-   *   `LEASE_KIND_MISMATCH` if the name belongs to a job or a consumer, or `CLOSED`.
+   *   `STORE_FULL` if the store has no room for the key of the lock, or `CLOSED`.
    *
    * @example
    * await client.withLock("report", async (signal, token) => {
    *   const response = await fetch("http://10.0.0.9/report", { signal });
-   *   await client.send(await response.text(), { lock: { name: "report", token } });
+   *   await client.kv.put("report", await response.text(), { lock: { name: "report", token } });
    * });
    */
   withLock<T>(name: string, callback: LockCallback<T>, options: WithLockOptions = {}): Promise<T> {
-    const { rpc, userHost } = this;
-    const dependencies = { client: this, rpc, entropy: this.#env.entropy, userHost };
-    return withLock(dependencies, name, callback, options);
+    return withLock({ client: this, rpc: this.rpc }, name, callback, options);
+  }
+
+  /**
+   * Lists the locks that are held, in the order of their names.
+   *
+   * @example
+   * for (const { name, holder } of await client.locks()) console.log(name, holder);
+   */
+  async locks(options: KvCallOptions = {}): Promise<readonly LockInfo[]> {
+    return describeLocks((await this.kv.list({ prefix: LOCKS_PREFIX }, options)).entries);
+  }
+
+  /**
+   * Creates a contender for a lock, which has not joined the queue yet.
+   *
+   * @param leaseClockMs - Reads a clock that also advances while the machine sleeps.
+   * @internal
+   */
+  lockContender(name: string, ttlMs: number, leaseClockMs: () => number): LockContender {
+    const dependencies = {
+      kv: this.kv,
+      clock: this.rpc.clock,
+      leaseClockMs,
+      userHost: this.userHost,
+      electionMaxMs: () => this.timings?.electionMaxMs ?? 0,
+      msSinceRestore: (signal: AbortSignal) => this.#msSinceRestore(signal),
+    };
+    return new LockContender(dependencies, name, ttlMs);
+  }
+
+  /**
+   * Returns the age of a restored or recovered cluster, and Infinity for any other. It uses the
+   * leader's wall clock, because the age must neither depend on this machine nor start again when
+   * a node restarts.
+   */
+  async #msSinceRestore(signal: AbortSignal): Promise<number> {
+    if (this.bootstrapRecord?.predecessor === null) return Infinity;
+    const request = { type: "status", targetId: null } as const;
+    const { report } = await this.rpc.request(request, "leader", this.deadlineMs(), { signal });
+    const { predecessor, createdAtMs, clock } = report;
+    if (predecessor === null) return Infinity;
+    return clock === undefined || createdAtMs === null ? 0 : clock.wallMs - createdAtMs;
   }
 
   /**

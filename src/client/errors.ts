@@ -3,8 +3,8 @@
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { DiskFullDiagnostic, RetainingStateMachine } from "../diagnostics/request-failures.ts";
-import type { Lease } from "../protocol/leases.ts";
 import type { KvEntry } from "./kv/entry.ts";
+import type { LockInfo } from "./lock-keys.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with
@@ -39,8 +39,8 @@ export interface RaftErrorDetails {
   JOIN_INCOMPLETE: undefined;
   /** Another holder had the lock for as long as `withLock` was allowed to wait. */
   LOCK_BUSY: {
-    /** The lease of that holder. */
-    readonly lease: Lease;
+    /** The lock and that holder. */
+    readonly lock: LockInfo;
   };
   /** The cluster responds, but no node has served the key-value store before the timeout. */
   STORE_UNAVAILABLE: undefined;
@@ -86,18 +86,11 @@ export interface RaftErrorDetails {
     /** True if an earlier attempt certainly appended the entries. False if that is not known. */
     readonly wasAppended: boolean;
   };
-  /** The fencing token of the request no longer holds its lock, consumer or job. `withLock` and
-   *  `kv.keepAlive` also use this code if they could not confirm a renewal in time. */
+  /** The fencing token of the write no longer holds its lock. `withLock` and `kv.keepAlive` also
+   *  use this code if they could not confirm a renewal in time. */
   LEASE_LOST: undefined;
-  /** No consumer or job has the specified name, or the store has no lease with the ID. */
+  /** The store has no lease with the ID. */
   LEASE_NOT_FOUND: undefined;
-  /** The name belongs to a different kind of lease, for example to a lock instead of a job. */
-  LEASE_KIND_MISMATCH: undefined;
-  /** A consumer or job cannot be deleted because another client is using it, or was changing it at
-   *  the same time. In the latter case, `advice` says that a retry is safe. */
-  LEASE_IN_USE: undefined;
-  /** A run-once job cannot be deleted because it has finished. */
-  JOB_FINISHED: undefined;
   /** The node that the call addresses is not a member of the cluster. */
   NOT_A_MEMBER: undefined;
   /** A node cannot be added because a member with other data has its ID. Use `replaceMember`. */

@@ -5,7 +5,7 @@
 
 import { formatNodes } from "../base/lists.ts";
 import { isError } from "../base/realm.ts";
-import type { LogIndex, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
+import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { diagnoseDiscovery, formatResolvedNames } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
@@ -16,7 +16,6 @@ import {
   formatTrimBlocked,
   formatTrimmedRead,
 } from "../diagnostics/request-failures.ts";
-import { formatHourAndMinute } from "../os/clock.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Rejection, RejectionCode } from "../protocol/responses.ts";
 import { majorityOf } from "../raft/membership.ts";
@@ -54,9 +53,6 @@ const MAX_LISTED_CLUSTERS = 5;
 export const MIN_DISCOVERY_MS = 950;
 const SAME_ID_ADVICE =
   "It is safe to retry with the same request ID. Do not change the ID, because an earlier attempt may have succeeded.";
-/** The advice for an append that was rejected because its lock was lost. */
-const LOCK_LOST_ADVICE =
-  "Retrying with the same fencing token will not help. Acquire the lock again first.";
 const NO_LEADER_REACHABLE = "no leader is reachable from this machine";
 const SESSION_GAP_REASON = "an earlier append of the same session is not in the log";
 const RETRY_IN_ORDER_ADVICE = "Retry the appends of a session in their original order.";
@@ -82,7 +78,6 @@ const REJECTION_REASONS: Readonly<Record<RejectionCode, string>> = {
   forbidden: "this client is not authorized to send the request",
   trimmed: "the requested entries have been trimmed",
   "bad request": "the request is invalid",
-  "lock lost": "this client no longer holds the lock",
 };
 
 /** The entries of one `send` call, and the request ID that the caller chose for them, if any. */
@@ -253,7 +248,7 @@ function expiredRequestIdError(append: Append, wasAppended: boolean): RaftError 
 }
 
 function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
-  const { code, text, number } = rejection;
+  const { code, number } = rejection;
   const heading = `${formatEntriesWere(append)} not appended`;
   if (code === "last index mismatch") {
     const lastIndex = number ?? 0;
@@ -262,10 +257,6 @@ function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
     const advice = "Read the latest entries, then retry with the current last index.";
     const summary = `${heading}: the if-last condition failed because ${actual}`;
     return new RaftError("LAST_INDEX_MISMATCH", summary, { details: { lastIndex }, advice });
-  }
-  if (code === "lock lost") {
-    const lockLost = `${heading}: the append requires a lock that has been lost\nCurrently, ${withSinceTime(text, number)}.`;
-    return new RaftError("LEASE_LOST", lockLost, { advice: LOCK_LOST_ADVICE });
   }
   // Only a state machine's records can be forbidden, and its user does not think of appends.
   if (code === "forbidden")
@@ -418,7 +409,6 @@ function connectivityError(context: FailureContext, name: string | null = null):
 /** Reports whether a request other than an append changes the state of a node or the cluster. */
 export function isMutating(request: Request): boolean {
   if (request.type === "retention") return request.replacesIndex !== null;
-  if (request.type === "leases") return !["get", "wait"].includes(request.operation.type);
   return [
     "stop",
     "transfer",
@@ -665,12 +655,4 @@ function diskFullError(context: FailureContext): RaftError {
   const summary =
     diskFull === null ? reason : `${reason}\n${asParagraph(formatDiskFull(diskFull))}`;
   return new RaftError("DISK_FULL", summary, { details: { diskFull } });
-}
-
-/**
- * Adds a start time to `text` if the time is known, as in `lock "vip" is held by ben@lab-08 (since
- * 14:07)`.
- */
-export function withSinceTime(text: string, sinceMs: WallMs | null): string {
-  return sinceMs === null ? text : `${text} (since ${formatHourAndMinute(sinceMs)})`;
 }

@@ -23,7 +23,7 @@ const MAX_RETAINED_ENTRIES = 100_000;
 /** The largest total size of the retained entries. */
 const MAX_RETAINED_BYTES = 16 << 20;
 
-type RetainedSubmission = Pick<Submission, "kind" | "payloads" | "bytes" | "lock">;
+type RetainedSubmission = Pick<Submission, "kind" | "payloads" | "bytes">;
 
 /** Fills gaps in a client's sessions from the entries of `send` calls whose outcome is unknown. */
 export class GapFiller {
@@ -42,9 +42,9 @@ export class GapFiller {
   /** Retains the entries of a submission. The caller must not modify the entries afterward. */
   add(
     { clientId, firstSequence }: SessionPosition,
-    { kind, payloads, bytes, lock }: RetainedSubmission,
+    { kind, payloads, bytes }: RetainedSubmission,
   ): void {
-    this.#retained.set(keyOf(clientId, firstSequence), { kind, payloads, bytes, lock });
+    this.#retained.set(keyOf(clientId, firstSequence), { kind, payloads, bytes });
     this.#entries += payloads.length;
     this.#bytes += bytes;
     for (const [key, oldest] of this.#retained) {
@@ -96,7 +96,7 @@ export class GapFiller {
 export function createAppendRequest(
   { clientId, firstSequence, sessionStartIndex }: SessionPosition,
   entries: readonly Uint8Array[],
-  { kind, ifLast, lock }: Pick<Submission, "kind" | "ifLast" | "lock">,
+  { kind, ifLast }: Pick<Submission, "kind" | "ifLast">,
 ): AppendRequest {
   const payloads = encodePayloads(entries);
   const count = entries.length;
@@ -104,7 +104,7 @@ export function createAppendRequest(
   const append = { type, clientId, firstSequence, sessionStartIndex, count, ifLast, payloads };
   if (kind === "command with result") return { ...append, type: "storeAppend" };
   if (kind !== "client") return { ...append, type: "stateMachineAppend", kind };
-  return lock === null ? append : { ...append, type: "lockedAppend", lock };
+  return append;
 }
 
 function keyOf(clientId: string, sequence: number): string {

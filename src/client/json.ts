@@ -7,7 +7,6 @@ import { formatAddress } from "../base/hosts.ts";
 import type { LogIndex } from "../base/types.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
 import { formatCommand } from "../protocol/command-text/command.ts";
-import type { Lease, LeaseChange } from "../protocol/leases.ts";
 import {
   incompleteReasonOf,
   PREFIX_BYTES,
@@ -48,8 +47,8 @@ export function entryJson(
     const text = decodeUtf8(bytes);
     if (text === null) json["base64"] = encodeBase64(bytes);
     else json["entry"] = text;
-  } else if (entry.change !== undefined) json["change"] = changeJson(entry.change);
-  else if (kind === "command" || kind === "chunk") json["stateMachine"] = payloadJson(entry, name);
+  } else if (kind === "command" || kind === "chunk")
+    json["stateMachine"] = payloadJson(entry, name);
   else if (entry.stateMachineChange !== undefined)
     json["stateMachine"] = tableChangeJson(entry.stateMachineChange, index, name);
   return json;
@@ -72,35 +71,6 @@ function tableChangeJson(change: StateMachineChange, index: LogIndex, name: stri
   if (change.type === "delete") return { id: change.id, name };
   if (change.type === "upgrade") return { id: change.id, name, version: change.version };
   return { id: change.id, name, snapshotIndex: change.lastIncludedIndex, bytes: change.bytes };
-}
-
-/** Returns the JSON form of the holder of a lease, in which the holder's ID is called "process". */
-export function holderJson({ id, userHost }: NonNullable<Lease["holder"]>): object {
-  return { process: id, userHost };
-}
-
-/** Returns the JSON form of a change to a lock, consumer or run-once job. */
-function changeJson(change: LeaseChange): Record<string, unknown> {
-  const common = { type: change.type, name: change.name };
-  switch (change.type) {
-    case "acquire":
-      return {
-        ...common,
-        kind: change.kind,
-        holder: holderJson(change.holder),
-        ttlMs: change.ttlMs,
-        offset: change.offset,
-        afterIndex: change.afterIndex,
-      };
-    case "release":
-      return { ...common, token: change.token, deleted: change.deletes };
-    case "done":
-      return { ...common, token: change.token, exit: change.exit, tookMs: change.tookMs };
-    case "offset":
-      return { ...common, token: change.token, offset: change.offset };
-    case "checkpoint":
-      return { ...common, token: change.token, ageMs: change.ageMs };
-  }
 }
 
 /** A shared decoder, because creating a decoder takes longer than decoding a typical entry. */

@@ -13,8 +13,6 @@
  * clock rates differ by less than 10% and the kill is delayed by no more than TTL/10.
  */
 
-import { checkArgument, RULES } from "./validation.ts";
-
 /** The interval between two renewals, as a fraction of the TTL. */
 export const RENEW_INTERVAL_FRACTION = 1 / 10;
 /** The fraction of the TTL after which work that runs under an unrenewed lease is asked to stop. */
@@ -34,52 +32,17 @@ const MAX_CHECK_INTERVAL_FRACTION = 1 / 20;
  * - `terminate`: Ask the work to stop, for example with SIGTERM, and stop renewing the lease.
  * - `kill`: Stop the work by force, for example with SIGKILL, because the lease is about to expire.
  */
-export type LeaseAction = "start" | "terminate" | "kill";
+type LeaseAction = "start" | "terminate" | "kill";
 
 /**
  * The timing rules that keep two holders of a lock from working at the same time. `raft lock`
- * applies these rules to its command. Use one instance for each run of the protected work.
+ * and `withLock` apply them. Use one instance for each run of the protected work.
  *
  * All times are in milliseconds and must come from one clock that never jumps. If the machine can
  * be suspended, that clock must also advance during sleep, as CLOCK_BOOTTIME does on Linux.
  *
  * The deadlines only cover renewals that get no response. If a renewal reports that the lock has
  * been lost, kill the work immediately.
- *
- * @example
- * // `lease` describes a lock that this client has acquired. `job` is the work that it protects.
- * // `performance.now()` is suitable only on a machine that never sleeps.
- * const { name, token, ttlMs } = lease;
- * const deadlines = new LeaseDeadlines(ttlMs);
- * let timer: ReturnType<typeof setTimeout> | undefined;
- *
- * function checkDeadlines(): void {
- *   clearTimeout(timer);
- *   let action: LeaseAction | null;
- *   while ((action = deadlines.takeAction(performance.now())) !== null) {
- *     if (action === "start") job.start();
- *     else if (action === "terminate") job.requestStop();
- *     else job.kill();
- *   }
- *   const delayMs = deadlines.nextCheckDelayMs(performance.now());
- *   if (delayMs !== null) timer = setTimeout(checkDeadlines, delayMs);
- * }
- *
- * while (!job.isStopping) {
- *   const sentMs = performance.now(); // Read the clock before the request, not after it.
- *   try {
- *     if (await client.renew(name, token, { ttlMs })) deadlines.recordRenewal(sentMs);
- *     else job.kill();
- *   } catch (error) {
- *     // The deadlines cover a temporary failure. Any other error ends the renewals.
- *     if (!(error instanceof RaftError && error.isRetryable)) {
- *       job.kill();
- *       throw error;
- *     }
- *   }
- *   checkDeadlines();
- *   await sleep(deadlines.renewIntervalMs);
- * }
  */
 export class LeaseDeadlines {
   readonly #ttlMs: number;
@@ -89,17 +52,9 @@ export class LeaseDeadlines {
 
   /**
    * @param ttlMs - The TTL that the cluster granted, which can be longer than the requested one.
-   *   With Infinity, the work is never stopped.
-   * @throws {RaftError} `INVALID_ARGUMENT` if `ttlMs` is negative or not a number.
    */
   constructor(ttlMs: number) {
-    checkArgument("ttlMs", ttlMs, RULES.duration);
     this.#ttlMs = ttlMs;
-  }
-
-  /** The recommended interval between two renewals, in milliseconds: a tenth of the TTL. */
-  get renewIntervalMs(): number {
-    return this.#ttlMs * RENEW_INTERVAL_FRACTION;
   }
 
   /**
@@ -144,11 +99,11 @@ export class LeaseDeadlines {
 
   /**
    * Returns the number of milliseconds after which the caller must call {@link takeAction} again.
-   * Returns null if no deadline is pending: before the start, after the kill, or without a TTL.
+   * Returns null if no deadline is pending: before the start, and after the kill.
    */
   nextCheckDelayMs(nowMs: number): number | null {
     const hasDeadline = this.#state === "running" || this.#state === "stopping";
-    if (!hasDeadline || this.#ttlMs === Infinity) return null;
+    if (!hasDeadline) return null;
     const fraction = this.#state === "running" ? TERMINATE_FRACTION : KILL_FRACTION;
     const remainingMs = this.#renewalSentMs + this.#ttlMs * fraction - nowMs;
     return Math.max(0, Math.min(remainingMs, this.#ttlMs * MAX_CHECK_INTERVAL_FRACTION));

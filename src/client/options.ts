@@ -3,7 +3,6 @@
 import type { Address } from "../base/hosts.ts";
 import type { ClusterId, LogIndex, NodeId } from "../base/types.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
-import type { HeldLock } from "../protocol/leases.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { RaftError } from "./errors.ts";
 import {
@@ -107,11 +106,6 @@ export interface SendOptions {
    * await client.send("next", { ifLast });
    */
   readonly ifLast?: LogIndex;
-  /**
-   * Appends only while this fencing token holds the named lock, consumer or job. Otherwise, the
-   * call fails with `LEASE_LOST`.
-   */
-  readonly lock?: HeldLock;
   /**
    * An idempotency key, which lets any client repeat the call without appending the entries twice.
    * Use a unique string of your own, or the `requestId` of an `OUTCOME_UNKNOWN` error.
@@ -239,10 +233,6 @@ export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {
 /** The validation rules for `SendOptions`. */
 export const SEND_OPTION_RULES: Rules<SendOptions> = {
   ifLast: RULES.index,
-  lock: objectWith("an object with the name and the fencing token of a lease", {
-    name: RULES.leaseName,
-    token: RULES.token,
-  }),
   requestId: RULES.string,
   timeoutMs: RULES.duration,
   signal: RULES.signal,

@@ -99,7 +99,5 @@ export class RetryPolicy {
 
 /** Returns how long a node may hold a request before it responds. 0 if it is not a long poll. */
 export function longPollMs(request: Request): number {
-  if (request.type === "leases")
-    return request.operation.type === "wait" ? request.operation.waitMs : 0;
   return "waitMs" in request ? request.waitMs : 0;
 }

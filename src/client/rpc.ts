@@ -67,9 +67,6 @@ interface Attempt {
 
 /** The options of {@link RpcClient.request}. */
 export interface RpcOptions {
-  /** A fixed time between retransmissions, for urgent requests such as lease renewals. By default,
-   *  the time grows with each retry. */
-  readonly retryIntervalMs?: number;
   readonly traits?: CallTraits;
   /** Cancels the request. The promise then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
@@ -134,7 +131,7 @@ export class RpcClient {
     request: R,
     target: CallTarget,
     limit: MonotonicMs | TimeLimit,
-    { retryIntervalMs, traits, signal }: RpcOptions = {},
+    { traits, signal }: RpcOptions = {},
   ): Promise<ResponseTo<R>> {
     return new Promise((resolve, reject) => {
       this.throwIfUnusable();
@@ -146,7 +143,6 @@ export class RpcClient {
         const { startedMs } = typeof limit === "number" ? call : limit;
         reject(requestError(call, this.failureContext(startedMs)));
       });
-      call.retryIntervalMs = retryIntervalMs ?? null;
       if (traits !== undefined) call.traits = traits;
       const abort = (): void => {
         this.cancel(call);
@@ -491,7 +487,6 @@ export class RpcClient {
   }
 
   #retransmitDelayMs(call: Call, { rttMs }: NodeConnection, nowMs: MonotonicMs): number {
-    if (call.retryIntervalMs !== null) return call.retryIntervalMs;
     const retries = call.unansweredAttempts - 1;
     const ageMs = nowMs - call.startedMs;
     const bodyBytes = call.body?.length ?? 0;
@@ -506,7 +501,7 @@ export class RpcClient {
    */
   #backOff(call: Call, nowMs: MonotonicMs, retries = 1): void {
     const delayMs = this.#retryPolicy.backoffMs(call.request, retries, nowMs - call.startedMs);
-    this.#scheduleAttempt(call, nowMs + Math.min(delayMs, call.retryIntervalMs ?? Infinity));
+    this.#scheduleAttempt(call, nowMs + delayMs);
     call.isBackingOff = true;
   }
 

@@ -8,7 +8,6 @@ import {
 } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
-import type { HeldLock } from "../protocol/leases.ts";
 import { payloadBytes } from "../protocol/record.ts";
 import type { AppendKind } from "../protocol/requests.ts";
 import { RaftError } from "./errors.ts";
@@ -48,11 +47,6 @@ export interface Submission {
    * this condition is never merged with others.
    */
   readonly ifLast: LogIndex | null;
-  /**
-   * The lock that the caller must hold for the append to succeed, or null. Only submissions with
-   * the same lock are merged.
-   */
-  readonly lock: HeldLock | null;
   readonly startedMs: MonotonicMs;
   /** The time at which the submission times out. Set to the current time if the caller aborts. */
   deadlineMs: MonotonicMs;
@@ -157,7 +151,7 @@ export class SendQueue {
   }
 }
 
-type Mergeable = Pick<Submission, "payloads" | "bytes" | "lock"> & BatchConditions;
+type Mergeable = Pick<Submission, "payloads" | "bytes"> & BatchConditions;
 type BatchConditions = Partial<Pick<Submission, "requestId" | "ifLast">>;
 
 /**
@@ -175,7 +169,7 @@ export function batchLength(submissions: readonly Mergeable[], from: number): nu
     entries += next.payloads.length;
     bytes += next.bytes;
     const fits = entries <= MAX_BATCH_ENTRIES && bytes <= MAX_BATCH_BYTES;
-    if (!fits || needsOwnRequest(next) || !isSameLock(next.lock, first.lock)) break;
+    if (!fits || needsOwnRequest(next)) break;
   }
   return end - from;
 }
@@ -186,10 +180,6 @@ export function batchLength(submissions: readonly Mergeable[], from: number): nu
  */
 export function needsOwnRequest({ requestId = null, ifLast = null }: BatchConditions): boolean {
   return requestId !== null || ifLast !== null;
-}
-
-function isSameLock(a: HeldLock | null, b: HeldLock | null): boolean {
-  return a === b || (a?.name === b?.name && a?.token === b?.token);
 }
 
 /**

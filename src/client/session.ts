@@ -156,7 +156,6 @@ export class Session {
         order: this.#nextOrder++,
         requestId: options.requestId ?? null,
         ifLast: options.ifLast ?? null,
-        lock: options.lock ?? null,
         startedMs,
         deadlineMs: startedMs + (options.timeoutMs ?? timeoutMs),
         resolve,

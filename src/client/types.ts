@@ -6,7 +6,6 @@ import type { RetainingStateMachine } from "../diagnostics/request-failures.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
-import type { LeaseChange } from "../protocol/leases.ts";
 import type { RevocationChange } from "../protocol/revocations.ts";
 import type { StateMachineChange } from "../protocol/state-machines.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
@@ -49,7 +48,6 @@ export interface LogEntry {
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format" | "backup")
     | ("copy" | "cleaning" | "revocation")
-    | LeaseChange["type"]
     | (StateMachineChange["type"] | "command" | "chunk");
   /** The entry's payload. */
   readonly bytes: Uint8Array;
@@ -61,11 +59,6 @@ export interface LogEntry {
   readonly cleanedBefore?: LogIndex;
   /** The new retention policy. Set only if `kind` is "retention". */
   readonly retention?: RetentionPolicy;
-  /**
-   * The change to a lock, consumer or job. Set only if `kind` is "acquire", "release", "done",
-   * "offset" or "checkpoint".
-   */
-  readonly change?: LeaseChange;
   /**
    * The oldest release of raft that can read the log after this entry, such as 2003004 for version
    * 2.3.4. Set only if `kind` is "format".

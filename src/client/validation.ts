@@ -12,8 +12,8 @@ import { nearestWord } from "../base/nearest-word.ts";
 import { parsePeer } from "../base/peer-spec.ts";
 import { isPromise } from "../base/realm.ts";
 import { printableJson } from "../base/text.ts";
-import { isLeaseName } from "../protocol/leases.ts";
 import { RaftError } from "./errors.ts";
+import { isLockName, LOCK_NAME_RULE } from "./lock-keys.ts";
 
 /** Describes the values that one argument or option accepts. */
 export interface Rule {
@@ -180,8 +180,6 @@ const ENTRY: Rule = {
 
 const ENTRY_ARRAY = arrayOf(ENTRY);
 
-const LEASE_NAME = stringWhere("a string of 1 to 64 bytes without control characters", isLeaseName);
-
 const CLUSTER_NAME = stringWhere(
   'a name of 1 to 32 letters, digits, ".", "_" or "-" that starts with a letter or digit',
   isClusterName,
@@ -216,9 +214,5 @@ export const RULES = {
   peers: arrayOf(
     stringWhere("HOST, HOST:PORT or ID=HOST:PORT", (text) => parsePeer(text) !== null),
   ),
-  leaseName: LEASE_NAME,
-  leaseKind: stringWhere('"lock", "once" or "consumer"', (text) =>
-    ["lock", "once", "consumer"].includes(text),
-  ),
-  token: integerBetween(1),
+  lockName: stringWhere(`a string of ${LOCK_NAME_RULE}`, isLockName),
 } as const satisfies Record<string, Rule>;

@@ -1,7 +1,7 @@
 /**
  * Implements `RaftClient.withLock`, which runs a callback while the client holds a lock.
  *
- *     acquire --> confirm with a renewal --> run the callback, and keep renewing --> release
+ *     acquire (lock-contender.ts) --> run the callback, and keep renewing --> release
  *
  * The timing rules are those of `raft lock` (see lease-deadlines.ts). Where that command sends
  * SIGTERM, this file aborts the callback's signal. SIGKILL has no equivalent, because JavaScript
@@ -9,23 +9,18 @@
  */
 
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
-import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import type { MonotonicMs } from "../base/types.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { sleep, sleepAwareClock } from "../os/clock.ts";
-import { type Entropy, randomId } from "../os/entropy.ts";
-import { formatHolder, type Lease } from "../protocol/leases.ts";
-import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError, reworded } from "./errors.ts";
-import { withSinceTime } from "./failures.ts";
+import { isClusterReplaced, isRaftError, RaftError, reworded } from "./errors.ts";
 import { LeaseDeadlines, TERMINATE_FRACTION } from "./lease-deadlines.ts";
-import { renewPeriodically } from "./lease-renewal.ts";
-import { type LeaseClientBase, MAX_RELEASE_WAIT_MS } from "./leases.ts";
+import type { AcquiredLock, AcquireResult, LockContender } from "./lock-contender.ts";
+import { formatHolder, type LockInfo } from "./lock-keys.ts";
 import type { RpcClient } from "./rpc.ts";
 import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "./validation.ts";
 
 /** The delay before the next attempt to acquire a lock after the cluster was unavailable. */
 const RETRY_DELAY_MS = 1_000;
-/** The interval between attempts once too little time remains for the leader to hold a request. */
-const FINAL_POLL_INTERVAL_MS = 100;
 
 const RETRY_ADVICE = "The callback was not called. It is safe to retry.";
 const LOST_ADVICE =
@@ -38,7 +33,7 @@ const LOST_ADVICE =
  *   `LEASE_LOST`, or the reason of the caller's own signal.
  * @param token - The fencing token, which is higher than that of every earlier holder.
  */
-export type LockCallback<T> = (signal: AbortSignal, token: LogIndex) => T | PromiseLike<T>;
+export type LockCallback<T> = (signal: AbortSignal, token: number) => T | PromiseLike<T>;
 
 /** The options of `withLock`. */
 export interface WithLockOptions {
@@ -69,16 +64,14 @@ const WITH_LOCK_OPTION_RULES: Rules<WithLockOptions> = {
 
 /** The parts of a client that {@link withLock} uses. */
 interface LockDependencies {
-  readonly client: Pick<LeaseClientBase, "acquire" | "renew" | "release" | "lease">;
+  readonly client: {
+    lockContender(name: string, ttlMs: number, leaseClockMs: () => number): LockContender;
+  };
   readonly rpc: Pick<RpcClient, "clock" | "tracker" | "onClose">;
-  readonly entropy: Entropy;
-  /** The name under which other users see the holder, such as "ana@lab-07". */
-  readonly userHost: string;
 }
 
 /** A lock that a recent renewal has confirmed, so that work may start under it. */
-interface ConfirmedLock {
-  readonly lease: Lease;
+interface ConfirmedLock extends AcquiredLock {
   readonly deadlines: LeaseDeadlines;
 }
 
@@ -89,119 +82,76 @@ export async function withLock<T>(
   callback: LockCallback<T>,
   options: WithLockOptions,
 ): Promise<T> {
-  checkArgument("name", name, RULES.leaseName);
+  checkArgument("name", name, RULES.lockName);
   checkArgument("callback", callback, RULES.function);
   checkOptions(options, WITH_LOCK_OPTION_RULES);
   options.signal?.throwIfAborted();
-  return new LockCall(dependencies, name).run(callback, options);
+  return new LockCall(dependencies, name, options.ttlMs ?? DEFAULT_TTL_MS).run(callback, options);
 }
 
 /** The state of one call of `withLock`. */
 class LockCall {
   readonly #dependencies: LockDependencies;
   readonly #name: string;
-  /**
-   * The ID by which the cluster recognizes a retry of the acquisition. Each call has its own ID, so
-   * two calls on the same client also exclude each other.
-   */
-  readonly #holderId: string;
+  readonly #contender: LockContender;
   readonly #leaseClockMs: () => number;
   /** Interrupts the acquisition at first, and the callback once it has started. */
   readonly #workController = new AbortController();
   readonly #renewalController = new AbortController();
-  /**
-   * The fencing token that the call must release. "unknown" if the outcome of an acquisition is
-   * unknown, and null if the call certainly does not hold the lock.
-   */
-  #token: LogIndex | "unknown" | null = null;
   #hasStarted = false;
   /** The error that reports why the callback could no longer rely on the lock, or null. */
   #loss: RaftError | null = null;
 
-  constructor(dependencies: LockDependencies, name: string) {
+  constructor(dependencies: LockDependencies, name: string, ttlMs: number) {
     this.#dependencies = dependencies;
     this.#name = name;
-    this.#holderId = randomId(dependencies.entropy);
     this.#leaseClockMs = sleepAwareClock(dependencies.rpc.clock);
+    this.#contender = dependencies.client.lockContender(name, ttlMs, this.#leaseClockMs);
   }
 
   /** Acquires the lock, runs the callback, and releases the lock however the call ends. */
   async run<T>(callback: LockCallback<T>, options: WithLockOptions): Promise<T> {
-    const { ttlMs = DEFAULT_TTL_MS, waitMs = Infinity, signal } = options;
+    const { waitMs = Infinity, signal } = options;
     const { rpc } = this.#dependencies;
     const forwardAbort = (): void => this.#workController.abort(signal?.reason);
     signal?.addEventListener("abort", forwardAbort);
     const removeCloseHandler = rpc.onClose(() => this.#handleClose());
     try {
-      const lock = await this.#acquire(ttlMs, rpc.clock.monotonicMs() + waitMs);
+      const lock = await this.#acquire(rpc.clock.monotonicMs() + waitMs);
       return await this.#hold(lock, callback);
     } finally {
       signal?.removeEventListener("abort", forwardAbort);
       removeCloseHandler();
-      // If the release fails, the lock expires after its TTL.
-      await this.#release().catch(ignoreRaftError);
+      await this.#contender.release();
     }
   }
 
   /** Tries to acquire the lock until an attempt succeeds, or ends after `deadlineMs`. */
-  async #acquire(ttlMs: number, deadlineMs: MonotonicMs): Promise<ConfirmedLock> {
+  async #acquire(deadlineMs: MonotonicMs): Promise<ConfirmedLock> {
     const { clock } = this.#dependencies.rpc;
     const { signal } = this.#workController;
     const remainingMs = (): number => deadlineMs - clock.monotonicMs();
-    let waitForToken: LogIndex | null = null;
     for (;;) {
       signal.throwIfAborted();
-      let result: ConfirmedLock | Lease | null;
+      let result: AcquireResult;
       try {
-        result = await this.#attempt(ttlMs, waitForToken);
+        result = await this.#contender.acquire({ deadlineMs, signal });
       } catch (error) {
-        if (isRaftError(error, "OUTCOME_UNKNOWN")) this.#token = "unknown";
         signal.throwIfAborted();
         if (!isRaftError(error)) throw error;
         if (!this.#isTransient(error) || remainingMs() <= 0)
           throw notAcquiredError(this.#name, error);
-        waitForToken = null;
         await sleep(clock, Math.min(RETRY_DELAY_MS, remainingMs()), signal);
         continue;
       }
-      waitForToken = null;
-      if (result === null) {
-        if (remainingMs() <= 0) throw notConfirmedError(this.#name);
-        continue;
-      }
-      if ("deadlines" in result) return result;
-      if (remainingMs() <= 0) throw lockBusyError(result);
-      if (remainingMs() >= MAX_RELEASE_WAIT_MS) waitForToken = result.token;
-      else await sleep(clock, Math.min(FINAL_POLL_INTERVAL_MS, remainingMs()), signal);
+      if (result.type === "busy") throw lockBusyError(result.lock);
+      const { lock } = result;
+      const deadlines = new LeaseDeadlines(lock.ttlMs);
+      deadlines.recordRenewal(lock.confirmedMs);
+      // If the confirmation was delayed, the lock may have expired since.
+      if (deadlines.takeAction(this.#leaseClockMs()) === "start") return { ...lock, deadlines };
+      if (remainingMs() <= 0) throw notConfirmedError(this.#name);
     }
-  }
-
-  /**
-   * Makes one attempt to acquire the lock, and confirms it with a renewal, because the response to
-   * the acquisition may have been delayed.
-   *
-   * @returns The confirmed lock, or the lease of another holder. Null if the lock was acquired, but
-   *   has already been lost or was confirmed too late.
-   */
-  async #attempt(
-    ttlMs: number,
-    waitForToken: LogIndex | null,
-  ): Promise<ConfirmedLock | Lease | null> {
-    const { client, userHost } = this.#dependencies;
-    const { signal } = this.#workController;
-    const options = { holderId: this.#holderId, userHost, ttlMs, signal };
-    const result = await client.acquire(this.#name, "lock", {
-      ...options,
-      ...(waitForToken !== null && { waitForToken }),
-    });
-    this.#token = result.acquired ? result.lease.token : null;
-    if (!result.acquired) return result.current;
-    const { lease } = result;
-    const sentMs = this.#leaseClockMs();
-    if (!(await client.renew(lease.name, lease.token, { ttlMs: lease.ttlMs, signal }))) return null;
-    const deadlines = new LeaseDeadlines(lease.ttlMs);
-    deadlines.recordRenewal(sentMs);
-    return deadlines.takeAction(this.#leaseClockMs()) === "start" ? { lease, deadlines } : null;
   }
 
   /**
@@ -219,12 +169,10 @@ class LockCall {
     const { signal } = this.#workController;
     signal.throwIfAborted();
     this.#hasStarted = true;
-    void this.#renew(lock);
+    this.#renew(lock);
     void this.#watchDeadlines(lock);
     refreshOnRead(signal, () => this.#checkDeadlines(lock));
-    const [outcome] = await Promise.allSettled([
-      (async () => callback(signal, lock.lease.token))(),
-    ]);
+    const [outcome] = await Promise.allSettled([(async () => callback(signal, lock.token))()]);
     // If the callback has blocked the event loop, the deadline may have passed without any timer.
     this.#checkDeadlines(lock);
     this.#renewalController.abort();
@@ -238,20 +186,12 @@ class LockCall {
     throw reworded(loss, loss.summary, { advice: loss.advice, cause });
   }
 
-  async #renew({ lease, deadlines }: ConfirmedLock): Promise<void> {
-    const { client, rpc } = this.#dependencies;
-    const { signal } = this.#renewalController;
-    await sleep(rpc.clock, deadlines.renewIntervalMs, signal);
-    await renewPeriodically(lease, {
-      client,
-      clock: rpc.clock,
-      leaseClockMs: this.#leaseClockMs,
-      signal,
-      onRenewed: (sentMs) => deadlines.recordRenewal(sentMs),
-      onLost: (replacement) => {
-        this.#token = null;
-        this.#handleLoss(replacement?.summary ?? "it has expired or was released by another call");
-      },
+  #renew(lock: ConfirmedLock): void {
+    this.#contender.hold(lock, {
+      signal: this.#renewalController.signal,
+      onRenewed: (sentMs) => lock.deadlines.recordRenewal(sentMs),
+      onLost: (replacement) =>
+        this.#handleLoss(replacement?.summary ?? "it has expired, or its key was deleted"),
     });
   }
 
@@ -264,11 +204,11 @@ class LockCall {
     }
   }
 
-  #checkDeadlines({ lease, deadlines }: ConfirmedLock): void {
+  #checkDeadlines({ ttlMs, deadlines }: ConfirmedLock): void {
     if (this.#renewalController.signal.aborted) return;
     if (deadlines.takeAction(this.#leaseClockMs()) === null) return;
     this.#handleLoss(
-      `no renewal was confirmed for ${formatLatency(lease.ttlMs * TERMINATE_FRACTION)}, which is half of the TTL`,
+      `no renewal was confirmed for ${formatLatency(ttlMs * TERMINATE_FRACTION)}, which is half of the TTL`,
       "Either the cluster was unavailable, or this process was suspended or blocked its event loop. A higher ttlMs tolerates longer delays.",
     );
   }
@@ -291,15 +231,6 @@ class LockCall {
     this.#renewalController.abort();
     this.#workController.abort(this.#loss);
   }
-
-  /** Releases the lock if this call holds it, even if the response with its token was lost. */
-  async #release(): Promise<void> {
-    const { client } = this.#dependencies;
-    if (this.#token === null) return;
-    if (this.#token !== "unknown") return client.release(this.#name, this.#token);
-    const lease = await client.lease(this.#name);
-    if (lease?.holder?.id === this.#holderId) await client.release(this.#name, lease.token);
-  }
 }
 
 /**
@@ -321,10 +252,10 @@ function refreshOnRead(signal: AbortSignal, refresh: () => void): void {
   });
 }
 
-function lockBusyError(lease: Lease): RaftError {
-  const summary = withSinceTime(formatHolder(lease.name, lease), lease.sinceMs);
+function lockBusyError(lock: LockInfo): RaftError {
+  const summary = `lock "${lock.name}" is held by ${formatHolder(lock)}`;
   const advice = "The callback was not called. Retry later, or wait longer with the option waitMs.";
-  return new RaftError("LOCK_BUSY", summary, { details: { lease }, advice });
+  return new RaftError("LOCK_BUSY", summary, { details: { lock }, advice });
 }
 
 /** Returns the error for a call that gives up because the cluster did not respond in time. */

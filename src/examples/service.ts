@@ -41,9 +41,10 @@ async function lead() {
       console.log(`leading with token ${token}`);
       signal.addEventListener("abort", () => console.log("stepping down"));
       while (!signal.aborted) {
-        const entry = `${config.get("greeter/text") ?? "hello"} from ${name}`;
-        // With the token, the cluster rejects the entry if another process leads by now.
-        if (hasConfig) await client.send(entry, { lock: { name: LOCK, token }, signal });
+        const text = `${config.get("greeter/text") ?? "hello"} from ${name}`;
+        // With the token, the store rejects the write if another process leads by now.
+        const lock = { name: LOCK, token };
+        if (hasConfig) await client.kv.put("greeting", text, { lock, signal });
         await sleep(WORK_INTERVAL_MS, undefined, { signal });
       }
     },

@@ -2,7 +2,7 @@
 
 import { readEntries } from "./body.ts";
 import { isGeneratedId, Problem } from "./problem.ts";
-import { parseQuery, indexParser, parseFencingToken, parseLockName } from "./query.ts";
+import { parseQuery, indexParser } from "./query.ts";
 import { jsonResponse } from "./responses.ts";
 import type { RouteDependencies, RouteContext } from "./route-context.ts";
 import { IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
@@ -20,17 +20,7 @@ export async function handleAppend(
   budget: TransferBudget,
   { req, env }: RouteContext,
 ): Promise<Response> {
-  const {
-    "if-last": ifLast,
-    lock: name,
-    token,
-  } = parseQuery(req, { "if-last": indexParser(0), lock: parseLockName, token: parseFencingToken });
-  if ((name === undefined) !== (token === undefined))
-    throw new Problem(
-      400,
-      "Nothing was appended, because the query parameters 'lock' and 'token' must be used together. Send the name of the lock and its fencing token, as in 'POST /log?lock=NAME&token=N'.",
-    );
-  const lock = name === undefined || token === undefined ? undefined : { name, token };
+  const { "if-last": ifLast } = parseQuery(req, { "if-last": indexParser(0) });
   const requestId = req.header("idempotency-key");
   if (requestId === "")
     throw new Problem(
@@ -48,7 +38,7 @@ export async function handleAppend(
   // longer.
   env.setIdleTimeout(0);
   try {
-    const result = await client.send(entries, { ifLast, lock, requestId });
+    const result = await client.send(entries, { ifLast, requestId });
     const { index, count, term, timeMs, duplicate } = result;
     return jsonResponse({ index, count, term, timeMs, duplicate });
   } finally {

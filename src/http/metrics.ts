@@ -32,7 +32,6 @@ const REJECTION_LABELS: Readonly<Record<RejectionCode, string | null>> = {
   "out of order": "out_of_order",
   "session expired": "session_expired",
   "last index mismatch": "if_last_mismatch",
-  "lock lost": "lock_lost",
   "bad request": "invalid_request",
   "too large": "invalid_request",
   // An unknown outcome is not a rejection, because the entry may still be committed.

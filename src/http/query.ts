@@ -4,7 +4,6 @@ import type { HonoRequest } from "hono";
 import { formatList } from "../base/lists.ts";
 import { type Parsed, parseInteger, parseFailure } from "../base/parse.ts";
 import type { LogIndex } from "../base/types.ts";
-import { isLeaseName } from "../protocol/leases.ts";
 import { Problem } from "./problem.ts";
 
 /** The largest log index that a request can name. */
@@ -48,18 +47,6 @@ export function parseQuery<T extends Record<string, unknown>>(
 /** Returns a parser for a log index that must be at least `minIndex`. */
 export function indexParser(minIndex: 0 | 1): ValueParser<LogIndex> {
   return (text) => parseInteger(text, "an index", minIndex, MAX_INDEX);
-}
-
-/** Parses a fencing token, which is a positive integer that identifies one holder of a lock. */
-export function parseFencingToken(text: string): Parsed<LogIndex> {
-  return parseInteger(text, "a fencing token", 1, MAX_INDEX);
-}
-
-/** Parses the name of a lock, which must be 1 to 64 bytes long and have no control characters. */
-export function parseLockName(text: string): Parsed<string> {
-  return isLeaseName(text)
-    ? { ok: true, value: text }
-    : parseFailure("a lock name must be 1 to 64 bytes long and contain no control characters");
 }
 
 /** Parses a switch such as `follow=1`. The only valid value is "1". */

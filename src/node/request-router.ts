@@ -292,11 +292,8 @@ export class RequestRouter {
       case "storeAppend":
         return storeRelay.handleAppend(replica, request, respond, nowMs);
       case "append":
-      case "lockedAppend":
       case "stateMachineAppend":
         return replica.appends.handleRequest(request, respond, nowMs);
-      case "leases":
-        return replica.handleLeaseRequest(request.operation, respond, nowMs);
       case "listStateMachines":
       case "createStateMachine":
       case "upgradeStateMachine":

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes control commands. A control command is the payload of an internal entry that
- * changes the cluster's own state, such as its membership, its retention policy or a lease. Each
- * command is stored in a record of its own.
+ * changes the cluster's own state, such as its membership or its retention policy. Each command
+ * is stored in a record of its own.
  */
 
 import { writeId } from "../base/ids.ts";
@@ -11,7 +11,6 @@ import type { Member } from "../raft/types.ts";
 import { writeU16 } from "./bytes.ts";
 import { type Cleaning, cleaningPayload } from "./cleaning.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
-import { type LeaseChange, leaseChange } from "./leases.ts";
 import {
   isTableChangeKind,
   RECORD_KIND,
@@ -35,8 +34,6 @@ export interface ControlCommand {
   readonly cleaning?: Cleaning;
   /** The new retention policy. */
   readonly retention?: RetentionPolicy;
-  /** A change to a lease, which has an effect only if it is valid for the lease's current state. */
-  readonly change?: LeaseChange;
   /** The format version that is required to read the log after this entry. */
   readonly format?: number;
   /** A change to the table of state machines. */
@@ -135,8 +132,7 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     if (typeof change === "string") return null;
     return RECORD_KIND[change.type] === kind ? { stateMachineChange: change } : null;
   }
-  const change = decode(leaseChange, payload);
-  return typeof change === "string" || RECORD_KIND[change.type] !== kind ? null : { change };
+  return null;
 }
 
 const trimPayload = struct({

@@ -50,7 +50,6 @@ type Table<Union extends { readonly type: string }> = {
 /** The permission that each type of request needs. */
 const REQUESTS = {
   append: "client",
-  lockedAppend: "client",
   read: "client",
   readEntries: "client",
   readIndex: "client",
@@ -59,7 +58,6 @@ const REQUESTS = {
   reportBackup: "client",
   // An HTTP gateway with a client key must know which certificates to reject.
   revocations: "client",
-  leases: "client",
   status: "client",
   leader: "client",
   trace: "client",

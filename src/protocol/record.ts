@@ -44,14 +44,6 @@ export const RECORD_KIND = {
   trim: 3,
   /** A new retention policy. */
   retention: 4,
-  /** The acquisition of a lease, which is a lock, a consumer or a run-once job. */
-  acquire: 5,
-  /** The release of a lease. */
-  release: 6,
-  /** The completion of a run-once job. */
-  done: 7,
-  /** The saved position of a consumer in the log. */
-  offset: 8,
   /** An increase of the format version that is required to read the rest of the log. */
   format: 9,
   /** The creation of a state machine. */
@@ -71,8 +63,6 @@ export const RECORD_KIND = {
    * the indexes that the cluster skips (see protocol/successor.ts).
    */
   successor: 16,
-  /** The time for which the holder of a lock or consumer has not renewed it. */
-  checkpoint: 17,
   /** The report that a run of `raft backup` has completed. */
   backup: 18,
   /** Old user records, which a cleaning has copied forward (see protocol/cleaning.ts). */
@@ -95,10 +85,6 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.configuration]: "configuration",
   [RECORD_KIND.trim]: "trim",
   [RECORD_KIND.retention]: "retention",
-  [RECORD_KIND.acquire]: "acquire",
-  [RECORD_KIND.release]: "release",
-  [RECORD_KIND.done]: "done",
-  [RECORD_KIND.offset]: "offset",
   [RECORD_KIND.format]: "format",
   [RECORD_KIND.create]: "create",
   [RECORD_KIND.command]: "command",
@@ -107,7 +93,6 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.delete]: "delete",
   [RECORD_KIND.upgrade]: "upgrade",
   [RECORD_KIND.successor]: "configuration",
-  [RECORD_KIND.checkpoint]: "checkpoint",
   [RECORD_KIND.backup]: "backup",
   [RECORD_KIND.copy]: "copy",
   [RECORD_KIND.cleaning]: "cleaning",
@@ -493,7 +478,7 @@ export function recordKindAt(bytes: Uint8Array, offset: number): RecordKind {
 }
 
 function isKind(kind: number): kind is RecordKind {
-  return kind <= RECORD_KIND.revocation;
+  return kind in ENTRY_KINDS;
 }
 
 /** Returns the term of the first record in `bytes`. The record must already be verified. */

@@ -23,7 +23,6 @@ import {
   variants,
 } from "../base/schema.ts";
 import type { MembershipChange } from "../raft/types.ts";
-import { heldLock, leaseRequest } from "./leases.ts";
 import { logPoint, revocationChange } from "./revocations.ts";
 import { retentionPolicy } from "./schemas.ts";
 import { stateMachineId, stateMachineName, stateMachineVersion } from "./state-machines.ts";
@@ -139,10 +138,6 @@ export const requests = variants({
   retention: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
   /** Deletes all entries before the index `firstEntry`. */
   trim: [9, { firstEntry: positiveInteger }],
-  /** Queries or changes a lease, which is a lock, a consumer or a run-once job. */
-  leases: [10, { operation: leaseRequest }],
-  /** Appends entries only if the fencing token in `lock` still holds that lock. */
-  lockedAppend: [11, { ...appendFields, lock: heldLock }],
   /** Asks a member for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
   sessions: [12, {}],
@@ -199,7 +194,7 @@ export type Request = ValueOf<typeof requests>;
 /** A request to append user entries, or records of a state machine, in a client session. */
 export type AppendRequest = Extract<
   Request,
-  { type: "append" | "lockedAppend" | "stateMachineAppend" | "storeAppend" }
+  { type: "append" | "stateMachineAppend" | "storeAppend" }
 >;
 /** The kind of record that an append creates. "client" stands for user entries. */
 export type AppendKind = "client" | Extract<Request, { type: "stateMachineAppend" }>["kind"];

@@ -22,7 +22,6 @@ import {
   type ValueOf,
   variants,
 } from "../base/schema.ts";
-import { reportedLease } from "./leases.ts";
 import {
   positiveInteger,
   entryCount,
@@ -38,8 +37,6 @@ import { traceReport } from "./trace-report.ts";
 /** The decoder's size limit for a page of records. Nodes send at most 1 MiB plus one record. */
 const MAX_PAGE_BYTES = 4 << 20;
 const MAX_REPORT_BYTES = 1 << 20;
-/** The decoder's limit for a list of leases. It is above the size of a full lease table. */
-const MAX_LISTED_LEASES = 16_384;
 const MAX_TABLE_BYTES = 4 << 20;
 
 const leaderHint = struct({ id: nodeId, term: uint, address: nullable(address) });
@@ -78,11 +75,6 @@ export const rejectionCode = choice(
   "trimmed",
   "bad request",
   "stopping",
-  /**
-   * The append's fencing token no longer holds its lock, and never will again. `text` names the
-   * new holder, if any, and `number` is the time of the change on the leader's wall clock.
-   */
-  "lock lost",
 );
 /** The reason for which a node rejected a request. */
 export type RejectionCode = ValueOf<typeof rejectionCode>;
@@ -177,8 +169,6 @@ export const responses = variants({
    * The first index that the log retains after a trim or a policy change, or would in a dry run.
    */
   retained: [7, { firstEntry: positiveInteger }],
-  /** The committed state of the leases that the request queried or changed. */
-  leases: [8, { rows: list(reportedLease, MAX_LISTED_LEASES), commitIndex: uint }],
   /** The table of client sessions, encoded as in the header of a segment file. */
   sessions: [9, { rows: copiedBytes(MAX_TABLE_BYTES) }],
   /** The payloads of the requested entries. The node may omit entries at the end, but not all. */

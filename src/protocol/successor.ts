@@ -7,7 +7,7 @@
  *
  * The successor's first record is a configuration with a single voter. It skips a large range of
  * indexes and terms, because the predecessor may have continued beyond the inherited log. An index
- * or fencing token that the predecessor gave to a client therefore never gets a second meaning. The
+ * that the predecessor gave to a client therefore never gets a second meaning. The
  * record also resets the retention policy. storage/directory/successor-record.ts appends it.
  *
  * G comes from the clock, because two restores of one backup share no other state. It grows faster

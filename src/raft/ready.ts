@@ -51,7 +51,7 @@ export interface Ready {
 /**
  * An entry that the leader's core creates by itself: either the no-op that starts its term (§8), or
  * the configuration that promotes a joining member to voter. The caller proposes all other internal
- * entries, such as trims and leases.
+ * entries, such as trims and cleanings.
  */
 export interface CoreEntry {
   readonly index: LogIndex;

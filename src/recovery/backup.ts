@@ -211,8 +211,8 @@ async function copyLog(
 
 /**
  * Adds a page before which the backup lacks records, together with the cluster's state machines,
- * leases (locks, jobs and consumers), sessions and revoked certificates. They are fetched after the
- * page, so that they are not older than its first entry.
+ * sessions and revoked certificates. They are fetched after the page, so that they
+ * are not older than its first entry.
  */
 async function addWithState(
   writer: BackupWriter,
@@ -223,7 +223,6 @@ async function addWithState(
   // Fetch everything first. If a request fails, the writer must still describe what it has.
   const rows = firstComplete > 1 ? await client.stateMachines() : null;
   const revocations = firstComplete > 1 ? (await client.revocations()).list : null;
-  const leases = await client.leases();
   const sessions = page.firstIndex > 1 ? await client.sessionTable() : null;
   // The first record may begin with entries that have been trimmed.
   const trimmedTo = writer.isEmpty ? (await leaderReport(client))?.firstRetainedIndex : 0;
@@ -231,7 +230,7 @@ async function addWithState(
   if (revocations !== null) writer.seedRevocations(revocations);
   if (sessions !== null) writer.setTrimmedSessions(sessions, page.firstIndex);
   const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo ?? 0, page.lastIndex));
-  return writer.add(page, leases, firstEntry);
+  return writer.add(page, true, firstEntry);
 }
 
 /** The number of passes after which a run gives up, because the cluster writes faster than it. */

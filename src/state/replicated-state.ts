@@ -1,6 +1,6 @@
 /**
- * The state that every node computes from its log: terms, configurations, client sessions, leases,
- * the retention policy, the table of state machines and the revoked certificates.
+ * The state that every node computes from its log: terms, configurations, client sessions, the
+ * retention policy, the table of state machines and the revoked certificates.
  *
  * Unlike the state machine of the paper (§5.3), this state is updated when an entry is appended,
  * not when it commits, and it is rolled back if the entry is truncated. README.md explains why.
@@ -11,14 +11,8 @@ import { buggify } from "../base/buggify.ts";
 import { partitionPoint } from "../base/lists.ts";
 import type { LogIndex } from "../base/types.ts";
 import { type ControlCommand, readControlCommand } from "../protocol/control-command.ts";
-import {
-  isSessionKind,
-  RECORD_KIND,
-  type RecordHeader,
-  recordHeadersOf,
-} from "../protocol/record.ts";
+import { isSessionKind, type RecordHeader, recordHeadersOf } from "../protocol/record.ts";
 import type { Configuration, TermRun } from "../raft/types.ts";
-import { type LeaseSnapshot, LeaseTable } from "./lease-table.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
 import { type AppliedRecord, copySummary, type LogSummary, summarizeRecord } from "./summary.ts";
 
@@ -40,7 +34,6 @@ export interface StateSnapshot {
   readonly configurations: readonly Configuration[];
   /** The encoded session table, with `SESSION_ROW_BYTES` per client. */
   readonly sessions: Uint8Array;
-  readonly leases: LeaseSnapshot;
 }
 
 /**
@@ -59,8 +52,6 @@ export class ReplicatedState {
   readonly configurations: Configuration[] = [];
   /** The fixed-size part of the state, such as the retention policy and the size of the log. */
   summary: LogSummary;
-  /** The locks, run-once jobs and consumers. */
-  readonly leases: LeaseTable;
   /** The last append of each client, for duplicate detection. */
   readonly sessions: SessionTable;
   /** The recently applied records, oldest first. */
@@ -75,7 +66,6 @@ export class ReplicatedState {
   constructor(snapshot: StateSnapshot, maxSessions = MAX_SESSIONS) {
     this.sessions = new SessionTable(maxSessions);
     this.sessions.load(snapshot.sessions);
-    this.leases = new LeaseTable(snapshot.leases);
     this.summary = snapshot.summary;
     this.baseSummary = snapshot.summary;
     this.termRuns.push(...snapshot.termRuns);
@@ -92,12 +82,8 @@ export class ReplicatedState {
     if (this.termRuns.at(-1)?.term !== header.term) {
       this.termRuns.push({ firstIndex: header.firstIndex, term: header.term });
     }
-    const { members, change } = command;
+    const { members } = command;
     if (members !== undefined) this.configurations.push({ index: header.firstIndex, members });
-    if (change !== undefined) this.leases.apply(change, header.firstIndex, header.timeMs);
-    // The previous cluster may have confirmed renewals whose entries this log lacks.
-    if (header.kind === RECORD_KIND.successor)
-      this.leases.resetAges(header.firstIndex, header.timeMs);
     const lastSequence = header.firstSequence + header.count - 1;
     const sessionUndo = isSessionKind(header.kind)
       ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)
@@ -123,7 +109,6 @@ export class ReplicatedState {
 
   /** Undoes every record from `index` on, because the log was truncated. None may be settled. */
   rollback(index: LogIndex): void {
-    this.leases.rollback(index);
     while ((this.applied.at(-1)?.firstIndex ?? 0) >= index) {
       const last = this.applied.pop()!;
       assert(
@@ -157,7 +142,6 @@ export class ReplicatedState {
    * @returns The summary of the settled part of the log.
    */
   settle(index: LogIndex): LogSummary {
-    this.leases.settle(index);
     while (
       this.firstUnsettled < this.applied.length &&
       (this.applied[this.firstUnsettled]?.lastIndex ?? 0) <= index
@@ -183,7 +167,7 @@ export class ReplicatedState {
    * The index of the latest entry that starts a term, changes the configuration, sets the retention
    * policy, trims or cleans the log, deletes a state machine or revokes a certificate. These
    * essential entries may use the reserved disk space, because an operator may need them to deal
-   * with a full disk. Lease entries do not count.
+   * with a full disk.
    */
   get lastEssentialIndex(): LogIndex {
     const { retention, trim, cleaning, stateMachines, revocations } = this.summary;
@@ -226,7 +210,6 @@ export class ReplicatedState {
       ),
       configurations: this.configurationsBetween(historyFrom, firstIndex),
       sessions: this.sessions.encode(earlierSessions),
-      leases: this.leases.snapshotAt(firstIndex - 1),
     };
   }
 

@@ -1,8 +1,9 @@
 /** Runs a command while holding a cluster-wide lock, for `raft lock`. */
 
-import { HeldLease } from "./held-lease.ts";
-import type { Supervisor } from "./supervisor.ts";
-import type { SupervisorOutcome } from "./types.ts";
+import { KILL_FRACTION, TERMINATE_FRACTION } from "../client/lease-deadlines.ts";
+import type { AcquiredLock } from "../client/lock-contender.ts";
+import type { Contender, Supervisor } from "./supervisor.ts";
+import type { RunResult, SupervisorOutcome } from "./types.ts";
 
 /** The options of {@link runWithLock}. */
 export interface RunWithLockOptions {
@@ -27,23 +28,26 @@ export function runWithLock(
   name: string,
   { ttlMs, shouldWait, shouldRestart }: RunWithLockOptions,
 ): Promise<SupervisorOutcome> {
-  const { onEvent } = supervisor.dependencies;
-  const retryTimeoutMs = shouldWait ? Infinity : 0;
-  const request = { ttlMs, shouldWait, retryTimeoutMs } as const;
+  const { createContender, onEvent } = supervisor.dependencies;
   return supervisor.untilInterrupted(async () => {
     for (;;) {
-      const acquisition = await supervisor.acquire(name, request);
-      if (!acquisition.acquired) return { type: "lock busy", lease: acquisition.current };
-      const { lease } = acquisition;
-      onEvent({ type: "lock acquired", lease });
-      const heldLease = new HeldLease(supervisor, lease);
-      const result = await heldLease.runCommand();
+      const contender = createContender(name, ttlMs);
+      let lock: AcquiredLock;
+      let result: RunResult;
+      try {
+        const acquisition = await supervisor.acquire(contender, shouldWait);
+        if (acquisition.type === "busy") return { type: "lock busy", lock: acquisition.lock };
+        ({ lock } = acquisition);
+        onEvent({ type: "lock acquired", lock });
+        result = await runUnderLock(supervisor, contender, lock);
+        if (result.isLost) onEvent({ type: "lock lost", lock, isRestartEnabled: shouldRestart });
+      } finally {
+        await contender.release();
+      }
       const { wasStarted, exitCode, isLost, startError } = result;
-      if (isLost) onEvent({ type: "lock lost", lease, isRestartEnabled: shouldRestart });
-      await heldLease.release();
       if (isLost) {
         if (!shouldRestart || supervisor.stopping.aborted) return { type: "lock lost" };
-        onEvent({ type: "reacquiring", lease });
+        onEvent({ type: "reacquiring", lock });
         continue;
       }
       if (wasStarted) return { type: "exited", exitCode };
@@ -53,4 +57,41 @@ export function runWithLock(
       supervisor.throwIfStopping();
     }
   });
+}
+
+/**
+ * Runs the command for as long as renewals of the lock are confirmed. The command receives the lock
+ * in RAFT_LOCK and RAFT_LOCK_TOKEN, which `raft kv` uses to fence its writes.
+ */
+async function runUnderLock(
+  supervisor: Supervisor,
+  contender: Contender,
+  lock: AcquiredLock,
+): Promise<RunResult> {
+  const { onEvent } = supervisor.dependencies;
+  const { name, token, ttlMs, confirmedMs } = lock;
+  const renewals = new AbortController();
+  const handleExpiring = (): void => {
+    // The command is stopped even if a later renewal succeeds, so renewing would only delay the
+    // next holder.
+    renewals.abort();
+    const unrenewedMs = ttlMs * TERMINATE_FRACTION;
+    const killInMs = ttlMs * (KILL_FRACTION - TERMINATE_FRACTION);
+    onEvent({ type: "lease expiring", lock, unrenewedMs, killInMs });
+  };
+  const environment = { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token) };
+  const result = await supervisor.runCommand({ ttlMs, environment }, (command) => {
+    command.recordRenewal(confirmedMs);
+    void command.leaseExpiring.then(handleExpiring);
+    contender.hold(lock, {
+      signal: renewals.signal,
+      onRenewed: (sentMs) => command.recordRenewal(sentMs),
+      onLost(replacement) {
+        if (replacement !== null) onEvent({ type: "cluster replaced", error: replacement });
+        command.handleLeaseLost();
+      },
+    });
+  });
+  renewals.abort();
+  return result;
 }

@@ -4,11 +4,10 @@
  */
 
 import { constants } from "node:os";
-import type { RaftClient } from "../client/client.ts";
-import { RaftError, ignoreRaftError, isClusterReplaced } from "../client/errors.ts";
-import type { AcquireResult, AcquireOptions } from "../client/leases.ts";
+import { RaftError, isClusterReplaced } from "../client/errors.ts";
+import type { AcquireResult, LockContender } from "../client/lock-contender.ts";
+import type { LockInfo } from "../client/lock-keys.ts";
 import { type Clock, sleep } from "../os/clock.ts";
-import { randomId, systemEntropy } from "../os/entropy.ts";
 import { isNameConflict, isTransient } from "./client-errors.ts";
 import type {
   LeaseEvent,
@@ -21,24 +20,17 @@ import type {
 
 /** The delay before a request is retried after the cluster was found to be unavailable. */
 const RETRY_DELAY_MS = 1_000;
-/** The longest time for which a stopping supervisor tries to undo the acquisition of a lease. */
-const UNDO_TIMEOUT_MS = 5_000;
-/** The interval at which a stopping supervisor checks whether it has acquired a lease after all. */
-const UNDO_POLL_INTERVAL_MS = 200;
 /** The time after a cluster name conflict in which "cluster replaced" errors are still retried. */
 const CONFLICT_GRACE_MS = 30_000;
 
-/** The client methods that the supervisor calls. */
-export type LeaseClient = Pick<RaftClient, "acquire" | "renew" | "leases" | "release">;
+/** The methods of a `LockContender`, which tests can fake. */
+export type Contender = Pick<LockContender, "acquire" | "hold" | "release">;
 
 /** The supervisor's access to the cluster, the clocks and the command. Tests supply fakes. */
 export interface SupervisorDependencies {
-  readonly client: LeaseClient;
+  /** Creates a contender whose deadlines use the boot clock, as the watchdog does. */
+  readonly createContender: (name: string, ttlMs: number) => Contender;
   readonly clock: Clock;
-  /** Reads the clock for lease deadlines, which also advances while the machine sleeps. */
-  readonly sinceBootMs: () => number;
-  /** The name under which other users see this holder, such as "ana@lab-07". */
-  readonly userHost: string;
   /** Prepares one run of the command, which starts when a renewal of its lease is confirmed. */
   readonly startCommand: (options: RunOptions) => RunningCommand;
   /** Installs a handler for the signals that this process receives. */
@@ -49,19 +41,10 @@ export interface SupervisorDependencies {
   readonly onUnavailable: (error: RaftError | null) => void;
 }
 
-/** The parameters of {@link Supervisor.acquire}. */
-interface LeaseRequest {
-  readonly ttlMs: number;
-  /** True to wait for the lease if another client holds it. */
-  readonly shouldWait: boolean;
-  /** The time for which the request is retried while the cluster is unavailable. */
-  readonly retryTimeoutMs: number;
-}
-
 /** Unwinds the supervisor's loops after a stop signal. Caught by `Supervisor.untilInterrupted`. */
 class InterruptedError extends Error {}
 
-/** Acquires leases and runs one command at a time. Pass it to `runWithLock` or its siblings. */
+/** Acquires a lock and runs one command at a time. Pass it to `runWithLock`. */
 export class Supervisor {
   readonly dependencies: SupervisorDependencies;
   readonly #stopController = new AbortController();
@@ -110,88 +93,37 @@ export class Supervisor {
   }
 
   /**
-   * Acquires the lease called `name`. Resolves when the acquisition is committed or, if
-   * `shouldWait` is false, when the cluster reports that another client holds the lease.
+   * Acquires a lock. If `shouldWait` is true, waits for other holders and retries for as long as
+   * the cluster is unavailable. Otherwise makes one attempt.
    *
-   * @throws {RaftError} If the cluster rejects the request or stays unavailable for too long.
+   * @throws {RaftError} If the cluster rejects a request, or the only attempt fails.
    */
-  async acquire(name: string, request: LeaseRequest): Promise<AcquireResult> {
-    const { client, userHost, onEvent } = this.dependencies;
-    const { ttlMs, shouldWait, retryTimeoutMs } = request;
-    // The cluster recognizes a retry by this ID, even if the first response was lost. Each
-    // acquisition has a new ID, so that it cannot get back a fencing token that was given up.
-    const holderId = randomId(systemEntropy);
-    const options: AcquireOptions = {
-      holderId,
-      userHost,
-      ttlMs,
+  async acquire(contender: Contender, shouldWait: boolean): Promise<AcquireResult> {
+    const { clock, onEvent, onUnavailable } = this.dependencies;
+    let holderToken: number | null = null;
+    const handleResponse = (): void => {
+      this.#hasReachedCluster = true;
+      onUnavailable(null);
     };
-    // `lock --no-wait` exits without undoing anything, because its lock expires after the TTL.
-    const undo = shouldWait ? () => this.undoAcquire(name, holderId) : null;
-    let waitOptions: Partial<AcquireOptions> = {};
+    const onWaiting = (lock: LockInfo): void => {
+      handleResponse();
+      if (lock.token !== holderToken) onEvent({ type: "waiting", lock });
+      holderToken = lock.token;
+    };
+    const deadlineMs = shouldWait ? Infinity : -Infinity;
+    const options = { deadlineMs, signal: this.stopping, onWaiting, onUnavailable };
     for (;;) {
-      const result: AcquireResult = await this.retry(
-        () => client.acquire(name, "lock", { ...options, ...waitOptions }),
-        retryTimeoutMs,
-        undo,
-      );
-      if (result.acquired || !shouldWait) return result;
-      const lease = result.current;
-      if (lease.token !== waitOptions.waitForToken) onEvent({ type: "waiting", lease });
-      waitOptions = { waitForToken: lease.token, signal: this.stopping };
-    }
-  }
-
-  /**
-   * Calls `request` until it succeeds, as long as it fails only because the cluster is unavailable.
-   *
-   * @param timeoutMs - The time after which the last error is thrown.
-   * @param undo - Reverts the request if a stop signal arrives while its outcome is unknown. With
-   *   `undo`, an unknown outcome also disables the timeout.
-   */
-  async retry<T>(
-    request: () => Promise<T>,
-    timeoutMs: number,
-    undo: (() => Promise<void>) | null = null,
-  ): Promise<T> {
-    const { clock, onUnavailable } = this.dependencies;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
-    let mayBeApplied = false;
-    for (;;) {
-      try {
-        const response = await request();
-        this.#hasReachedCluster = true;
-        onUnavailable(null);
-        return response;
-      } catch (error) {
-        const isRetryable = isTransient(error) || this.#isRetryableConflict(error);
-        mayBeApplied ||= isRetryable && error.code === "OUTCOME_UNKNOWN" && undo !== null;
-        if (!this.stopping.aborted) {
-          if (!isRetryable || (!mayBeApplied && clock.monotonicMs() >= deadlineMs)) throw error;
-          onUnavailable(error);
-          await sleep(clock, RETRY_DELAY_MS, this.stopping);
-        }
-      }
-      if (this.stopping.aborted && mayBeApplied) await undo?.();
       this.throwIfStopping();
-    }
-  }
-
-  /**
-   * Releases a lease if the holder with ID `holderId` has acquired it.
-   * Polls for a few seconds while the lease has no holder, because the request to acquire the lease
-   * may still be in flight.
-   */
-  async undoAcquire(name: string, holderId: string | undefined): Promise<void> {
-    const { client, clock } = this.dependencies;
-    const deadlineMs = clock.monotonicMs() + UNDO_TIMEOUT_MS;
-    for (; clock.monotonicMs() < deadlineMs; await sleep(clock, UNDO_POLL_INTERVAL_MS)) {
-      const leases = await client.leases("lock").catch(ignoreRaftError);
-      const lease = leases?.find((other) => other.name === name && other.holder !== null);
-      if (lease === undefined) continue;
-      if (lease.holder?.id !== holderId) return;
-      const request = client.release(name, lease.token);
-      if (await request.then(() => true, ignoreRaftError)) return;
+      try {
+        const result = await contender.acquire(options);
+        handleResponse();
+        return result;
+      } catch (error) {
+        this.throwIfStopping();
+        if (!shouldWait || !(isTransient(error) || this.#isRetryableConflict(error))) throw error;
+        onUnavailable(error);
+        await sleep(clock, RETRY_DELAY_MS, this.stopping);
+      }
     }
   }
 

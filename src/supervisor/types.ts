@@ -4,7 +4,7 @@
  */
 
 import type { RaftError } from "../client/errors.ts";
-import type { Lease } from "../protocol/leases.ts";
+import type { HeldLock, LockInfo } from "../client/lock-keys.ts";
 
 /** The final result of running a command under a lock. */
 export type SupervisorOutcome =
@@ -15,29 +15,29 @@ export type SupervisorOutcome =
   /** The command could not be started. `exitCode` is 125, 126 or 127. */
   | { readonly type: "start failed"; readonly reason: string; readonly exitCode: number }
   /** Another client holds the lock, and the caller chose not to wait. */
-  | { readonly type: "lock busy"; readonly lease: Lease }
+  | { readonly type: "lock busy"; readonly lock: LockInfo }
   /** The lock was lost, and the command has been stopped. */
   | { readonly type: "lock lost" };
 
 /** A progress report about a lease, or about the command that runs under the lease. */
 export type LeaseEvent =
-  /** Another client holds `lease`, and the supervisor is waiting for it. */
-  | { readonly type: "waiting"; readonly lease: Lease }
+  /** Another client holds the lock, and the supervisor is waiting for it. */
+  | { readonly type: "waiting"; readonly lock: LockInfo }
   /** The supervisor has acquired the lock, and is about to start the command. */
-  | { readonly type: "lock acquired"; readonly lease: Lease }
+  | { readonly type: "lock acquired"; readonly lock: HeldLock }
   /** The command got SIGTERM because its lease went unrenewed. SIGKILL follows in `killInMs`. */
   | {
       readonly type: "lease expiring";
-      readonly lease: Lease;
+      readonly lock: HeldLock;
       readonly unrenewedMs: number;
       readonly killInMs: number;
     }
   /** The lock is lost because a restored or recovered cluster has replaced the one that gave it. */
   | { readonly type: "cluster replaced"; readonly error: RaftError }
   /** The lock was lost, and the command has been stopped. */
-  | { readonly type: "lock lost"; readonly lease: Lease; readonly isRestartEnabled: boolean }
+  | { readonly type: "lock lost"; readonly lock: HeldLock; readonly isRestartEnabled: boolean }
   /** The supervisor is about to acquire a lost lock again, in order to restart the command. */
-  | { readonly type: "reacquiring"; readonly lease: Lease };
+  | { readonly type: "reacquiring"; readonly lock: HeldLock };
 
 /** A report about the processes of a command, or about its watchdog. */
 export type ProcessEvent =

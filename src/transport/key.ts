@@ -17,8 +17,8 @@ export interface ClusterKey {
    */
   readonly auth: "none" | "key";
   /**
-   * The client key, which allows a process to append and read entries, and to change any lease,
-   * including a lock or a consumer that another client holds.
+   * The client key, which allows a process to append and read entries, and to change any key of
+   * the store, including that of a lock which another client holds.
    */
   readonly client: Uint8Array;
   /** The public key of the static X25519 key pair that all nodes share. */
@@ -66,7 +66,7 @@ export function generateKey(cluster: string, entropy: Entropy): ClusterKey {
 }
 
 /**
- * Returns the subset of `key` that allows appends, reads and all lease operations, but not acting
+ * Returns the subset of `key` that allows appends, reads and the use of the store, but not acting
  * as a node or administering the cluster.
  */
 export function toClientKey(key: ClusterKey): ClusterKey {

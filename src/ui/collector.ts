@@ -12,7 +12,6 @@ import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.
 import { clusterStoreUsage, listServices } from "../client/status-services.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
-import type { Lease } from "../protocol/leases.ts";
 import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { ObserverEvent } from "../trace/events.ts";
@@ -39,9 +38,9 @@ const ENTRIES_INTERVAL_MS = 250;
 /** The mean rate at which the collector reads large entries, in bytes per millisecond. */
 const MAX_ENTRY_BYTES_PER_MS = 500;
 const LOCKS_INTERVAL_MS = 2_000;
-/** The additional pause for each lease, because the list can have over 10,000 finished jobs. */
-const PAUSE_PER_LEASE_MS = 2;
-/** The number of locks, consumers and jobs that the page lists. */
+/** The additional pause for each lock, because only the quota limits their number. */
+const PAUSE_PER_LOCK_MS = 2;
+/** The number of locks that the page lists. */
 const MAX_LOCK_ROWS = 100;
 
 /**
@@ -51,7 +50,7 @@ const MAX_LOCK_ROWS = 100;
 export type HealthFormatter = (status: ClusterStatus | RaftError) => Promise<Health>;
 
 /** The client operations that the collector uses. None of them changes the cluster. */
-type CollectorClient = Pick<RaftClient, "status" | "pages" | "leases" | "trace" | "clusterId">;
+type CollectorClient = Pick<RaftClient, "status" | "pages" | "locks" | "trace" | "clusterId">;
 
 /** A node and the state of the loop that polls its events. */
 interface PolledNode {
@@ -314,13 +313,12 @@ export class Collector {
         await sleep(this.#clock, MIN_STATUS_INTERVAL_MS, this.#closing.signal);
         continue;
       }
-      const leases = await this.#client.leases().catch(ignoreRaftError);
-      // Held leases come first, because finished jobs can fill the list.
-      const rows = leases?.map(toLockRow).sort((a, b) => Number(!a.holder) - Number(!b.holder));
-      this.#locks = rows?.slice(0, MAX_LOCK_ROWS) ?? null;
+      const locks = await this.#client.locks().catch(ignoreRaftError);
+      const rows = locks?.slice(0, MAX_LOCK_ROWS);
+      this.#locks = rows?.map(({ name, holder, token }) => ({ name, holder, token })) ?? null;
       // If the leader was lost during the call, read the locks as soon as there is a new one.
       if (!this.#hasLeader) continue;
-      const pauseMs = LOCKS_INTERVAL_MS + (leases?.length ?? 0) * PAUSE_PER_LEASE_MS;
+      const pauseMs = LOCKS_INTERVAL_MS + (locks?.length ?? 0) * PAUSE_PER_LOCK_MS;
       await sleep(this.#clock, pauseMs, this.#closing.signal);
     }
   }
@@ -335,10 +333,4 @@ function asResult(error: unknown): RaftError {
 /** Returns the report from which a row was built, or null if the row's node sent none. */
 function reportOf(row: NodeStatus | null, reports: readonly NodeReport[]): NodeReport | null {
   return reports.find(({ id, uptimeMs }) => id === row?.id && uptimeMs === row.uptimeMs) ?? null;
-}
-
-function toLockRow({ name, kind, holder, token, done }: Lease): LockRow {
-  return holder === null || done !== null
-    ? { name, kind, holder: null, token: null }
-    : { name, kind, holder: holder.userHost, token };
 }

@@ -7,8 +7,6 @@ import { once } from "node:events";
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { LeaseKind } from "../../src/protocol/leases.ts";
-import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { createFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
@@ -119,36 +117,19 @@ describe("raft backup and raft restore", () => {
     expect(await fixture.mustRun(["log", "-n", "2", "--raw"])).toBe("two\nthree\n");
   });
 
-  it("preserves consumer offsets, locks and finished run-once jobs, even if their log entries were trimmed", async () => {
+  it("preserves a lock, which its dead holder then keeps for one TTL", async () => {
     const fixture = await startCluster(1);
-    const client = await fixture.client();
-    const options = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 600_000 };
-    const acquire = async (name: string, kind: LeaseKind = "consumer") =>
-      acquiredLease(await client.acquire(name, kind, options)).token;
-    const [heldToken, releasedToken, reacquiredToken] = [
-      await acquire("held"),
-      await acquire("released"),
-      await acquire("reacquired"),
-    ];
-    await acquire("vip", "lock");
-    await client.completeJob("job", await acquire("job", "once"), { exit: 0, tookMs: 1 });
-    await client.release("released", releasedToken);
-    await client.release("reacquired", reacquiredToken);
-    const { index } = await client.send("stays");
-    await fixture.mustRun(["trim", "--before", String(index), "--yes"]);
-    await client.saveOffset("held", heldToken, index);
-    // The backup contains the entry that acquires this lease, but that entry does not record the
-    // consumer's offset.
-    await acquire("reacquired");
-    const storedLeases = async (source: typeof client) =>
-      new Set((await source.leases()).map((lease) => ({ ...lease, live: null })));
-    const before = await storedLeases(client);
+    const holder = fixture.start(["lock", "vip", "--ttl", "600s", "--", "sleep", "600"]);
+    await holder.waitForLine(/^Acquired lock/);
+    const list = () => fixture.mustRun(["lock", "--json", "--timeout", "20s"]);
+    const before = await list();
     const directory = join(fixture.directory, "backup");
-    expect(await fixture.mustRun(["backup", directory])).toMatch(`entries ${index} to `);
+    await fixture.mustRun(["backup", directory]);
+    await holder.kill();
     await fixture.node(1).stop();
     await fixture.mustRun(["restore", directory, "--id", "2"]);
     await fixture.up(2).ready();
-    expect(await storedLeases(await fixture.client())).toEqual(before);
+    expect(await list()).toBe(before);
   });
 
   it("prints one JSON object for raft backup --json, on success and on failure", async () => {

@@ -43,24 +43,19 @@ describe("a real cluster at its limits", () => {
   it("treats lock names and request IDs that look alike as distinct, even after a restart", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client({ timeoutMs });
-    const leaseOptions = { userHost: "ana@lab-07", ttlMs: 600_000 };
-    for (const [i, name] of SIMILAR_NAMES.entries()) {
-      const holderId = i.toString(16).padStart(32, "a");
-      expect(await client.acquire(name, "lock", { ...leaseOptions, holderId })).toMatchObject({
-        acquired: true,
-        lease: { name },
+    for (const name of SIMILAR_NAMES) {
+      await new Promise((onAcquired) => {
+        const work = () => new Promise(() => onAcquired(null));
+        void client.withLock(name, work, { ttlMs: 600_000 });
       });
       expect(await client.send("same", { requestId: name })).toMatchObject({ duplicate: false });
     }
-    const tooLong = client.acquire(`${SIMILAR_NAMES.at(-1)}x`, "lock", {
-      ...leaseOptions,
-      holderId: "b".repeat(32),
-    });
+    const tooLong = client.withLock(`${SIMILAR_NAMES.at(-1)}x`, () => {});
     await expect(tooLong).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 
     await fixture.node(1).kill();
     await fixture.restart(1).ready();
-    const names = (await client.leases("lock")).map(({ name }) => name);
+    const names = (await client.locks()).map(({ name }) => name);
     expect(names.toSorted()).toEqual(SIMILAR_NAMES.toSorted());
     for (const requestId of SIMILAR_NAMES)
       expect(await client.send("same", { requestId })).toMatchObject({ duplicate: true });

@@ -307,4 +307,25 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     await fixture.mustRun(["members", "remove", "3"]);
     await waitForMembers("node-1");
   });
+
+  it.skipIf(process.platform === "win32")("and raft lock exclude each other", async () => {
+    const args = ["lock", "shared", "--ttl", "60s", "--", "sleep", "600"];
+    const first = fixture.start(args);
+    await first.waitForLine(/^Acquired lock/);
+    const etcdctl = start(2, "lock locks/shared --ttl 60");
+    await waitForKeys("locks/shared/", 2);
+    const last = fixture.start(args);
+    await last.waitForLine(/^Waiting for lock/);
+    expect(etcdctl.stdoutLines).toEqual([]);
+
+    await first.stop();
+    await etcdctl.waitForLine(/^locks\/shared\/[0-9a-f]+$/);
+    const { code, stderr } = await fixture.run(["lock", "shared", "--no-wait", "--", "true"]);
+    expect([code, stderr]).toEqual([124, expect.stringContaining("held by an etcd client")]);
+    expect(last.lines.join("\n")).not.toContain("Acquired");
+
+    await etcdctl.stop();
+    await last.waitForLine(/^Acquired lock/);
+    await last.stop();
+  });
 });

@@ -27,17 +27,14 @@ describe("the example service", () => {
       return service;
     };
     const client = await fixture.client({ timeoutMs: TIMEOUT_MS });
-    const untilEntry = (text: string) =>
+    const untilGreeting = (text: string) =>
       until(
-        `an entry starts with "${text}"`,
-        async () =>
-          (await Array.fromAsync(client.log({ last: 1 }))).some(({ bytes }) =>
-            Buffer.from(bytes).toString().startsWith(text),
-          ),
+        `the greeting starts with "${text}"`,
+        async () => (await client.kv.get("greeting"))?.value.startsWith(text),
         TIMEOUT_MS,
       );
     const first = start("A");
-    await untilEntry("hello from A");
+    await untilGreeting("hello from A");
     const second = start("B");
     await second.waitForLine(/^configuration/, TIMEOUT_MS);
 
@@ -45,12 +42,12 @@ describe("the example service", () => {
     await Promise.all([sleep(OUTAGE_MS), first.waitForLine(/^stepping down$/, TIMEOUT_MS)]);
     await fixture.restart(1).ready();
     await client.kv.put("greeter/text", "hi");
-    await untilEntry("hi from");
+    await untilGreeting("hi from");
     for (const service of [first, second]) await service.waitForLine(/"hi"/, TIMEOUT_MS);
 
     first.signal("SIGTERM");
     await outputOf(first);
-    await untilEntry("hi from B");
+    await untilGreeting("hi from B");
     second.signal("SIGINT");
     expect(await outputOf(second)).toMatch(/^leading with token \d+$/m);
   });

@@ -30,8 +30,26 @@ describe.skipIf(process.platform !== "linux")("the scripts in raft help locks", 
   it.skipIf(Bun.which("python3") === null)("write under a lock", async () => {
     const service = saveExample("Protect writes with the fencing token");
     const running = fixture.start(["lock", "api", "--", "python3", service]);
-    await running.waitForLine(/^\d+ {2}term \d+, committed in/);
+    await running.waitForLine(/^Stored "heartbeat"/);
     await running.stop();
+  });
+
+  it("keep a former writer from appending to the log", async () => {
+    const program = saveExample("Append to the log from one writer");
+    const start = async (name: string) => {
+      const writer = fixture.start([], { program });
+      const isStarted = async () => (await fixture.mustRun(["log", "--raw"])).endsWith("starts\n");
+      await until("the writer has started", isStarted);
+      writer.write(`${name} writes\n`);
+      const hasWritten = async () => !(await isStarted());
+      await until("the writer has appended its line", hasWritten);
+      return writer;
+    };
+    const [former, current] = [await start("ana"), await start("ben")];
+    former.write("too late\n");
+    expect((await former.exited).code).toBe(8);
+    expect(await fixture.mustRun(["log", "--raw", "-n", "1"])).toBe("ben writes\n");
+    await current.stop();
   });
 
   it("run a job only once, even if it fails and several machines start it together", async () => {

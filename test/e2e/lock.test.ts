@@ -48,7 +48,7 @@ async function expectTakeover(...[label, positions, signal]: HolderFault): Promi
   const first = startWriter(fixture, label);
   const token = await until("the first command writes", () => readTokens(fixture, label)[0]);
   const second = startWriter(fixture, label);
-  await second.waitForLine(/^Waiting for lock .* ana@\S+ has held since .* token \d+\)\.$/);
+  await second.waitForLine(/^Waiting for lock .* is held by ana@\S+ \(fencing token \d+\)\.$/);
   expect(first.isRunning, first.lines.join("\n")).toBe(true);
   signalProcessChain(first.pid, positions, signal);
   await until("the second command writes", () => readTokens(fixture, label).at(-1) !== token);
@@ -121,16 +121,16 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   it("exits with the wrapped command's exit code, or with a reserved code if the command did not run", async () => {
     const lock = async (...args: string[]) => (await fixture.run(["lock", ...args])).code;
     expect(await lock("a", "--", "sh", "-c", "exit 3")).toBe(3);
-    expect(await lock("a b/c", "sh", "-c", "kill -9 $$")).toBe(137);
+    expect(await lock("a b", "sh", "-c", "kill -9 $$")).toBe(137);
     expect(await lock("a", "--", "./nothing")).toBe(127);
     expect(await lock("a", "--", fixture.directory)).toBe(126);
-    expect(await lock("", "--", "true")).toBe(2);
+    for (const name of ["", "a/b"]) expect(await lock(name, "--", "true")).toBe(2);
     // A nested `raft lock` for the same lock fails, because it would wait for itself.
     expect(await lock("a", "--", executable, "lock", "a", "--", "true")).toBe(125);
     const holder = fixture.start(["lock", "a", "--", "sleep", "100"]);
     await holder.waitForLine(/^Acquired lock/);
     expect(await lock("a", "--no-wait", "--", "true")).toBe(124);
-    expect(await fixture.mustRun(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+m?s +\d+ +\d/ms);
+    expect(await fixture.mustRun(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+ +0$/ms);
     await holder.kill();
   });
 
@@ -161,17 +161,37 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     expect(text().match(/interrupted/g)).toHaveLength(1);
   });
 
-  it("lets the current holder append entries, and rejects an append with a stale fencing token", async () => {
-    await fixture.mustRun(["lock", "vip", "--", executable, "send", "mine"]);
+  it("lets only the current holder write to the store, and does not fence the log", async () => {
+    await fixture.mustRun(["lock", "vip", "--", executable, "kv", "put", "owner", "mine"]);
     const env = { RAFT_LOCK: "vip", RAFT_LOCK_TOKEN: "1" };
-    await expectFailure(
-      fixture,
-      ["send", "late"],
-      8,
-      /requires a lock that has been lost\n +Currently, lock "vip" has no holder\.\n +This command was started under lock "vip"/,
-      { env },
-    );
-    expect(await fixture.mustRun(["log", "--raw", "-n", "1"])).toBe("mine\n");
+    const refusal = /token 1 no longer holds lock "vip"\n.*started by 'raft lock'/;
+    await expectFailure(fixture, ["kv", "put", "owner", "late"], 8, refusal, { env });
+    await expectFailure(fixture, ["kv", "delete", "owner"], 8, refusal, { env });
+    expect(await fixture.mustRun(["kv", "get", "owner"], { env })).toBe("mine\n");
+    await fixture.mustRun(["send", "not fenced"], { env });
+  });
+
+  it("serves its waiters in order, and removes the key of a waiter that gets Ctrl-C", async () => {
+    const args = ["lock", "queue", "--ttl", "600s", "--", "sleep", "600"];
+    const contenders: RunningProcess[] = [];
+    for (let count = 0; count < 4; count++) {
+      contenders.push(fixture.start(args));
+      await contenders[count]!.waitForLine(/^(Acquired|Waiting for) lock/);
+    }
+    contenders[1]!.signal("SIGINT");
+    await contenders[1]!.exited;
+    const keys = await fixture.mustRun(["kv", "list", "locks/queue/"]);
+    expect(keys).toMatch(/^(locks\/queue\/[0-9a-f]+\tana@\S+\n){3}$/);
+    await contenders[0]!.stop();
+    await contenders[2]!.waitForLine(/^Acquired lock/);
+    await Promise.all([contenders[3]!.stop(), contenders[2]!.stop()]);
+  });
+
+  it("stops the command if its key is deleted", async () => {
+    const holder = fixture.start(["lock", "deleted", "--ttl", "600s", "--", "sleep", "600"]);
+    await holder.waitForLine(/^Acquired lock/);
+    await fixture.mustRun(["kv", "delete", "--prefix", "locks/deleted/"]);
+    expect((await holder.exited).code).toBe(125);
   });
 });
 

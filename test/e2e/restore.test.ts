@@ -2,8 +2,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { acquiredLease } from "../support/client/acquired-lease.ts";
-import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
@@ -101,18 +100,15 @@ describe("a cluster restored from a backup", () => {
     const fixture = await startSingleNode();
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
-    const holder = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-    const old = await (await fixture.client({ timeoutMs: 20_000 })).acquire("vip", "lock", holder);
+    const printToken = ["lock", "vip", "--", "printenv", "RAFT_LOCK_TOKEN"];
+    const oldToken = Number(await fixture.mustRun(printToken));
     await fixture.node(1).kill();
     const lostMs = Date.now();
     await fixture.mustRun(["restore", backup, "--id", "2"]);
     await fixture.up(2).ready();
 
-    await fixture.mustRun(["lock", "vip", "--", "true"]);
-    const entries = parseLog(await fixture.mustRun(["log", "--all", "--json"]));
-    const acquisition = entries.find(({ kind }) => kind === "acquire");
-    expect(acquisition?.timeMs).toBeGreaterThanOrEqual(lostMs + holder.ttlMs);
-    expect(acquisition?.index).toBeGreaterThan(acquiredLease(old).token);
+    expect(Number(await fixture.mustRun(printToken))).toBeGreaterThan(oldToken);
+    expect(Date.now()).toBeGreaterThanOrEqual(lostMs + 5_000);
   });
 });
 

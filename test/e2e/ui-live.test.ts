@@ -119,7 +119,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
         .waitFor();
     await waitForRegion(page, "Newest entries", /\d hello/);
     await waitForRegion(page, "Newest entries", /\d counter null/);
-    await waitForRegion(page, "Locks", /printer lock, token \d+, ana@/);
+    await waitForRegion(page, "Locks", /printer token \d+, ana@/);
     await waitForRegion(page, "Commit latency", /\d ms/);
     await region(page, "Commit rate")
       .getByRole("img", { name: /Highest value: (?!0 )/ })

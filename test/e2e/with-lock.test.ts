@@ -47,8 +47,8 @@ describe("RaftClient.withLock", () => {
     const client = await fixture.client({ userHost: "cleo@lab-09", timeoutMs: 30_000 });
     const work = async (_: AbortSignal, token: number) => {
       const waiter = fixture.start(["lock", "first", "--", "printenv", "RAFT_LOCK_TOKEN"]);
-      await waiter.waitForLine(new RegExp(`^Waiting for lock .* cleo@lab-09 .* token ${token}\\)`));
-      await client.send("fenced", { lock: { name: "first", token } });
+      await waiter.waitForLine(new RegExp(`^Waiting for lock .* cleo@lab-09 .*token ${token}\\)`));
+      await client.kv.put("fenced", "yes", { lock: { name: "first", token } });
       expect(waiter.stdoutLines).toEqual([]);
       return { waiter, token };
     };
@@ -64,11 +64,11 @@ describe("RaftClient.withLock", () => {
     const [, heldToken] = await holder.waitForLine(/^token (\d+)$/);
     await expect(client.withLock("second", () => {}, { waitMs: 0 })).rejects.toMatchObject({
       code: "LOCK_BUSY",
-      details: { lease: { token: Number(heldToken) } },
+      details: { lock: { token: Number(heldToken) } },
     });
     const waiting = client.withLock("second", (_, token) => token, { ttlMs: LONG_TTL_MS });
     await until("the call waits", async () =>
-      (await client.leases("lock")).some(({ live }) => (live?.waiting ?? 0) > 0),
+      (await client.locks()).some((lock) => lock.waiting > 0),
     );
     await holder.stop();
     expect(await waiting).toBeGreaterThan(Number(heldToken));
@@ -91,7 +91,7 @@ describe("RaftClient.withLock", () => {
       console.log(await client.withLock("closing", () => "finished", options));
       const holding = client.withLock("closing", async (signal) => {
         const waiting = client.withLock("closing", () => {}, options).catch((error) => error.code);
-        await client.leases();
+        await client.locks();
         await client.close();
         console.log(await waiting, signal.aborted);
       }, options);

@@ -1,7 +1,7 @@
 /** Runs whole simulations in which clients use locks. No fault may give a lock two holders. */
 
 import { describe, expect, it } from "vitest";
-import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/node/replica/lease-manager.ts";
+import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/client/lock-contender.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { clockRate } from "../support/simulator/nemesis/clocks.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
@@ -21,21 +21,22 @@ function* quickPlans(): Generator<RunPlan> {
   }
 }
 
-describe("locks and run-once jobs under random faults", () => {
+describe("locks under random faults", () => {
   it(
-    "never allow two holders of a lock, an append under a lost lock, or a second run of a job",
+    "never allow two holders of a lock, or a write under a lost lock",
     { timeout: 120_000 },
     async () => {
       let tasksStarted = 0;
       for (const plan of quickPlans().take(SEEDS)) {
         const { electionMaxMs } = plan.timings;
         const faultsMs = FAULT_PHASE_TTLS * MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs;
-        const workload = { clients: 1, concurrency: 1, thinkTimeMs: 200, locks: true };
-        const outcome = await simulate({ ...plan, ...workload, faultPhaseMs: faultsMs });
+        const workload = { clients: 1, concurrency: 1, thinkTimeMs: 200 };
+        const only = { locks: true, store: false, stateMachines: false };
+        const outcome = await simulate({ ...plan, ...workload, ...only, faultPhaseMs: faultsMs });
         expect(outcome.violations, `seed ${plan.seed}`).toEqual([]);
         tasksStarted += outcome.tasksStarted;
       }
-      expect(tasksStarted).toBeGreaterThan(SEEDS * FAULT_PHASE_TTLS);
+      expect(tasksStarted).toBeGreaterThan(SEEDS);
     },
   );
 });

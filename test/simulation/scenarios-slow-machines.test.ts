@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import { DELAY_MEMORY_MS } from "../../src/raft/adaptive-timeout.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";
 import { connectProposer } from "../support/etcd/raw-appends.ts";
-import { acquiredLease } from "../support/client/acquired-lease.ts";
 import { diskWithSyncsOf, SLOW_CONDITIONS } from "../support/simulator/nemesis/slowness.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
@@ -116,8 +115,6 @@ describe("a slow cluster", () => {
 });
 
 describe("a client of a cluster with slow disks", () => {
-  const HOLDER = { holderId: "a1".repeat(16), userHost: "ana@lab-07", ttlMs: 60_000 };
-
   /** Connects a client with the default timeouts and administrative permission. */
   async function setUp() {
     const fixture = await ScenarioFixture.bootstrapped();
@@ -130,40 +127,12 @@ describe("a client of a cluster with slow disks", () => {
     return { fixture, client, wait, slowDown };
   }
 
-  it.each([300, 2_000])("deletes a consumer with syncs of %i ms", async (syncMs) => {
-    const { client, wait, slowDown } = await setUp();
-    const { token } = acquiredLease(await wait(client.acquire("mailer", "consumer", HOLDER)));
-    await wait(client.release("mailer", token));
-    slowDown(syncMs);
-    await wait(client.deleteLease("mailer", "consumer"));
-    expect(await wait(client.leases())).toEqual([]);
-  });
-
   it("deletes the store with syncs of 2 s", async () => {
     const { client, wait, slowDown } = await setUp();
     await wait(connectProposer(client));
     slowDown(2_000);
     await wait(client.deleteStore());
     expect(await wait(client.stateMachines())).toEqual([]);
-  });
-
-  it("reports an unknown outcome if its acquisition commits after the timeout", async () => {
-    const { fixture, client, wait, slowDown } = await setUp();
-    slowDown(2_500);
-    const error = await wait(client.acquire("job", "once", HOLDER).catch((each: unknown) => each));
-    expect(error).toMatchObject({ code: "OUTCOME_UNKNOWN" });
-    await runForMs(fixture, 6_000);
-    expect(await wait(client.leases())).toMatchObject([{ holder: { id: HOLDER.holderId } }]);
-  });
-
-  it("gets a lock whose acquisition takes longer to commit than its TTL", async () => {
-    const { fixture, client, wait, slowDown } = await setUp();
-    slowDown(3_000);
-    client.send("delays the acquisition by one sync").catch(() => {});
-    await runForMs(fixture, 100);
-    const options = { ...HOLDER, ttlMs: 5_000, timeoutMs: 20_000 };
-    const { token, ttlMs } = acquiredLease(await wait(client.acquire("vip", "lock", options)));
-    expect(await wait(client.renew("vip", token, { ttlMs }))).toBe(true);
   });
 });
 

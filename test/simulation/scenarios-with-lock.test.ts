@@ -3,13 +3,18 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { isRaftError } from "../../src/client/errors.ts";
+import { toEntry } from "../../src/client/kv/conversions.ts";
 import type { LockCallback, WithLockOptions } from "../../src/client/with-lock.ts";
+import { type LockInfo, describeLocks } from "../../src/client/lock-keys.ts";
 import { sleep } from "../../src/os/clock.ts";
-import type { Lease } from "../../src/protocol/leases.ts";
+import { SIZE_LIMITS } from "../../src/protocol/kv/limits.ts";
 import type { SimClient } from "../../src/sim/client.ts";
 import { between, pick } from "../../src/sim/random-streams.ts";
 import { unauthenticatedKey } from "../../src/transport/key.ts";
+import { rangeRequest, succeeded } from "../support/etcd/store-fixture.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
+import { StoreLog } from "../support/simulator/store-log.ts";
+import { runStoreServices } from "../support/simulator/store-services.ts";
 
 const TTL_MS = 5_000;
 
@@ -31,19 +36,27 @@ interface ObservedCall {
 }
 
 let fixture: ScenarioFixture;
+let services: ReturnType<typeof runStoreServices>;
+let log: StoreLog;
 let ana: User;
 let ben: User;
 
 beforeEach(async () => {
-  fixture = await ScenarioFixture.bootstrapped();
+  await startCluster();
   ana = await connect("ana@lab-07");
   ben = await connect("ben@lab-08");
 });
 
+async function startCluster(plan: { readonly seed?: number } = {}): Promise<void> {
+  fixture = await ScenarioFixture.bootstrapped({ ...plan, store: true });
+  log = new StoreLog(SIZE_LIMITS);
+  services = runStoreServices(fixture.cluster);
+}
+
 async function connect(userHost: string): Promise<User> {
   const simClient = fixture.cluster.addClient({ userHost });
   const client = await fixture.waitFor("a client", simClient.connect());
-  await fixture.waitFor("the leader", client.leases());
+  await fixture.waitFor("the store", client.kv.put("user", userHost));
   return { client, simClient };
 }
 
@@ -97,9 +110,12 @@ function isolate({ simClient }: User): void {
   fixture.cluster.partition([simClient], [...fixture.cluster.machines.values()]);
 }
 
-/** Returns the lock "vip" as the leader's log has it, or undefined if the lock is free. */
-function currentLease(): Lease | undefined {
-  return fixture.replica(fixture.leader()!.id).log.state.leases.get("vip");
+/** Returns the lock "vip" as the committed store has it, or undefined if the lock is free. */
+function currentLock(): LockInfo | undefined {
+  const { kvs } = succeeded(
+    log.advanceTo(fixture.observations.committed.tip).store.range(rangeRequest("locks/", "locks0")),
+  );
+  return describeLocks(kvs.map(toEntry))[0];
 }
 
 describe("withLock on a healthy cluster", () => {
@@ -107,14 +123,13 @@ describe("withLock on a healthy cluster", () => {
     const call = await hold(ana);
     await runFor(4 * TTL_MS);
     const { token, signal } = call.started!;
-    expect(currentLease()).toMatchObject({
+    expect(currentLock()).toMatchObject({
       token,
-      ttlMs: TTL_MS,
-      holder: { userHost: "ana@lab-07" },
+      holder: "ana@lab-07",
     });
     call.finish();
     expect(await ended(call)).toMatchObject({ value: "done" });
-    expect(currentLease()).toBeUndefined();
+    expect(currentLock()).toBeUndefined();
     await runFor(TTL_MS);
     expect(signal.aborted).toBe(false);
   });
@@ -130,10 +145,10 @@ describe("withLock on a healthy cluster", () => {
   ])("releases the lock and passes on the error if the callback %s", async (_, fail) => {
     const error = new Error("failed");
     expect((await ended(lock(ana, {}, () => fail(error)))).error).toBe(error);
-    expect(currentLease()).toBeUndefined();
+    expect(currentLock()).toBeUndefined();
   });
 
-  it("runs concurrent calls of one client one at a time, with increasing tokens", async () => {
+  it("runs concurrent calls of one client one at a time, in order of arrival", async () => {
     const events: number[] = [];
     const calls = Array.from({ length: 20 }, () =>
       lock(ana, {}, async (_, token) => {
@@ -145,6 +160,7 @@ describe("withLock on a healthy cluster", () => {
     for (const call of calls) expect(await ended(call)).not.toHaveProperty("error");
     expect(new Set(events).size).toBe(20);
     expect(events).toEqual(events.toSorted((a, b) => a - b));
+    expect(calls.map((call) => call.started!.token)).toEqual([...new Set(events)]);
   });
 
   it("does not let a nested call for the same name enter", async () => {
@@ -152,18 +168,12 @@ describe("withLock on a healthy cluster", () => {
     expect((await ended(call)).error).toMatchObject({ code: "LOCK_BUSY" });
   });
 
-  it("provides a token that `send` accepts only until the callback has ended", async () => {
-    const send = (token: number) => ana.client.send("fenced", { lock: { name: "vip", token } });
-    const call = lock(ana, {}, (_, token) => send(token));
-    expect((await ended(call)).value).toMatchObject({ count: 1 });
-    const late = fixture.waitFor("a late append", send(call.started!.token));
+  it("provides a token that the store accepts only until the callback has ended", async () => {
+    const put = (token: number) => ana.client.kv.put("a", "b", { lock: { name: "vip", token } });
+    const call = lock(ana, {}, (_, token) => put(token));
+    expect((await ended(call)).value).toMatchObject({ revision: expect.any(Number) });
+    const late = fixture.waitFor("a late write", put(call.started!.token));
     await expect(late).rejects.toMatchObject({ code: "LEASE_LOST" });
-  });
-
-  it("fails immediately if the name belongs to a consumer", async () => {
-    const holder = { holderId: "b2".repeat(16), userHost: "ben@lab-08", ttlMs: TTL_MS };
-    await fixture.waitFor("a consumer", ben.client.acquire("vip", "consumer", holder));
-    expect((await ended(lock(ana))).error).toMatchObject({ code: "LEASE_KIND_MISMATCH" });
   });
 
   it("forwards the caller's abort to the callback, and holds the lock until it ends", async () => {
@@ -172,7 +182,7 @@ describe("withLock on a healthy cluster", () => {
     controller.abort("shutting down");
     expect(call.started!.signal.reason).toBe("shutting down");
     await runFor(2 * TTL_MS);
-    expect(currentLease()?.token).toBe(call.started!.token);
+    expect(currentLock()?.token).toBe(call.started!.token);
     call.finish();
     expect(await ended(call)).toMatchObject({ value: "done" });
   });
@@ -196,21 +206,22 @@ describe("withLock while it waits for the lock", () => {
     expect(error).toMatchObject({
       code: "LOCK_BUSY",
       isRetryable: true,
-      summary: expect.stringMatching(/^lock "vip" is held by ana@lab-07 \(since \d\d:\d\d\)$/),
-      details: { lease: { holder: { userHost: "ana@lab-07" } } },
+      summary: expect.stringMatching(/^lock "vip" is held by ana@lab-07 \(fencing token \d+\)$/),
+      details: { lock: { holder: "ana@lab-07" } },
     });
     expect(atMs - calledMs).toBeGreaterThanOrEqual(waitMs);
     expect(atMs - calledMs).toBeLessThan(waitMs + 150);
   });
 
-  it("rejects with the signal's reason if the caller aborts", async () => {
+  it("leaves the queue and rejects with the signal's reason if the caller aborts", async () => {
     await hold(ana);
     const controller = new AbortController();
     const call = lock(ben, { signal: controller.signal });
     await runFor(1_500);
     controller.abort("enough");
-    await flush();
+    await ended(call);
     expect(call).toMatchObject({ started: null, ended: { error: "enough" } });
+    expect(currentLock()).toMatchObject({ waiting: 0 });
     expect((await ended(lock(ben, { signal: controller.signal }))).error).toBe("enough");
   });
 
@@ -242,35 +253,35 @@ describe("withLock while it waits for the lock", () => {
   it("releases a lock that is granted just after the caller has aborted", async () => {
     const controller = new AbortController();
     const call = lock(ana, { signal: controller.signal });
-    await fixture.runUntil("the acquisition is in the log", () => currentLease() !== undefined);
+    await fixture.runUntil("the acquisition is in the store", () => currentLock() !== undefined);
     controller.abort("enough");
     expect((await ended(call)).error).toBe("enough");
-    expect([call.started, currentLease()]).toEqual([null, undefined]);
+    expect([call.started, currentLock()]).toEqual([null, undefined]);
   });
 
   it("releases the lock if the caller aborts while the outcome of the acquisition is unknown", async () => {
     const controller = new AbortController();
     const call = lock(ana, { signal: controller.signal });
-    await fixture.runUntil("the acquisition is in the log", () => currentLease() !== undefined);
+    await fixture.runUntil("the acquisition is in the store", () => currentLock() !== undefined);
     isolate(ana);
     await runFor(2_500);
     fixture.cluster.network.healAll();
-    expect(currentLease()).toBeDefined();
+    expect(currentLock()).toBeDefined();
     controller.abort("enough");
     expect((await ended(call)).error).toBe("enough");
-    expect([call.started, currentLease()]).toEqual([null, undefined]);
+    expect([call.started, currentLock()]).toEqual([null, undefined]);
   });
 
   it("reports an acquisition with an unknown outcome as retryable", async () => {
     const call = lock(ana, { waitMs: 0 });
-    await fixture.runUntil("the acquisition is in the log", () => currentLease() !== undefined);
+    await fixture.runUntil("the acquisition is in the store", () => currentLock() !== undefined);
     isolate(ana);
     expect((await ended(call)).error).toMatchObject({ code: "NO_RESPONSE", isRetryable: true });
   });
 
   it("does not start the callback on a delayed response if the lock has since expired", async () => {
     const first = lock(ana);
-    await fixture.runUntil("the acquisition is in the log", () => currentLease() !== undefined);
+    await fixture.runUntil("the acquisition is in the store", () => currentLock() !== undefined);
     ana.simClient.process.pause();
     const second = await hold(ben);
     ana.simClient.process.resume("sockets first");
@@ -283,11 +294,12 @@ describe("withLock while it waits for the lock", () => {
 
 describe("withLock when the first renewal is confirmed late", () => {
   it("does not start the callback, because the lock may have expired since", async () => {
-    const renew = ana.client.renew.bind(ana.client);
-    vi.spyOn(ana.client, "renew").mockImplementationOnce(async (...args) => {
-      const isHeld = await renew(...args);
+    const renew = ana.client.kv.renewLease.bind(ana.client.kv);
+    vi.spyOn(ana.client.kv, "renewLease").mockImplementationOnce(async (...args) => {
+      const lease = await renew(...args);
+      isolate(ana);
       await ana.simClient.sleep(2 * TTL_MS);
-      return isHeld;
+      return lease;
     });
     const first = lock(ana);
     await runFor(100);
@@ -297,15 +309,15 @@ describe("withLock when the first renewal is confirmed late", () => {
   });
 
   it("gives up once waitMs has passed, and releases the lock", async () => {
-    const renew = ana.client.renew.bind(ana.client);
-    vi.spyOn(ana.client, "renew").mockImplementation(async (...args) => {
-      const isHeld = await renew(...args);
+    const renew = ana.client.kv.renewLease.bind(ana.client.kv);
+    vi.spyOn(ana.client.kv, "renewLease").mockImplementation(async (...args) => {
+      const lease = await renew(...args);
       await ana.simClient.sleep(0.6 * TTL_MS);
-      return isHeld;
+      return lease;
     });
     const call = lock(ana, { waitMs: 0 });
     expect((await ended(call)).error).toMatchObject({ code: "NO_RESPONSE", isRetryable: true });
-    expect([call.started, currentLease()]).toEqual([null, undefined]);
+    expect([call.started, currentLock()]).toEqual([null, undefined]);
   });
 });
 
@@ -340,7 +352,7 @@ describe("withLock when the holder is in trouble", () => {
     expect(first.ended).toBeNull();
     first.finish();
     expect((await ended(first)).error).toBe(first.started!.signal.reason);
-    expect(currentLease()?.token).toBe(second.started!.token);
+    expect(currentLock()?.token).toBe(second.started!.token);
   });
 
   it("reports the callback's error as the cause if the lock was lost", async () => {
@@ -354,10 +366,10 @@ describe("withLock when the holder is in trouble", () => {
     expect((await ended(call)).error).toMatchObject({ code: "LEASE_LOST", cause });
   });
 
-  it("aborts the signal at the next renewal if another client has released the lock", async () => {
+  it("aborts the signal if another client has deleted the key", async () => {
     const call = await hold(ana);
-    await fixture.waitFor("a release", ben.client.release("vip", call.started!.token));
-    await runFor(TTL_MS / 10 + 50);
+    await fixture.waitFor("a deletion", ben.client.kv.delete(currentLock()!.key));
+    await runFor(50);
     expect(call.started!.signal.reason).toMatchObject({ code: "LEASE_LOST" });
   });
 
@@ -369,7 +381,7 @@ describe("withLock when the holder is in trouble", () => {
     await flush();
     ana.simClient.process.resume();
     expect((await ended(call)).error).toMatchObject({ code: "LEASE_LOST" });
-    expect(currentLease()).toBeUndefined();
+    expect(currentLock()).toBeUndefined();
   });
 
   it.each<[string, (signal: AbortSignal) => void]>([
@@ -423,7 +435,7 @@ describe("withLock under random faults", () => {
   it.each([1, 2, 3])(
     "starts a callback only after all others were told to stop (seed %d)",
     async (seed) => {
-      fixture = await ScenarioFixture.bootstrapped({ seed });
+      await startCluster({ seed });
       const { cluster } = fixture;
       const random = cluster.randomStream("withLock");
       const users = [await connect("ana"), await connect("ben"), await connect("cleo")];
@@ -459,11 +471,14 @@ describe("withLock under random faults", () => {
       for (let round = 0; round < 24; round++) {
         const holder = [...running.values()].at(-1) ?? pick(random, users);
         const leader = fixture.leader() ?? fixture.machine(1);
+        const service = services.get(leader);
         const faults = [
           () => isolate(holder),
           () => holder.simClient.process.pause(),
           () => leader.kill(),
           () => leader.process?.pause(),
+          () => service?.kill(),
+          () => service?.program.process.pause(),
           () => cluster.partition([leader, holder.simClient], cluster.others(leader)),
         ];
         pick(random, faults)();
@@ -471,6 +486,7 @@ describe("withLock under random faults", () => {
         cluster.network.healAll();
         holder.simClient.process.resume(pick(random, ["arrival order", "sockets first"] as const));
         leader.process?.resume();
+        service?.program.process.resume();
         leader.start();
         await runFor(between(random, 500, TTL_MS));
       }

@@ -175,7 +175,7 @@ describe("backup and restore of a trimmed log", () => {
     expect(OfflineLog.open(restoreFrom(disk))?.firstIndex).toBe(3);
     const copied = new FakeDisk();
     const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
-    writer.add(OfflineLog.open(disk, undefined, LIMITS)!.read(3, 0), [], 3);
+    writer.add(OfflineLog.open(disk, undefined, LIMITS)!.read(3, 0), true, 3);
     writer.close();
     expect([writer.firstIndex, OfflineLog.open(copied)?.firstIndex]).toEqual([3, 3]);
     expect(BackupWriter.open(copied, BOOTSTRAP_RECORD)).toHaveProperty("firstIndex", 3);

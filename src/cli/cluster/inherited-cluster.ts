@@ -6,9 +6,12 @@
  * another cluster.
  */
 
+import { parseInteger } from "../../base/parse.ts";
 import type { ClusterId } from "../../base/types.ts";
+import type { HeldLock } from "../../client/lock-keys.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { parseClusterId } from "../../lookup/variables.ts";
+import { UsageError } from "../exit-codes.ts";
 
 type Environment = HostEnvironment["environment"];
 
@@ -37,4 +40,19 @@ export function clusterVariables(
 export function inheritedLock(name: string, environment: Environment): string | null {
   const cluster = parseClusterId(environment)?.name ?? environment["RAFT_CLUSTER"];
   return cluster === name ? environment["RAFT_LOCK"] || null : null;
+}
+
+/**
+ * Returns the lock of {@link inheritedLock} with its fencing token, or undefined if there is none.
+ *
+ * @throws {UsageError} If RAFT_LOCK_TOKEN is malformed.
+ */
+export function inheritedFence(cluster: string, environment: Environment): HeldLock | undefined {
+  const name = inheritedLock(cluster, environment);
+  if (name === null) return undefined;
+  const { RAFT_LOCK_TOKEN: text = "" } = environment;
+  const token = parseInteger(text, "a fencing token", 1, Number.MAX_SAFE_INTEGER);
+  if (!token.ok)
+    throw new UsageError(`invalid value "${text}" in RAFT_LOCK_TOKEN: ${token.rule}`, false);
+  return { name, token: token.value };
 }

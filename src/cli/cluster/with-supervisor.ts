@@ -1,13 +1,12 @@
 /** Connects `raft lock` to the supervisor and to a client. */
 
+import { isLockName, LOCK_NAME_RULE } from "../../client/lock-keys.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { OFF } from "../../lookup/variables.ts";
-import { userAtHost } from "../../os/host.ts";
 import { sinceBootMs } from "../../os/posix/boot-clock.ts";
 import { ExecutableLookupError } from "../../os/posix/launch.ts";
 import { createDuplicateDetector } from "../../os/launcher-signals.ts";
 import { libcProblem } from "../../os/posix/libc.ts";
-import { isLeaseName, LEASE_NAME_RULE } from "../../protocol/leases.ts";
 import { CommandRunner, type Program } from "../../supervisor/command-runner.ts";
 import { Supervisor } from "../../supervisor/supervisor.ts";
 import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";
@@ -66,10 +65,8 @@ export async function withSupervisor(
       ...(peers !== null && { RAFT_PEERS: peers }),
     });
     const supervisor = new Supervisor({
-      client,
+      createContender: (name, ttlMs) => client.lockContender(name, ttlMs, sinceBootMs),
       clock,
-      sinceBootMs,
-      userHost: userAtHost(),
       startCommand: (options) =>
         runner.start({ ...options, environment: { ...environment(), ...options.environment } }),
       catchSignals(handler) {
@@ -102,7 +99,7 @@ function checkProgram(
     throw new UsageError(
       `missing the command to run\n${advice('Add it after "--":', `${executable} ${argv[0]} ${shellQuote(name)} -- COMMAND`)}`,
     );
-  if (!isLeaseName(name)) throw new UsageError(LEASE_NAME_RULE);
+  if (!isLockName(name)) throw new UsageError(`the name of a lock must have ${LOCK_NAME_RULE}`);
   if (machine.platform === "win32")
     throw new CommandError(
       `"${argv[0]}" is not supported on Windows\nOn Windows, raft has no reliable way to supervise and stop the command.`,

@@ -4,6 +4,7 @@ import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
+import { inheritedFence } from "../cluster/inherited-cluster.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { clearStore } from "../kv/clear.ts";
@@ -21,10 +22,8 @@ const DASH_ADVICE =
 const IMPORT_TIMEOUT_MS = 15_000;
 
 const ACTIONS = {
-  put: putKey,
   get: getKeys,
   list: getKeys,
-  delete: deleteKeys,
   watch: watchKeys,
   defrag: defragment,
 };
@@ -39,6 +38,7 @@ export const kvCommand: RaftCommand = {
     "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped.",
     "With --offline, get and list read a backup or a stopped node, whose log may end with uncommitted writes. They load the whole store into memory. --revision then also reaches compacted revisions, as far back as the files go. If the key has been deleted, the error names the revision and the time of the deletion.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
+    "Under `raft lock`, put and delete take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
@@ -152,6 +152,11 @@ export const kvCommand: RaftCommand = {
         try {
           if (action === "clear") return await clearStore(request, opened, context);
           if (action === "quota") return await showOrSetQuota(request, opened, context);
+          if (action === "put" || action === "delete") {
+            const lock = inheritedFence(opened.cluster, context.machine.environment);
+            const write = action === "put" ? putKey : deleteKeys;
+            return await write(request, opened.client.kv, context, lock);
+          }
           return await ACTIONS[action](request, opened.client.kv, context, opened.timeoutMs);
         } catch (error) {
           throw explainKvError(error, request, opened);

@@ -2,9 +2,8 @@
 
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
-import { holderJson } from "../../client/json.ts";
-import { formatDuration } from "../../diagnostics/durations.ts";
-import type { Lease } from "../../protocol/leases.ts";
+import { printableJson } from "../../base/text.ts";
+import type { LockInfo } from "../../client/lock-keys.ts";
 import { runWithLock } from "../../supervisor/lock.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -14,18 +13,22 @@ import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, EXIT } from "../exit-codes.ts";
 import { type Column, left, formatTable, right } from "../output/table.ts";
 
-const LEASES_JSON_HELP: JsonHelp = {
-  shape:
-    "{leases: [{name, holder: {process, userHost}, ttlMs, token, sinceMs, lastContactMs, waiting}]}",
+const LOCKS_JSON_HELP: JsonHelp = {
+  shape: "{locks: [{name, holder, token, key, waiting}]}",
   fields: [
-    ["leases", "One object per lock"],
-    ["holder", "Random ID and user@host of the process that holds the lock"],
+    ["holder", 'user@host of the process that holds the lock, or "an etcd client"'],
     ["token", "Fencing token of the holder"],
-    ["sinceMs", "Time at which the lock was acquired, as Unix time in milliseconds"],
-    ["lastContactMs", "Time since the leader last heard from the holder"],
-    ["waiting", "Number of clients that are waiting for the lease"],
+    ["key", "Key of the holder in the store"],
+    ["waiting", "Number of clients that are waiting for the lock"],
   ],
 };
+
+const COLUMNS: readonly Column<LockInfo>[] = [
+  left("NAME", ({ name }) => name),
+  left("HOLDER", ({ holder }) => holder),
+  right("TOKEN", ({ token }) => String(token)),
+  right("WAITING", ({ waiting }) => String(waiting)),
+];
 
 const REQUEST_TIMEOUT_FLAG = customFlag(
   "timeout",
@@ -36,7 +39,8 @@ const REQUEST_TIMEOUT_FLAG = customFlag(
 export const lockCommand: RaftCommand = {
   name: "lock",
   notes: [
-    "Of all machines that use the same NAME, one runs COMMAND and the others wait. If raft cannot renew the lock, it terminates COMMAND.",
+    "Of all machines that use the same NAME, one runs COMMAND and the others wait in order of arrival. If raft cannot renew the lock, it terminates COMMAND.",
+    "The lock consists of the keys under locks/NAME/ in the key-value store, so NAME cannot contain a slash. In COMMAND, `raft kv put` and `raft kv delete` take effect only while the lock is held.",
     "The exit code is that of COMMAND, 128 + N after signal N, or 125 if the lock was lost. See `raft help locks run-a-service-on-one-machine-at-a-time`.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
@@ -48,7 +52,7 @@ export const lockCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: REQUEST_TIMEOUT_FLAG,
   },
-  json: LEASES_JSON_HELP,
+  json: LOCKS_JSON_HELP,
   examples: [
     ["lock api --restart -- python3 service.py", "Run a service on only one machine at a time"],
     ["lock", "List the locks and their holders"],
@@ -87,36 +91,13 @@ function rethrowWithReservedCode(error: unknown): never {
   throw new CommandError(error.message, EXIT.lockFailed, error.details);
 }
 
-/** Converts a lease to its `--json` representation. */
-function leaseJson(lease: Lease): object {
-  const { name, holder, ttlMs, token, sinceMs, live } = lease;
-  return {
-    name,
-    holder: holder === null ? null : holderJson(holder),
-    ttlMs,
-    token,
-    sinceMs,
-    lastContactMs: live?.lastContactMs ?? null,
-    waiting: live?.waiting ?? null,
-  };
-}
-
 function listLocks(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
-  const { terminal, clock } = context;
+  const { terminal } = context;
   return withClient(args, context, async ({ client }) => {
-    const leases = await client.leases("lock");
-    const columns: readonly Column<Lease>[] = [
-      left("NAME", ({ name }) => name),
-      left("HOLDER", ({ holder }) => holder?.userHost ?? "-"),
-      right("HELD FOR", ({ sinceMs }) => formatDuration(clock.wallMs() - sinceMs, "short")),
-      right("TOKEN", ({ token }) => String(token)),
-      right("LAST CONTACT", ({ live }) => formatDuration(live?.lastContactMs ?? 0, "compact")),
-      right("WAITING", ({ live }) => String(live?.waiting ?? 0)),
-    ];
-    if (args.isEnabled("json"))
-      await terminal.writeOutput(`${JSON.stringify({ leases: leases.map(leaseJson) })}\n`);
-    else if (leases.length === 0) terminal.printMessage("No locks are held.");
-    else await terminal.writeOutput(`${formatTable(columns, leases)}\n`);
+    const locks = await client.locks();
+    if (args.isEnabled("json")) await terminal.writeOutput(`${printableJson({ locks })}\n`);
+    else if (locks.length === 0) terminal.printMessage("No locks are held.");
+    else await terminal.writeOutput(`${formatTable(COLUMNS, locks)}\n`);
     return 0;
   });
 }

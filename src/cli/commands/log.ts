@@ -43,7 +43,7 @@ export const logCommand: RaftCommand = {
       ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
       [
         "kind",
-        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, revocation, copy, cleaning, checkpoint, acquire, release, done and offset. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, revocation, copy and cleaning. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
       ],
       ["members", "For the kind configuration: the members of the cluster"],
       ["firstEntry", "For the kind trim: the first index that is kept"],
@@ -54,10 +54,6 @@ export const logCommand: RaftCommand = {
       [
         "revocation",
         "For the kind revocation: the certificate, or the index of the revocation that is undone",
-      ],
-      [
-        "change",
-        "For the kinds acquire, release, done and offset: the change to a lock, run-once job or consumer",
       ],
       [
         "stateMachine",

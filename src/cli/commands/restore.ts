@@ -79,7 +79,7 @@ export const restoreCommand: RaftCommand = {
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, and a program that records its progress in the store resumes from an older point. The request IDs in backup files that you have deleted are lost too.",
     "The key-value store and all state machines return to their state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
     "The revoked certificates are those at the end of DIR, also with --to. A certificate that was revoked after that works again, until you repeat `raft key revoke`.",
-    "To let old locks expire, the new cluster grants a lock only after its TTL has passed. Two programs could still hold the same lock if the original cluster is running, or if the old holder used a longer --ttl. In those cases, stop the old holder first.",
+    "To let old locks expire, `raft lock` and `withLock` wait until the new cluster is one TTL old. Two programs could still hold the same lock if the original cluster is running, if the old holder used a longer --ttl, or if the new holder is an etcd client. In those cases, stop the old holder first.",
     "Indexes, fencing tokens and revisions jump to numbers that come from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },

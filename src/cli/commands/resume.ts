@@ -32,7 +32,7 @@ const RISKS = [
   "Resume only if you are sure that the restored or recovered cluster will never run again. This command cannot tell whether that cluster was deleted or is only stopped or unreachable.",
   "If you resume the original cluster and the restored or recovered cluster later runs again, both clusters will accept writes and grant the same locks to different clients (split brain). Their logs cannot be merged.",
   "The original cluster continues from its own last entry. It does not get the entries that were appended to the restored or recovered cluster that had replaced it.",
-  "After you resume, locks get lower fencing tokens than the restored or recovered cluster issued, because tokens are log indexes. A resource that has seen one of the higher tokens will reject the new lock holders until you reset the highest token that it has stored.",
+  "After you resume, locks get lower fencing tokens than the restored or recovered cluster issued, because tokens are revisions of the store. A resource that has seen one of the higher tokens will reject the new lock holders until you reset the highest token that it has stored.",
 ];
 
 /** The declaration of `raft resume`. */

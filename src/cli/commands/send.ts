@@ -4,8 +4,7 @@
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { parseInteger } from "../../base/parse.ts";
-import { RaftError, isRaftError } from "../../client/errors.ts";
+import { RaftError } from "../../client/errors.ts";
 import { type SendOptions } from "../../client/options.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { AppendResult } from "../../client/types.ts";
@@ -13,7 +12,6 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
-import { inheritedLock } from "../cluster/inherited-cluster.ts";
 import { type SenderClient, StdinSender } from "../cluster/stdin-sender.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -86,39 +84,16 @@ export const sendCommand: RaftCommand = {
       args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
     args.throwIfInvalid();
     const entries = file === null ? positionals : readEntryFile(file, context.machine);
-    const append = (commandClient: CommandClient): Promise<ExitCode> => {
-      const bound = bindToLock(commandClient, context.machine);
-      return readsStdin
-        ? new StdinSender(bound, args, context, requestId).run()
-        : sendEntries(bound, entries, { ifLast, requestId }, args, context);
-    };
+    const append = (client: CommandClient): Promise<ExitCode> =>
+      readsStdin
+        ? new StdinSender(client, args, context, requestId).run()
+        : sendEntries(client, entries, { ifLast, requestId }, args, context);
     return withClient(args, context, append, {
       defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS,
       reportsLongWait: !readsStdin,
     });
   },
 };
-
-/**
- * Returns a client whose appends succeed only while a lock is held, if this command runs inside
- * `raft lock`. A lock of a different cluster is ignored.
- */
-function bindToLock(commandClient: CommandClient, { environment }: HostEnvironment): SenderClient {
-  const name = inheritedLock(commandClient.cluster, environment);
-  if (name === null) return commandClient;
-  const { RAFT_LOCK_TOKEN: text = "" } = environment;
-  const token = parseInteger(text, "a fencing token", 1, Number.MAX_SAFE_INTEGER);
-  if (!token.ok)
-    throw new UsageError(`invalid value "${text}" in RAFT_LOCK_TOKEN: ${token.rule}`, false);
-  const lock = { name, token: token.value };
-  const send: SenderClient["client"]["send"] = (entries, options) =>
-    commandClient.client.send(entries, { ...options, lock }).catch((error: unknown) => {
-      if (!isRaftError(error, "LEASE_LOST")) throw error;
-      const explanation = `This command was started under lock "${name}" by 'raft lock', so it can append only while that lock is held.`;
-      throw new RaftError(error.code, `${error.summary}\n${explanation}`, { advice: error.advice });
-    });
-  return { ...commandClient, client: { send } };
-}
 
 /** Returns one message for each problem with the entries on the command line. */
 function findEntryProblems(entries: readonly string[], executable: string): readonly string[] {

@@ -73,6 +73,8 @@ function formatRemedy(
         "A backup may still hold that revision. To read it there, add --offline DIR.",
       advice("To read at the current revision:", read),
     );
+  if (code === "LEASE_LOST")
+    return "Nothing was changed. This command was started by 'raft lock', so it can write only while that lock is held.";
   if (code === "STORE_FULL")
     return advice(
       `Nothing was changed. Reads and deletions still work. To list the keys, delete one, or raise the quota${suggestions.adminPlace}:`,

@@ -2,6 +2,7 @@
 
 import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
+import type { HeldLock } from "../../client/lock-keys.ts";
 import { advice, formatCount } from "../../diagnostics/format.ts";
 import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
 import type { CommandContext } from "../command.ts";
@@ -14,16 +15,17 @@ import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 /** The prefixes that an unset shell variable produces, and that usually select every key. */
 const DANGEROUS_PREFIXES = ["", "/"];
 
-/** Stores a value, if the request's condition holds. */
+/** Stores a value, if the request's condition holds and `lock` is held. */
 export async function putKey(
   request: KvRequest,
   kv: KvClient,
   context: CommandContext,
+  lock: HeldLock | undefined,
 ): Promise<ExitCode> {
   const { key, condition, ttlSeconds } = request;
   const value = request.value ?? (await readInput(context));
   const ttlMs = ttlSeconds === null ? undefined : ttlSeconds * 1_000;
-  const options = { ...condition, ttlMs, signal: context.signal };
+  const options = { ...condition, ttlMs, lock, signal: context.signal };
   const { revision, lease = null } = await kv.put(key, value, options);
   const expiry = ttlSeconds === null ? "" : ` It expires in ${ttlSeconds} s.`;
   const text = `Stored ${quoted(key)} at revision ${revision}.${expiry}`;
@@ -79,11 +81,12 @@ export async function printValue(
   return EXIT.success;
 }
 
-/** Deletes a key if the request's condition holds, or deletes all keys with a prefix. */
+/** Deletes a key if the request's condition holds, or all keys with a prefix, under `lock`. */
 export async function deleteKeys(
   request: KvRequest,
   kv: KvClient,
   context: CommandContext,
+  lock: HeldLock | undefined,
 ): Promise<ExitCode> {
   const { key, isPrefix, isConfirmed, condition } = request;
   if (isPrefix && !isConfirmed && DANGEROUS_PREFIXES.includes(key)) {
@@ -95,7 +98,7 @@ export async function deleteKeys(
     if (!(await confirmAction("Continue?", "Nothing was changed.", context)))
       return EXIT.notApplied;
   }
-  const options = { ...condition, signal: context.signal };
+  const options = { ...condition, lock, signal: context.signal };
   const { revision, deleted } = await kv.delete(selectorOf(request), options);
   if (deleted === 0 && !isPrefix) throw keyNotFoundError(request);
   const subject = isPrefix ? formatCount(deleted, "key") : quoted(key);

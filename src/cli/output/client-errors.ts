@@ -21,7 +21,6 @@ const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
     "Nothing was changed, and this client will not switch to the new cluster. To use the new cluster, check what its log contains, then restart this command or program.",
   CORRUPT_RESPONSE:
     "Nothing was changed. It is safe to retry, but if the error persists, stop one node at a time and check its data with 'raft verify'.",
-  JOB_FINISHED: "To run the command again, give the job a different name (KEY).",
 };
 
 /** Formats what failed, the commands that can fix the cause, and whether a retry is safe. */

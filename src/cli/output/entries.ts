@@ -9,7 +9,6 @@ import { formatCount, formatEntryCount, formatRetentionPolicy } from "../../diag
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { formatCommand } from "../../protocol/command-text/command.ts";
 import { formatToVersion } from "../../protocol/format.ts";
-import type { LeaseChange } from "../../protocol/leases.ts";
 import { PREFIX_BYTES, readPrefix, RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { formatRevocationChange } from "./revocations.ts";
 
@@ -85,12 +84,6 @@ function formatEntryBody(entry: LogEntry, name: string | null): string {
       return `(cleaning: internal entries before index ${entry.cleanedBefore} are deleted)`;
     case "retention":
       return `(retention policy: ${formatRetentionPolicy(entry.retention ?? { bytes: null, ageMs: null })})`;
-    case "acquire":
-    case "release":
-    case "done":
-    case "offset":
-    case "checkpoint":
-      return `(${entry.change === undefined ? "lease change" : formatLeaseChange(entry.change)})`;
     case "format":
       return `(log format: later entries require raft ${formatToVersion(entry.format ?? 0)} or newer)`;
     case "backup":
@@ -149,27 +142,4 @@ function formatStateMachinePayload({ kind, bytes }: LogEntry, name: string | nul
 function formatStateMachine(id: number, name: string | null): string {
   if (name === RESERVED_NAME) return "key-value store";
   return `state machine ${name === null ? id : `"${name}"`}`;
-}
-
-function formatLeaseChange(change: LeaseChange): string {
-  const name = `"${change.name}"`;
-  switch (change.type) {
-    case "acquire": {
-      const { userHost } = change.holder;
-      if (change.kind === "lock") return `lock ${name} acquired by ${userHost}`;
-      return `${change.kind === "once" ? "run-once job" : "consumer"} ${name} started by ${userHost}`;
-    }
-    case "release":
-      return `lease ${name} ${change.deletes ? "deleted" : "released"}, fencing token ${change.token}`;
-    case "done":
-      return change.exit === null
-        ? `run-once job ${name} closed with an unknown outcome`
-        : `run-once job ${name} finished with exit code ${change.exit}`;
-    case "offset":
-      return `consumer ${name} saved offset ${change.offset}`;
-    case "checkpoint":
-      return change.ageMs === 0
-        ? `lease ${name} renewed`
-        : `lease ${name} not renewed for ${formatLatency(change.ageMs)}`;
-  }
 }

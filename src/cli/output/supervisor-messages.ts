@@ -3,11 +3,10 @@
  * all functions, `file` is the name of the user's program.
  */
 
+import { formatHolder, type HeldLock } from "../../client/lock-keys.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { formatHourAndMinute } from "../../os/clock.ts";
 import type { ExecutableLookupError } from "../../os/posix/launch.ts";
-import { formatLease, type Lease } from "../../protocol/leases.ts";
 import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../supervisor/types.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatClientError } from "./client-errors.ts";
@@ -16,23 +15,23 @@ import { formatClientError } from "./client-errors.ts";
 export function formatLeaseEvent(event: LeaseEvent, file: string): string {
   switch (event.type) {
     case "waiting":
-      return `Waiting for ${formatLease(event.lease)}, which ${formatHolder(event.lease)}.`;
+      return `Waiting for ${formatLock(event.lock)}, which is held by ${formatHolder(event.lock)}.`;
     case "lock acquired":
-      return `${formatAcquired(event.lease)} Running the command "${file}".`;
+      return `Acquired ${formatLock(event.lock)} (fencing token ${event.lock.token}). Running the command "${file}".`;
     case "lease expiring":
       return labeled(
         "warning",
-        `stopping the command "${file}", because ${formatLease(event.lease)} could not be renewed for ${formatLatency(event.unrenewedMs)} and may expire\nThe command has been sent SIGTERM, and will be sent SIGKILL if it is still running in ${formatLatency(event.killInMs)}.`,
+        `stopping the command "${file}", because ${formatLock(event.lock)} could not be renewed for ${formatLatency(event.unrenewedMs)} and may expire\nThe command has been sent SIGTERM, and will be sent SIGKILL if it is still running in ${formatLatency(event.killInMs)}.`,
       );
     case "cluster replaced":
       return labeled("warning", formatClientError(event.error));
     case "lock lost":
       return labeled(
         event.isRestartEnabled ? "warning" : "error",
-        `${formatLease(event.lease)} was lost, so the command "${file}" was stopped`,
+        `${formatLock(event.lock)} was lost, so the command "${file}" was stopped`,
       );
     case "reacquiring":
-      return `Waiting to acquire ${formatLease(event.lease)} again.`;
+      return `Waiting to acquire ${formatLock(event.lock)} again.`;
   }
 }
 
@@ -70,7 +69,7 @@ export function reportOutcome(outcome: SupervisorOutcome, file: string): number 
       throw new CommandError(`cannot run ${file}: ${outcome.reason}`, outcome.exitCode as ExitCode);
     case "lock busy":
       throw new CommandError(
-        `cannot acquire ${formatLease(outcome.lease)}, which ${formatHolder(outcome.lease)}`,
+        `cannot acquire ${formatLock(outcome.lock)}, which is held by ${formatHolder(outcome.lock)}`,
         EXIT.lockHeld,
       );
     case "lock lost":
@@ -89,11 +88,6 @@ export function lookupFailure({ file, code }: ExecutableLookupError): CommandErr
   );
 }
 
-function formatAcquired(lease: Lease): string {
-  return `Acquired ${formatLease(lease)} (fencing token ${lease.token}).`;
-}
-
-/** Returns a phrase such as "ana@lab-07 has held since 14:02 (fencing token 4711)". */
-function formatHolder({ holder, sinceMs, token }: Lease): string {
-  return `${holder?.userHost} has held since ${formatHourAndMinute(sinceMs)} (fencing token ${token})`;
+function formatLock({ name }: HeldLock): string {
+  return `lock "${name}"`;
 }

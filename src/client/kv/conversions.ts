@@ -100,6 +100,11 @@ const LEASE_ID = stringWhere(
 );
 /** The rule for the lease of a put. */
 export const LEASE_OPTION = orValue(LEASE_ID, null);
+/** The rule for the lock of a write. */
+export const LOCK = objectWith("an object with the name and the fencing token of a lock", {
+  name: RULES.lockName,
+  token: integerBetween(1),
+});
 const OBJECTS = arrayOf(objectWith("an object", {}));
 const NUMBER = required(integerBetween(0));
 const CONDITION_RULES = {
@@ -269,8 +274,9 @@ export function toTxn(transaction: KvTransaction): TxnRequest {
   throw new RaftError("INVALID_ARGUMENT", summary, { advice });
 }
 
-/** Returns the transaction that runs `write` if `condition` holds, and otherwise reads its key. */
-export function toConditionalTxn(condition: KvCondition, write: RequestOp): TxnRequest {
+/** Returns the transaction that runs `write` unless `condition` fails, and then reads its key. */
+export function toWriteTxn(condition: KvCondition | null, write: RequestOp): TxnRequest {
+  if (condition === null) return { compare: [], success: [write], failure: [] };
   const read = toOperation({ get: { key: condition.key } });
   return { compare: [toCompare(condition)], success: [write], failure: [read] };
 }

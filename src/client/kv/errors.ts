@@ -9,6 +9,7 @@ import type { StoreReply } from "../../protocol/kv/queries.ts";
 import { RaftError, type RaftErrorCode, RETRY_WILL_FAIL, SAFE_TO_RETRY } from "../errors.ts";
 import { isLate } from "../failure-detector.ts";
 import { outcomeUnknownError, timeoutError } from "../failures.ts";
+import type { HeldLock } from "../lock-keys.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { KvEntry } from "./types.ts";
 
@@ -144,6 +145,13 @@ export function leaseNotFoundError(): RaftError {
   const summary = "the lease does not exist: it has expired, was revoked or was never granted";
   const advice = "Nothing was changed. Grant a new lease, and put its keys again.";
   return new RaftError("LEASE_NOT_FOUND", summary, { advice });
+}
+
+/** Returns the error for a write whose fencing token no longer holds its lock. */
+export function lockLostError({ name, token }: HeldLock): RaftError {
+  const summary = `the write was refused, because fencing token ${token} no longer holds lock "${name}"`;
+  const advice = "Nothing was changed. Retrying with that token will not help.";
+  return new RaftError("LEASE_LOST", summary, { advice });
 }
 
 /** Returns the error for a lease that `keepAlive` could not renew in time. */

@@ -29,12 +29,12 @@ import {
   checkCallOptions,
   DATA,
   LEASE_OPTION,
+  LOCK,
   QUOTA_QUERY,
   resultWithoutStore,
   REVISION_QUERY,
   toCommand,
   toCondition,
-  toConditionalTxn,
   toEntry,
   toEvent,
   toKeyRange,
@@ -46,6 +46,7 @@ import {
   toRangeQuery,
   toTransactionResult,
   toTxn,
+  toWriteTxn,
 } from "./conversions.ts";
 import {
   conditionFailedError,
@@ -56,6 +57,7 @@ import {
   leaseNotFoundError,
   quotaTooSmallError,
 } from "./errors.ts";
+import { fence, unfence } from "./fencing.ts";
 import type { CallLimits } from "./pending-calls.ts";
 import { QueryBatcher, type Served } from "./query-batcher.ts";
 import type {
@@ -79,6 +81,7 @@ import type {
   KvTransaction,
   KvTransactionResult,
   KvWatchOptions,
+  KvWriteOptions,
   KvWriteResult,
 } from "./types.ts";
 import { isComplete, StoreWriter } from "./writer.ts";
@@ -101,7 +104,12 @@ const REVISION = integerBetween(1);
 const TTL_MS = integerBetween(MIN_LEASE_TTL_SECONDS * 1_000, MAX_LEASE_TTL_SECONDS * 1_000);
 const CALL_RULES: Rules<KvCallOptions> = { timeoutMs: RULES.duration, signal: RULES.signal };
 const GET_RULES: Rules<KvGetOptions> = { ...CALL_RULES, revision: REVISION };
-const DELETE_RULES: Rules<KvDeleteOptions> = { ...CALL_RULES, ifValue: DATA, ifRevision: REVISION };
+const WRITE_RULES: Rules<KvWriteOptions> = { ...CALL_RULES, lock: LOCK };
+const DELETE_RULES: Rules<KvDeleteOptions> = {
+  ...WRITE_RULES,
+  ifValue: DATA,
+  ifRevision: REVISION,
+};
 const PUT_RULES: Rules<KvPutOptions> = {
   ...DELETE_RULES,
   ifAbsent: RULES.boolean,
@@ -219,7 +227,10 @@ export class StoreClient implements KvClient {
         throw cause === null || isRaftError(cause, "OUTCOME_UNKNOWN") ? lateLeaseError() : cause;
       }
       // Unused leases would fill the store if a program repeated such a put with a long TTL.
-      if (isRaftError(error, "CONDITION_FAILED") || isRaftError(error, "STORE_FULL")) {
+      if (
+        isRaftError(error) &&
+        ["CONDITION_FAILED", "STORE_FULL", "LEASE_LOST"].includes(error.code)
+      ) {
         const revoke = toCommand({ type: "revoke", id });
         await this.#writer.write(revoke, "result", limits, NOT_CREATING).catch(ignoreRaftError);
       }
@@ -236,16 +247,22 @@ export class StoreClient implements KvClient {
   ): (limits: CallLimits) => Promise<KvWriteResult> {
     const request = toPut(key, value, lease);
     const condition = toCondition({ key: request.key, rangeEnd: NO_BYTES }, options);
+    const { lock } = options;
+    const txn = toWriteTxn(condition, { requestPut: request });
     const command = toCommand(
-      condition === null
+      condition === null && lock === undefined
         ? { type: "put", request }
-        : { type: "txn", request: toConditionalTxn(condition, { requestPut: request }) },
+        : { type: "txn", request: fence(txn, lock) },
     );
     // A put with an existing lease, or one that needs an existing key, fails without a store.
     const needsKey = condition !== null && options.ifAbsent !== true;
     const createsStore = options.ttlMs !== undefined || (lease === null && !needsKey);
     return async (limits) => {
-      const reply = await this.#writer.write(command, "result", limits, { createsStore });
+      const reply = unfence(
+        await this.#writer.write(command, "result", limits, { createsStore }),
+        txn,
+        lock,
+      );
       if (reply === null) throw needsKey ? conditionFailedError(null) : leaseNotFoundError();
       if (condition !== null) checkSucceeded(reply);
       return { revision: reply.revision };
@@ -256,12 +273,18 @@ export class StoreClient implements KvClient {
     const limits = this.#begin(options, DELETE_RULES);
     const request = { ...toRange(keys), prevKv: false };
     const condition = toCondition(request, options);
+    const { lock } = options;
+    const txn = toWriteTxn(condition, { requestDeleteRange: request });
     const command = toCommand(
-      condition === null
+      condition === null && lock === undefined
         ? { type: "deleteRange", request }
-        : { type: "txn", request: toConditionalTxn(condition, { requestDeleteRange: request }) },
+        : { type: "txn", request: fence(txn, lock) },
     );
-    const reply = await this.#writer.write(command, "result", limits, NOT_CREATING);
+    const reply = unfence(
+      await this.#writer.write(command, "result", limits, NOT_CREATING),
+      txn,
+      lock,
+    );
     if (condition !== null) checkSucceeded(reply);
     return {
       revision: reply?.revision ?? EMPTY_REVISION,
@@ -271,12 +294,13 @@ export class StoreClient implements KvClient {
 
   async transaction(
     transaction: KvTransaction,
-    options: KvCallOptions = {},
+    options: KvWriteOptions = {},
   ): Promise<KvTransactionResult> {
-    const limits = this.#begin(options);
+    const limits = this.#begin(options, WRITE_RULES);
+    const { lock } = options;
     const request = toTxn(transaction);
-    const command = toCommand({ type: "txn", request });
-    if (isReadOnlyTxn(request)) {
+    const command = toCommand({ type: "txn", request: fence(request, lock) });
+    if (isReadOnlyTxn(request) && lock === undefined) {
       const query = { type: "txn", storeId: ANY_STORE, command } as const;
       const served = await this.#reads.send(query, "result", limits);
       if (served === null) return resultWithoutStore(request);
@@ -285,7 +309,11 @@ export class StoreClient implements KvClient {
       if (isComplete(served.reply)) return toTransactionResult(served.reply);
     }
     const createsStore = [...request.success, ...request.failure].some((op) => op.requestPut);
-    const reply = await this.#writer.write(command, "result", limits, { createsStore });
+    const reply = unfence(
+      await this.#writer.write(command, "result", limits, { createsStore }),
+      request,
+      lock,
+    );
     return reply === null ? resultWithoutStore(request) : toTransactionResult(reply);
   }
 

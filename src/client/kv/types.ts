@@ -3,6 +3,7 @@
 import type { ImportRequest } from "../../protocol/kv/import.ts";
 
 import type { RaftError } from "../errors.ts";
+import type { HeldLock } from "../lock-keys.ts";
 import type { KvEntry } from "./entry.ts";
 
 export type { KvEntry };
@@ -54,6 +55,15 @@ export interface KvList {
   readonly count: number;
 }
 
+/** The options of every call that writes keys. */
+export interface KvWriteOptions extends KvCallOptions {
+  /**
+   * A lock from `withLock`. The call takes effect only while that fencing token holds the lock, and
+   * otherwise fails with `LEASE_LOST`. Each list of a transaction can then have up to 125 items.
+   */
+  readonly lock?: HeldLock | undefined;
+}
+
 /**
  * The options of `KvClient.delete`. A call can have one condition, and only on a single key. If the
  * condition does not hold, the call fails with `CONDITION_FAILED`.
@@ -61,7 +71,7 @@ export interface KvList {
  * Unlike other options, `ifValue` and `ifRevision` must not be `undefined`, because
  * `ifRevision: entry?.revision` would otherwise make the write unconditional.
  */
-export interface KvDeleteOptions extends KvCallOptions {
+export interface KvDeleteOptions extends KvWriteOptions {
   /** The value that the key must have. */
   readonly ifValue?: KvData;
   /** The `revision` that the key must have, which is at least 1. */
@@ -163,7 +173,7 @@ export interface KvTransactionResult extends KvWriteResult {
 
 /**
  * A lease of the key-value store. Keys that are attached to it are deleted unless it is renewed in
- * time. It is unrelated to the leases of locks, consumers and jobs.
+ * time.
  */
 export interface KvLease {
   /** The ID, which is a 64-bit integer in decimal. */
@@ -301,7 +311,7 @@ export interface KvClient {
    *   failure: [{ get: "color" }],
    * });
    */
-  transaction(transaction: KvTransaction, options?: KvCallOptions): Promise<KvTransactionResult>;
+  transaction(transaction: KvTransaction, options?: KvWriteOptions): Promise<KvTransactionResult>;
 
   /**
    * Yields each change to a key, or to the keys with a prefix, once and in order. The watch starts

@@ -11,11 +11,11 @@ import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
 import type { StoreCommand } from "../../protocol/kv/commands.ts";
 import type { LeaseId } from "../../protocol/kv/messages.ts";
-import { nextCheckpointMs } from "../../protocol/lease-checkpoints.ts";
 import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";
 import type { Store, StoreChange } from "../store/store.ts";
+import { nextCheckpointMs } from "./checkpoints.ts";
 import { LeaseClock } from "./lease-clock.ts";
 import { LeaseTimers, TICK_MS } from "./lease-timers.ts";
 

@@ -11,7 +11,7 @@
  *     hold       The request is early or large, or its condition cannot be evaluated yet.
  *                Decide again later. At the deadline, append a request that was held only for its
  *                size, and reject any other as "out of order" or "busy".
- *     reject     Respond immediately, for example with "disk full" or "lock lost".
+ *     reject     Respond immediately, for example with "disk full".
  *
  * Entries commit in log order, so a small entry waits for all earlier entries. The leader therefore
  * holds a large request until the backlog is small or the hold expires, and lets the small requests
@@ -27,7 +27,6 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Clock } from "../../os/clock.ts";
-import { type HeldLock, formatHolder } from "../../protocol/leases.ts";
 import { PAYLOADS_OFFSET, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
 import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";
@@ -317,26 +316,8 @@ export class AppendQueue {
       this.#backlogBytes > MAX_BACKLOG_FOR_LARGE_REQUEST_BYTES
     )
       return "hold";
-    const lockDecision =
-      request.type === "lockedAppend" ? this.#decideLock(request.lock, readIndex) : "append";
-    if (lockDecision !== "append" || request.ifLast === null) return lockDecision;
+    if (request.ifLast === null) return "append";
     return this.#decideIfLast(request.ifLast, readIndex);
-  }
-
-  /**
-   * Decides on an append that requires the client to hold a lock.
-   *
-   * Accepts the request if the client holds the lock at the end of the log. Rejects it only if the
-   * loss of the lock is committed, because a new leader could discard an uncommitted release and
-   * then accept a delayed retransmission of the rejected request.
-   */
-  #decideLock(lock: HeldLock, readIndex: LogIndex | null): Decision {
-    const { core, log } = this.#deps;
-    if (log.state.leases.isHeld(lock)) return "append";
-    const isKnown = readIndex !== null && readIndex <= core.commitIndex;
-    if (!isKnown || log.state.leases.isHeld(lock, core.commitIndex)) return "hold";
-    const lease = log.state.leases.get(lock.name, core.commitIndex);
-    return rejection("lock lost", formatHolder(lock.name, lease), lease?.sinceMs);
   }
 
   /**

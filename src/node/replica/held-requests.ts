@@ -148,7 +148,7 @@ export function isLarge({ payloads }: AppendRequest): boolean {
   return payloads.length > LARGE_REQUEST_BYTES;
 }
 
-/** Reports whether an append request has a condition: an expected last index, or a held lock. */
+/** Reports whether an append request has a condition, which is an expected last index. */
 export function isConditional(request: AppendRequest): boolean {
-  return request.ifLast !== null || request.type === "lockedAppend";
+  return request.ifLast !== null;
 }

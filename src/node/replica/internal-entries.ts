@@ -1,4 +1,4 @@
-/** Types shared by the components that append internal entries, such as trims and lease changes. */
+/** Types shared by the components that append internal entries, such as trims and cleanings. */
 
 import type { LogIndex } from "../../base/types.ts";
 import type { RecordKind } from "../../protocol/record.ts";

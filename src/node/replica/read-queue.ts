@@ -61,10 +61,9 @@ const RETRY_DELAY_MS = 1;
 
 /**
  * Identifies the sender of a read, so that each sender gets a fair share of the read queue. It is
- * the client's connection, or for a lease renewal the lease's fencing token. All other requests
- * that need a read index share the value null.
+ * the client's connection. All other requests that need a read index share the value null.
  */
-export type Reader = Connection | LogIndex | null;
+export type Reader = Connection | null;
 
 /** A read that this node has accepted and not yet responded to. */
 interface PendingRead {

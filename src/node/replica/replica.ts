@@ -16,7 +16,6 @@ import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
 import type { Entropy } from "../../os/entropy.ts";
 import { encodeMembers } from "../../protocol/control-command.ts";
 import type { Frame } from "../../protocol/frames.ts";
-import type { LeaseRequest } from "../../protocol/leases.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -60,7 +59,6 @@ import { GroupCommit } from "./group-commit.ts";
 import type { PendingResponse } from "./internal-entries.ts";
 import { assertStorageMatches } from "./invariants.ts";
 import { LeadershipTransfer } from "./leadership-transfer.ts";
-import { LeaseManager } from "./lease-manager.ts";
 import { ReadQueue } from "./read-queue.ts";
 import { Replication } from "./replication.ts";
 import { proposeRevocationChange } from "./revocations.ts";
@@ -139,7 +137,6 @@ export class Replica {
   readonly #diskQuorum: DiskQuorum;
   readonly clusterClock: ClusterClock;
   readonly #trimmer: LogTrimmer;
-  readonly #leases: LeaseManager;
   readonly #formatUpgrade: FormatUpgrade;
   readonly #stateMachines: StateMachineManager;
   /**
@@ -217,16 +214,6 @@ export class Replica {
     });
     const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append, emit });
     this.#trimmer = trimmer;
-    this.#leases = new LeaseManager({
-      timings,
-      core,
-      log,
-      reads,
-      diskQuorum,
-      directory,
-      clock,
-      append,
-    });
     this.#formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
     this.#stateMachines = new StateMachineManager({
       core,
@@ -256,7 +243,6 @@ export class Replica {
       this.log.nextDeadlineMs(),
       this.reads.nextDeadlineMs(),
       this.appends.nextDeadlineMs(),
-      this.#leases.nextDeadlineMs(),
       this.#trimmer.nextDeadlineMs(),
       this.#corruptionTracker.nextDeadlineMs(),
       this.scrubber.nextDeadlineMs(),
@@ -318,15 +304,6 @@ export class Replica {
     const isDryRun = request.type === "retention" && request.replacesIndex === null;
     if (isDryRun) respond(pending.response);
     else this.#respondWhenEffective(pending, respond);
-  }
-
-  /**
-   * Handles a client's request to read, renew, wait for or change a lease. Call this method only on
-   * the leader.
-   */
-  handleLeaseRequest(request: LeaseRequest, respond: Respond, nowMs: MonotonicMs): void {
-    const pending = this.#leases.handleRequest(request, respond, nowMs);
-    if (pending !== null) this.#respondWhenEffective(pending, respond);
   }
 
   /** Handles a request to list or change the state machines. Call it only on the leader. */
@@ -452,7 +429,7 @@ export class Replica {
   }
 
   /**
-   * Runs all timers that are due, such as elections, heartbeats, request timeouts and lease expiry.
+   * Runs all timers that are due, such as elections, heartbeats and request timeouts.
    * The event loop calls this method at the start of every iteration.
    */
   tick(nowMs: MonotonicMs): void {
@@ -466,7 +443,6 @@ export class Replica {
     if (nowMs >= this.log.nextDeadlineMs()) this.log.tick(nowMs);
     if (nowMs >= this.appends.nextDeadlineMs()) this.appends.tick(nowMs);
     if (nowMs >= this.reads.nextDeadlineMs()) this.reads.processPending(nowMs);
-    if (nowMs >= this.#leases.nextDeadlineMs()) this.#leases.expireLeases(nowMs);
     if (nowMs >= this.#trimmer.nextDeadlineMs()) this.#trimmer.tick(nowMs);
     if (this.#pendingChanges.length > 0) this.#respondToEffectiveChanges();
     this.#diskQuorum.updateIfUnknown(nowMs);
@@ -645,7 +621,7 @@ export class Replica {
   }
 
   /**
-   * Proposes and appends an internal entry, such as a trim or a lease change. Membership changes
+   * Proposes and appends an internal entry, such as a trim or a cleaning. Membership changes
    * use `handleMembershipChange` instead.
    *
    * @returns The index of the entry, or null if this node is not the leader or cannot accept an
@@ -714,8 +690,6 @@ export class Replica {
    * Ignores all other events of the Raft core.
    */
   handleCoreEvent(event: CoreEvent, nowMs: MonotonicMs): void {
-    if (event.type === "role")
-      this.#leases.handleRoleChange(event.role === "leader" ? nowMs : null);
     if (event.type === "role" && event.role !== "leader") {
       this.appends.handleLeadershipLost();
       const text = "the node lost leadership before it could confirm the change";

@@ -5,7 +5,6 @@ import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { NO_REVOCATIONS } from "../../protocol/revocations.ts";
 import { NO_STATE_MACHINES } from "../../protocol/state-machines.ts";
 import type { Member } from "../../raft/types.ts";
-import { NO_LEASES } from "../../state/lease-table.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { INITIAL_RETENTION, NO_CLEANING } from "../../state/retention.ts";
 
@@ -34,6 +33,5 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
     termRuns: [],
     configurations: [{ index: 0, members }],
     sessions: new Uint8Array(0),
-    leases: NO_LEASES,
   };
 }

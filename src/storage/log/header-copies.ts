@@ -53,7 +53,7 @@ export function restoreUnreadableHeaders({
 }
 
 /**
- * Verifies a whole segment header, including the sessions and leases that
+ * Verifies a whole segment header, including the sessions that
  * `restoreUnreadableHeaders` skips, and repairs it from its copy if necessary.
  *
  * @returns Whether the header was corrupt and has been repaired.

@@ -51,7 +51,7 @@ export const BLOCK_BYTES = 4_096;
 /**
  * Reads and verifies the header of a segment file.
  *
- * @param isNewest - Whether to verify the sessions and leases too. Only in the newest file can a
+ * @param isNewest - Whether to verify the sessions too. Only in the newest file can a
  *   crash have left the header partly written.
  * @returns The header, or a message that explains why it is invalid.
  */
@@ -119,13 +119,13 @@ export class SegmentFile {
     return this.readAt(0, headerBytes, new Uint8Array(headerBytes));
   }
 
-  /** Verifies the whole header on disk, including the sessions and leases. */
+  /** Verifies the whole header on disk, including the sessions. */
   isHeaderIntact(): boolean {
     return isHeaderOf(this.readHeaderBytes(), this.header);
   }
 
   /**
-   * Reads the header from disk, including the sessions and leases.
+   * Reads the header from disk, including the sessions.
    *
    * @throws {CorruptionError} If the header is corrupt.
    * @throws {DiskFailure} If the disk fails.

@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *     | fixed | terms | configurations | revocations | state machines | sessions | leases | CRC |
+ *     | fixed | terms | configurations | revocations | state machines | sessions | CRC |
  *     |<----------------------- brief header ------------------------>|
  *
  * A header is also the Raft snapshot (§7), because it contains the replicated state before the
@@ -9,7 +9,7 @@
  *
  * A header lists only the terms and configurations since the previous snapshot, so recovery needs
  * every header. From the older headers it reads only the brief part, which has a checksum of its
- * own, because the sessions and leases can take up to 4 MiB.
+ * own, because the sessions can take megabytes.
  */
 
 import { readId, writeId } from "../../base/ids.ts";
@@ -18,7 +18,6 @@ import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
 import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/bytes.ts";
 import { decodeMembers, encodeMembers } from "../../protocol/control-command.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
-import { decodeLeases, encodeLeases } from "../../protocol/leases.ts";
 import { NO_REVOCATIONS, type RevocationList, revocationList } from "../../protocol/revocations.ts";
 import { type StateMachineTable, stateMachineTable } from "../../protocol/state-machines.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
@@ -28,7 +27,7 @@ import type { LogSummary } from "../../state/summary.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 /** The size of the fields that precede the variable-length lists of a segment header. */
-const FIXED_BYTES = 264;
+const FIXED_BYTES = 252;
 /** The offsets of a header's fixed fields. Those from `lastClientIndex` on are in the snapshot. */
 const OFFSET = {
   format: 8,
@@ -62,11 +61,9 @@ const OFFSET = {
   cleaningFirstEntry: 216,
   cleaningBefore: 224,
   cleaningBytes: 232,
-  maxReleasedToken: 240,
-  termCount: 248,
-  configurationCount: 252,
-  sessionCount: 256,
-  leasesBytes: 260,
+  termCount: 240,
+  configurationCount: 244,
+  sessionCount: 248,
 } as const;
 /**
  * The first four bytes of the revocations, "RVKD". Their length and the list follow. The header of
@@ -127,11 +124,11 @@ export interface SegmentHeader {
 }
 
 /**
- * A segment header without the sessions and leases. Only this part stays in memory, because each
- * header contains a complete copy of both tables.
+ * A segment header without the sessions. Only this part stays in memory, because each
+ * header contains a complete copy of that table.
  */
 export type BriefHeader = Omit<SegmentHeader, "snapshot"> & {
-  readonly snapshot: Omit<StateSnapshot, "sessions" | "leases"> | null;
+  readonly snapshot: Omit<StateSnapshot, "sessions"> | null;
 };
 
 /** Encodes a segment header and computes its length and checksums. */
@@ -140,12 +137,11 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   const members = (snapshot?.configurations ?? []).map((entry) => encodeMembers(entry.members));
   const termRuns = snapshot?.termRuns ?? [];
   const sessions = snapshot?.sessions ?? new Uint8Array(0);
-  const leases = encodeLeases(snapshot?.leases.rows ?? []);
   const stateMachines =
     snapshot === null
       ? new Uint8Array(0)
       : encode(stateMachineTable, snapshot.summary.stateMachines);
-  let size = FIXED_BYTES + termRuns.length * 16 + sessions.length + leases.length + 4;
+  let size = FIXED_BYTES + termRuns.length * 16 + sessions.length + 4;
   const revocations = encodeRevocations(snapshot?.summary.revocations ?? NO_REVOCATIONS);
   size += revocations.length + stateMachines.length;
   for (const payload of members) size += 12 + payload.length;
@@ -166,8 +162,6 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   writeU32(bytes, OFFSET.sessionCount, sessions.length / SESSION_ROW_BYTES);
   writeU64(bytes, OFFSET.previousSegment, header.previousSegment);
   writeU64(bytes, OFFSET.firstReadableIndex, header.firstReadableIndex);
-  writeU32(bytes, OFFSET.leasesBytes, leases.length);
-  writeU64(bytes, OFFSET.maxReleasedToken, snapshot?.leases.maxReleasedToken ?? 0);
   if (snapshot !== null) writeSummary(bytes, snapshot.summary);
   let offset = FIXED_BYTES;
   for (const run of termRuns) {
@@ -187,7 +181,6 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   offset += stateMachines.length;
   if (snapshot !== null) writeU32(bytes, OFFSET.briefChecksum, briefChecksum(bytes, offset));
   bytes.set(sessions, offset);
-  bytes.set(leases, offset + sessions.length);
   writeU32(bytes, size - 4, crc32(bytes.subarray(0, size - 4), 0));
   return bytes;
 }
@@ -301,11 +294,8 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | string {
   const brief = decodeFields(bytes, size);
   if (typeof brief === "string") return brief;
   if (brief.snapshot === null) return { ...brief, snapshot: null };
-  const sessions = bytes.slice(sessionsOffset(bytes, size), leasesOffset(bytes, size));
-  const rows = decodeLeases(bytes.subarray(leasesOffset(bytes, size), size - 4));
-  if (rows === undefined) return "malformed lease in the segment header";
-  const leases = { rows, maxReleasedToken: readU64(bytes, OFFSET.maxReleasedToken) };
-  return { ...brief, snapshot: { ...brief.snapshot, sessions, leases } };
+  const sessions = bytes.slice(sessionsOffset(bytes, size), size - 4);
+  return { ...brief, snapshot: { ...brief.snapshot, sessions } };
 }
 
 /** Reports whether `bytes` are a complete, intact header in an unsupported format. */
@@ -334,7 +324,7 @@ export function isHeaderOf(bytes: Uint8Array, header: BriefHeader): boolean {
 /**
  * Returns the number of bytes that `decodeBriefHeader` needs.
  *
- * @param start - At least the first 264 bytes of the header.
+ * @param start - At least the first 252 bytes of the header.
  */
 export function briefHeaderBytes(start: Uint8Array): number {
   const size = segmentHeaderBytes(start);
@@ -345,7 +335,7 @@ export function briefHeaderBytes(start: Uint8Array): number {
 }
 
 /**
- * Verifies and decodes a segment header without its sessions and leases.
+ * Verifies and decodes a segment header without its sessions.
  *
  * @param bytes - At least the first `briefHeaderBytes` bytes of the header.
  * @returns The header, or a message that explains why the bytes are invalid.
@@ -369,11 +359,7 @@ function briefChecksum(bytes: Uint8Array, end: number): number {
 }
 
 function sessionsOffset(bytes: Uint8Array, size: number): number {
-  return leasesOffset(bytes, size) - readU32(bytes, OFFSET.sessionCount) * SESSION_ROW_BYTES;
-}
-
-function leasesOffset(bytes: Uint8Array, size: number): number {
-  return size - 4 - readU32(bytes, OFFSET.leasesBytes);
+  return size - 4 - readU32(bytes, OFFSET.sessionCount) * SESSION_ROW_BYTES;
 }
 
 function decodeFields(bytes: Uint8Array, size: number): BriefHeader | string {

@@ -8,7 +8,6 @@ import { type Disk, CorruptionError, UnsupportedFormatError } from "../../os/dis
 import { RangeCleaner, type RunEnd } from "../../protocol/cleaning.ts";
 import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
 import { unknownFormatReason } from "../../protocol/format.ts";
-import type { Lease } from "../../protocol/leases.ts";
 import {
   readRecordHeader,
   RECORD_KIND,
@@ -18,7 +17,6 @@ import {
 import type { RevocationList } from "../../protocol/revocations.ts";
 import { seedTable, type StateMachineRow } from "../../protocol/state-machines.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
-import { NO_LEASES } from "../../state/lease-table.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
@@ -252,8 +250,8 @@ export class BackupWriter {
    *
    * @param page - Records that continue the backup. They may begin with a placeholder that covers
    *   its last index, or with a later record if the caller knows that no user entry lies between.
-   * @param leases - The cluster's current leases. Pass them if `needsStateFor` is true, unless the
-   *   writer was created with the exact state.
+   * @param isSeeded - True if the caller has just given the writer the cluster's current state.
+   *   It must do so if `needsStateFor` is true, unless the writer was created with the exact state.
    * @param firstRetainedIndex - The first index that the source has not trimmed. Used only in the
    *   first call for a new backup.
    * @returns Null on success. Otherwise the reason why the records cannot be added.
@@ -261,24 +259,20 @@ export class BackupWriter {
    */
   add(
     page: Page,
-    leases: readonly Lease[] | null = null,
+    isSeeded = false,
     firstRetainedIndex = page.firstIndex,
   ): UnsupportedFormatError | string | null {
     const { bytes, firstIndex, prevChecksum, cleanedBefore = 0 } = page;
     const contents = this.#contents;
     const isCleaned = cleanedBefore > 0;
     if (this.isEmpty) this.#begin(page, firstRetainedIndex);
-    else if (this.needsStateFor(page) && leases !== null) {
+    else if (this.needsStateFor(page) && isSeeded) {
       this.close();
       if (firstIndex > contents.lastIndex + 1) {
         const end = { lastIndex: firstIndex - 1, term: contents.lastTerm, checksum: prevChecksum };
         this.#write(this.#placeholderUpTo(end), true);
         this.close();
       }
-    }
-    if (leases !== null && firstIndex > 1) {
-      this.#changeState(() => ({ leases: NO_LEASES }));
-      contents.replicatedState.leases.seedFromLater(leases, firstIndex);
     }
     // A placeholder can begin before the end of the backup, and must then be shortened.
     const first = readRecordHeader(bytes, 0);

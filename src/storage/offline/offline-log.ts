@@ -291,13 +291,12 @@ export class OfflineLog {
   }
 
   /**
-   * Returns the replicated state, such as client sessions and leases, that results from the trimmed
+   * Returns the replicated state, such as the client sessions, that results from the trimmed
    * entries before `firstIndex`.
    *
-   * @param lastIndex - The last entry that the caller will apply to the state.
    * @throws {CorruptionError} If a record that is needed is corrupt.
    */
-  stateBeforeFirstEntry(lastIndex = this.lastIndex): StateSnapshot {
+  stateBeforeFirstEntry(): StateSnapshot {
     const first = this.#stretch[0]!;
     const state = new ReplicatedState(first.readFullHeader().snapshot!);
     const { firstIndex } = this.read(Math.min(this.firstIndex, this.lastIndex), 0);
@@ -306,13 +305,7 @@ export class OfflineLog {
       state.applyRecords(read.bytes);
       next = read.lastIndex + 1;
     }
-    const { leases, ...snapshot } = state.snapshotBefore(firstIndex, firstIndex);
-    // Limit consumer offsets to the end of the log. An interrupted backup may store later offsets,
-    // which a restored cluster would assign to different entries.
-    const rows = leases.rows.map((row) =>
-      (row.offset ?? 0) > lastIndex ? { ...row, offset: lastIndex } : row,
-    );
-    return { ...snapshot, leases: { ...leases, rows } };
+    return state.snapshotBefore(firstIndex, firstIndex);
   }
 
   /**

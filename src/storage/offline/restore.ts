@@ -104,7 +104,7 @@ export function* restore(
   const owner = { logId: source.logId, incarnation: member.incarnation };
   // Retain the old configuration, so that `raft status` knows how many voters the old cluster had.
   // The new cluster's first record replaces that configuration before the node runs.
-  const state = source.stateBeforeFirstEntry(lastIndex);
+  const state = source.stateBeforeFirstEntry();
   const sessions = source.addEarlierSessions(state.sessions);
   const copy = BackupWriter.create(disk, owner, new ReplicatedState({ ...state, sessions }));
   const gaps = knownGaps.filter(({ to }) => to < source.firstIndex);
@@ -114,7 +114,7 @@ export function* restore(
     const size = headers.reduce((sum, { bytes }) => sum + bytes, 0);
     const problem = copy.add(
       { ...read, bytes: read.bytes.subarray(0, size) },
-      null,
+      false,
       source.firstIndex,
     );
     if (problem instanceof UnsupportedFormatError) throw problem;

@@ -67,7 +67,7 @@ export interface ClusterUpdate {
   readonly samples: readonly ChartSample[];
   /** The newest committed client entries and commands, newest first. `timeMs` counts from 1970. */
   readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
-  /** The locks, consumers and run-once jobs. Null if they cannot be read without a leader. */
+  /** The locks. Null if the store cannot be read. */
   readonly locks: readonly LockRow[] | null;
   /** The state machines, without the key-value store. Null if no node has reported them. */
   readonly stateMachines: readonly StateMachineSummary[] | null;
@@ -131,14 +131,13 @@ export interface ChartSample {
   readonly latencyMs: number | null;
 }
 
-/** A lock, a consumer or a run-once job. */
+/** A lock that is held. */
 export interface LockRow {
   readonly name: string;
-  readonly kind: string;
-  /** The user and host name of the holder, or null if the lease is not held. */
-  readonly holder: string | null;
+  /** The user and host name of the holder. */
+  readonly holder: string;
   /** The fencing token of the holder. */
-  readonly token: LogIndex | null;
+  readonly token: number;
 }
 
 /** One service of one node, as in the second table of `raft status`. */

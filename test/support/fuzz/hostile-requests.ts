@@ -11,7 +11,6 @@ import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/comma
 import type { RequestOp, TxnRequest } from "../../../src/protocol/kv/messages.ts";
 import type { StoreQuery } from "../../../src/protocol/kv/queries.ts";
 import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
-import type { LeaseRequest } from "../../../src/protocol/leases.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
 import {
@@ -73,7 +72,6 @@ export class HostileRequests {
 
   readonly #requests: Generators<Request> = {
     append: () => this.#appendFields(() => this.#key()),
-    lockedAppend: () => ({ ...this.#appendFields(() => this.#key()), lock: this.#lock() }),
     stateMachineAppend: () => {
       const kind = this.#pick(["command", "command", "command", "chunk", "snapshot"] as const);
       const payload = () => (kind === "snapshot" ? this.#snapshotRecord() : this.#prefixed());
@@ -101,7 +99,6 @@ export class HostileRequests {
         },
       ] as const),
     }),
-    leases: () => ({ operation: this.#generate<LeaseRequest>(this.#leaseRequests) }),
     status: () => ({ targetId: this.#pick([null, 0, 1, 2, MAX]) }),
     leader: () => ({}),
     trace: () => ({ bootId: this.#pick(this.#seen.bootIds), fromSequence: this.#unsigned() }),
@@ -126,19 +123,6 @@ export class HostileRequests {
       ...{ bootId: this.#pick(this.#seen.bootIds), kill: this.#boolean() },
       ...{ by: "eve", asLeader: false },
     }),
-  };
-
-  readonly #leaseRequests: Generators<LeaseRequest> = {
-    get: () => ({ name: this.#pick([null, "a"]), token: this.#index() }),
-    wait: () => ({ ...this.#lock(), waitMs: this.#unsigned() }),
-    acquire: () => ({
-      ...{ name: this.#lock().name, kind: this.#pick(["lock", "once", "consumer"] as const) },
-      ...{ holder: { id: this.#id(), userHost: "eve@lab" }, ttlMs: 5_000 },
-      ...{ offset: this.#pick([null, this.#index()]), afterIndex: this.#index() },
-    }),
-    release: () => ({ ...this.#lock(), deletes: this.#boolean() }),
-    done: () => ({ ...this.#lock(), exit: 255, tookMs: 2 ** 32 - 1 }),
-    offset: () => ({ ...this.#lock(), offset: this.#unsigned() }),
   };
 
   readonly #commands: Generators<StoreCommand> = {
@@ -296,10 +280,6 @@ export class HostileRequests {
   #stateMachineId(): LogIndex {
     const { storeId, stateMachineIds, lastIndex } = this.#seen;
     return this.#random() < 0.75 ? storeId : this.#pick([...stateMachineIds, 1, lastIndex + 1]);
-  }
-
-  #lock() {
-    return { name: this.#pick(["a", "b"]), token: this.#index() || 1 };
   }
 
   #index(): LogIndex {

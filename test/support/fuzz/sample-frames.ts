@@ -177,16 +177,6 @@ const append = {
   ifLast: 4,
   payloads: bytes,
 } as const;
-/** The lease holder in the sample requests and responses. */
-export const holder = { id: hex16(0xa1), userHost: "zoë@lab-07" };
-const row = {
-  name: "vip",
-  holder,
-  ttlMs: 5_000,
-  token: index,
-  sinceMs: 1_700_000_000_000,
-  ageMs: 0,
-};
 /** A state machine with a snapshot, and one without. */
 export const stateMachineRows: readonly StateMachineRow[] = [
   {
@@ -250,28 +240,6 @@ export const requests: readonly Request[] = [
   { type: "retention", replacesIndex: 3, policy: { bytes: 30_000_000_000, ageMs: null } },
   { type: "retention", replacesIndex: null, policy: { bytes: null, ageMs: 5 } },
   { type: "trim", firstEntry: index },
-  { type: "leases", operation: { type: "get", name: null, token: 0 } },
-  { type: "leases", operation: { type: "get", name: "vip", token: index } },
-  { type: "leases", operation: { type: "wait", name: "vip", token: index, waitMs: 300 } },
-  {
-    type: "leases",
-    operation: {
-      type: "acquire",
-      name: "vip",
-      kind: "consumer",
-      holder,
-      ttlMs: 5_000,
-      offset: 4,
-      afterIndex: 5,
-    },
-  },
-  { type: "leases", operation: { type: "release", name: "vip", token: index, deletes: true } },
-  {
-    type: "leases",
-    operation: { type: "done", name: "vip", token: index, exit: 143, tookMs: 300 },
-  },
-  { type: "leases", operation: { type: "offset", name: "vip", token: index, offset: 300 } },
-  { ...append, type: "lockedAppend", lock: { name: "vip", token: 6 } },
   { type: "sessions" },
   { type: "reportBackup", lastIndex: 70_000 },
   { type: "readEntries", indexes: [5, index] },
@@ -340,20 +308,6 @@ export const responses: readonly Response[] = [
   { type: "leader", leader, commitIndex: 5, bootId: hex16(0xbb), configurationIndex: 3 },
   { type: "done", text: "added", configuration },
   { type: "retained", firstEntry: index },
-  {
-    type: "leases",
-    rows: [
-      {
-        ...row,
-        kind: "consumer",
-        offset: 300,
-        done: null,
-        live: { lastContactMs: 400, waiting: 1 },
-      },
-      { ...row, kind: "once", offset: null, done: { exit: 3, tookMs: 41_000 }, live: null },
-    ],
-    commitIndex: 5,
-  },
   { type: "sessions", rows: bytes },
   { type: "entries", payloads: [bytes, null] },
   { type: "rejected", code: "stopping", text: "going", leader: null, number: 5 },

@@ -1,7 +1,6 @@
 /** Sets up an `AppendQueue` on a fake leader, and records the responses that the queue sends. */
 
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
-import type { HeldLock } from "../../../src/protocol/leases.ts";
 import type { AppendRequest } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
 import { dummyPayloads, FakeLeader } from "./fake-leader.ts";
@@ -13,8 +12,6 @@ export const CLIENT_B = "b".repeat(32);
 
 /** The request fields that a test overrides, and the circumstances in which the request arrives. */
 interface RequestOptions extends Partial<Omit<AppendRequest, "type">> {
-  /** The lock that the client must hold for the append to succeed. */
-  readonly lock?: HeldLock;
   /**
    * The label that identifies the response to this request. The default is the first letter of the
    * client ID followed by the sequence number, such as "a1".
@@ -33,7 +30,7 @@ export class AppendQueueFixture {
 
   /** Sends an append request to the queue. By default, the request has one dummy entry. */
   readonly send = (clientId: string, firstSequence: number, options: RequestOptions = {}): void => {
-    const { label = `${clientId[0]}${firstSequence}`, nowMs = 0, lock, ...overrides } = options;
+    const { label = `${clientId[0]}${firstSequence}`, nowMs = 0, ...overrides } = options;
     const fields = {
       clientId,
       firstSequence,
@@ -43,10 +40,7 @@ export class AppendQueueFixture {
       payloads: dummyPayloads(overrides.count ?? 1),
       ...overrides,
     };
-    const request: AppendRequest =
-      lock === undefined
-        ? { type: "append", ...fields }
-        : { type: "lockedAppend", ...fields, lock };
+    const request: AppendRequest = { type: "append", ...fields };
     const respond = (response: Response): void => void this.responses.push({ label, response });
     this.queue.handleRequest(request, respond, nowMs);
   };

@@ -14,7 +14,6 @@ import {
 } from "../../../src/protocol/record.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Role } from "../../../src/raft/types.ts";
-import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogRead } from "../../../src/storage/types.ts";
 import type { Connection } from "../../../src/transport/types.ts";
@@ -62,7 +61,6 @@ export class FakeLeader {
   readonly baseIndex = 0;
   readonly unflushedBytes = 0;
   uncommittedBytes = 0;
-  readonly leases = new LeaseTable(NO_LEASES);
 
   /** The fake has no copies. */
   get firstRetainedIndex(): number {
@@ -92,7 +90,6 @@ export class FakeLeader {
 
   readonly state = {
     summary: this,
-    leases: this.leases,
     sessions: { get: (clientId: string) => this.session(clientId) },
     summaryAt: (index: number) => ({
       lastClientIndex: this.lastClientIndexAt(index),

@@ -9,7 +9,6 @@ declare const client: import("raft-lan").RaftClient;
 declare const session: import("raft-lan").Session;
 declare const counter: import("raft-lan").StateMachineReplica<{ value: number }, number, number>;
 declare const key: import("raft-lan").ClusterKey;
-declare const lease: import("raft-lan").Lease;
 declare const entry: import("raft-lan").LogEntry;
 declare const node: import("raft-lan-server").RunningNode;
 declare const cluster: import("raft-lan/testing").TestCluster;
@@ -20,7 +19,6 @@ declare const bank: import("raft-lan").StateMachineReplica<
   number
 >;
 declare const error: unknown;
-declare const job: { isStopping: boolean; start(): void; requestStop(): void; kill(): void };
 declare let from: number;
 declare function apply(entry: import("raft-lan").LogEntry): void;
 declare const sleep: typeof import("node:timers/promises").setTimeout;

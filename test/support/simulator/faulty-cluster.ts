@@ -164,7 +164,7 @@ export class FaultyCluster extends SimCluster {
       },
     );
     machine.diskQuality = plan.disk;
-    if (plan.store) expectStoreService(machine);
+    if (plan.store || plan.locks) expectStoreService(machine);
     return machine;
   }
 }

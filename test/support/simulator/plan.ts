@@ -37,7 +37,7 @@ export interface RunPlan extends ClusterPlan {
   readonly healingLoss: number;
   /** The number of clients that append and read entries. */
   readonly clients: number;
-  /** Whether the run includes clients that use locks and run-once jobs. */
+  /** Whether clients use locks (lock-workload.ts). `stateMachines` and `store` exclude them. */
   readonly locks: boolean;
   /** Whether the run includes replicas of state machines (state-machine-workload.ts). */
   readonly stateMachines: boolean;
@@ -131,7 +131,7 @@ export function swarmPlan(
       timings.heartbeatMs < 1_000 && withProbability(createRandomStream(seed, "worst day?"), 0.4),
     healingLoss: pick(random, [0, 0, 0.1, 0.3]),
     clients: between(random, 1, 4),
-    locks: seed % 3 !== 0,
+    locks: timings.heartbeatMs < 1_000,
     stateMachines: withProbability(createRandomStream(seed, "state machines?"), 0.4),
     // Skip the store if elections are slow, because the timers of its servers do not slow down.
     store: timings.heartbeatMs < 1_000 && withProbability(createRandomStream(seed, "store?"), 0.6),

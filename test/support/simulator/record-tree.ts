@@ -9,7 +9,6 @@ import { createHash } from "node:crypto";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
 import { type Cleaning, decodeCopy } from "../../../src/protocol/cleaning.ts";
 import { readControlCommand, NO_COMMAND } from "../../../src/protocol/control-command.ts";
-import type { LeaseChange } from "../../../src/protocol/leases.ts";
 import {
   payloadsOf,
   RECORD_KIND,
@@ -54,8 +53,6 @@ export interface DurableRecord {
   readonly cleaning: Cleaning | null;
   /** The `bodyHash` of each user record in a copy record. Empty for other kinds of record. */
   readonly copiedHashes: readonly string[];
-  /** The change that this record makes to a lock or another lease, or null if it makes none. */
-  readonly leaseChange: LeaseChange | null;
   /** The change that this record requests to the table of state machines, or null. */
   readonly stateMachineChange: StateMachineChange | null;
   /** The commands or chunks in this record. Empty for other kinds of record. */
@@ -162,7 +159,7 @@ function createRecord(
   const hashes = payloads.map((payload) => payloadHash(payload));
   const read = readControlCommand(header.kind, bytes, offset);
   const command = typeof read === "string" ? NO_COMMAND : read;
-  const { members, cleaning, change: leaseChange = null } = command;
+  const { members, cleaning } = command;
   return {
     header,
     previous,
@@ -174,7 +171,6 @@ function createRecord(
     // Copy the list, because the simulated disk may later overwrite these bytes.
     cleaning: cleaning ? { ...cleaning, copies: new Uint8Array(cleaning.copies) } : null,
     copiedHashes: userRecordHashes(decodeCopy(record)?.bytes ?? new Uint8Array(0)),
-    leaseChange,
     stateMachineChange: command.stateMachineChange ?? null,
     prefixedPayloads: prefixedPayloadsOf(header, payloads),
     namedEntries: header.kind === RECORD_KIND.client ? namedEntriesOf(header, payloads) : [],

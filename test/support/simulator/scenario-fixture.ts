@@ -58,6 +58,8 @@ const DEFAULT_TIMEOUT_ELECTIONS = 60;
  */
 export class ScenarioFixture {
   readonly cluster: FaultyCluster;
+  /** What the invariants know about the run, such as the committed records. */
+  readonly observations: InvariantMonitor["observations"];
   /** The invariant violations so far. `runUntil` and `runFor` throw if this list is not empty. */
   readonly violations: string[] = [];
   /**
@@ -95,6 +97,7 @@ export class ScenarioFixture {
     const monitor = new InvariantMonitor(this.cluster, invariants, (name, message) => {
       this.violations.push(`${name}: ${message}`);
     });
+    this.observations = monitor.observations;
   }
 
   /**

@@ -15,6 +15,7 @@ import { INVARIANTS } from "./invariants/index.ts";
 import type { Observations } from "./invariants/invariant.ts";
 import { LivenessChecker, type QuorumLiveness } from "./liveness.ts";
 import { LockWorkload } from "./lock-workload.ts";
+import { clockRate } from "./nemesis/clocks.ts";
 import { faultBudgetOf } from "./nemesis/fault-budget.ts";
 import { startNemeses } from "./nemesis/index.ts";
 import type { RunPlan } from "./plan.ts";
@@ -39,9 +40,7 @@ export interface RunOutcome {
   readonly minorFaults: ReadonlyMap<string, number>;
   /** The number of entries that were acknowledged to the append workload. */
   readonly acknowledged: number;
-  /**
-   * The number of commands that were started under a lock, plus the number of jobs that were run.
-   */
+  /** The number of commands that were started under a lock. */
   readonly tasksStarted: number;
   /** The number of times that each interesting event happened to state machines and replicas. */
   readonly stateMachineEvents: ReadonlyMap<StateMachineEvent, number>;
@@ -84,29 +83,24 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
   const report = (name: string, message: string): void =>
     void violations.push(`${name} at ${cluster.nowMs.toFixed(3)} ms: ${message}`);
   const monitor = new InvariantMonitor(cluster, INVARIANTS, report);
-  const { replicas, store } = createReplicaWorkloads(monitor.observations, report);
+  const { replicas, store, locks } = createReplicaWorkloads(monitor.observations, report);
   const workload = new Workload(
     cluster,
     plan.faultPhaseMs,
-    () => (replicas ?? store)?.sessionCount ?? 0,
+    () => (replicas ?? store ?? locks)?.sessionCount ?? 0,
   );
-  const lockWorkload = new LockWorkload(cluster, plan.faultPhaseMs, workload.operations);
-  lockWorkload.start();
   const livenessChecker = new LivenessChecker(monitor.observations, workload, hasViolation);
   for (const machine of cluster.machines.values()) machine.start();
   workload.start();
-  (replicas ?? store)?.start();
+  (replicas ?? store ?? locks)?.start();
   startNemeses(cluster, plan.faultPhaseMs);
   await cluster.run(plan.faultPhaseMs, hasViolation);
   const livenessReport = hasViolation() ? null : await livenessChecker.healAndCheck();
   violations.push(...(livenessReport?.violations ?? []));
-  if (!hasViolation()) await (replicas ?? store)?.finish(hasViolation);
+  if (!hasViolation()) await (replicas ?? store ?? locks)?.finish(hasViolation);
   if (!hasViolation()) monitor.handleRunEnd();
   if (!hasViolation()) {
-    violations.push(
-      ...checkClientHistory(workload, monitor.observations),
-      ...lockWorkload.check(monitor.observations),
-    );
+    violations.push(...checkClientHistory(workload, monitor.observations));
   }
   // Skip disaster recovery while an operator is still restoring a node, because the operator's
   // commands could reach the recovered cluster instead of the old one.
@@ -125,7 +119,7 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
     majorFaults: cluster.majorFaults,
     minorFaults: cluster.minorFaults,
     acknowledged: workload.acknowledged,
-    tasksStarted: lockWorkload.tasksStarted,
+    tasksStarted: locks?.tasksStarted ?? 0,
     stateMachineEvents: replicas?.counts ?? new Map(),
     storeEvents: store?.counts ?? new Map(),
     operations: workload.operations.length + workload.staleReads.length,
@@ -137,11 +131,18 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
 function createReplicaWorkloads(
   observations: Observations,
   report: (name: string, message: string) => void,
-): { readonly replicas?: StateMachineWorkload; readonly store?: StoreWorkload } {
-  const { stateMachines, store } = observations.cluster.plan;
+): {
+  readonly replicas?: StateMachineWorkload;
+  readonly store?: StoreWorkload;
+  readonly locks?: LockWorkload;
+} {
+  const { stateMachines, store, locks, nemeses } = observations.cluster.plan;
   if (stateMachines)
     return {
       replicas: new StateMachineWorkload(observations, (text) => report("State machines", text)),
     };
-  return store ? { store: new StoreWorkload(observations, (text) => report("Store", text)) } : {};
+  if (store) return { store: new StoreWorkload(observations, (text) => report("Store", text)) };
+  // Locks are not safe if a clock runs at half speed.
+  if (!locks || nemeses.includes(clockRate.name)) return {};
+  return { locks: new LockWorkload(observations, (text) => report("Locks", text)) };
 }

@@ -5,7 +5,6 @@
  */
 
 import { expect } from "vitest";
-import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/os/disk.ts";
 import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
@@ -18,7 +17,6 @@ import {
   encodeMembers,
   encodeTrim,
 } from "../../../src/protocol/control-command.ts";
-import { type LeaseChange, leaseChange, type Lease } from "../../../src/protocol/leases.ts";
 import {
   checksumSeed,
   readRecordHeader,
@@ -28,7 +26,6 @@ import {
 } from "../../../src/protocol/record.ts";
 import { NO_STATE_MACHINES } from "../../../src/protocol/state-machines.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
-import { LeaseTable, NO_LEASES } from "../../../src/state/lease-table.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogSummary } from "../../../src/state/summary.ts";
@@ -222,26 +219,11 @@ export class LogModel {
       const members = [{ id: 1 + this.pick(9), incarnation: INCARNATION, role: "voter" }] as const;
       return { kind: RECORD_KIND.configuration, payload: encodeMembers(members) };
     }
-    if (choice > 3) return this.leaseRecord();
     const index = 1 + this.pick(this.commitIndex);
     if (choice === 2) return { kind: RECORD_KIND.trim, payload: encodeTrim(index) };
     if (index % 3 === 0) return { kind: RECORD_KIND.backup, payload: encodeBackup(index) };
     const policy = { bytes: this.pick(2) === 0 ? null : index, ageMs: null };
     return { kind: RECORD_KIND.retention, payload: encodeRetention(policy) };
-  }
-
-  /** Returns the kind and payload of an entry that acquires or releases one of three leases. */
-  private leaseRecord(): { readonly kind: RecordKind; readonly payload: Uint8Array } {
-    const { lastIndex } = this.log;
-    const name = ["a", "A", "\u00e9".repeat(32)][this.pick(3)]!;
-    const holder = { id: String(10 + this.pick(20)).repeat(16), userHost: "ana@lab-07" };
-    const rest = { ttlMs: 5_000, offset: null, afterIndex: lastIndex };
-    const token = this.log.state.leases.get(name)?.token ?? 1;
-    const change: LeaseChange =
-      this.random() < 0.5
-        ? { type: "acquire", name, kind: "consumer", holder, ...rest }
-        : { type: "release", name, token, deletes: this.random() < 0.5 };
-    return { kind: RECORD_KIND[change.type], payload: encode(leaseChange, change) };
   }
 
   private addToModel(record: Uint8Array): void {
@@ -410,7 +392,6 @@ export class LogModel {
       configurationsOf(records, baseIndex),
     ]);
     expect(log.state.summary.retention).toEqual(summaryOf(records).retention);
-    expect(activeLeasesIn(log.state.leases)).toEqual(activeLeasesOf(records));
     expect(log.firstReadableIndex).toBeGreaterThanOrEqual(this.firstEntry);
     this.firstEntry = log.firstReadableIndex;
     if (this.truncationsAtSnapshot !== null) return;
@@ -422,7 +403,6 @@ export class LogModel {
     const state = new ReplicatedState(snapshot.snapshot, SMALL_LIMITS.maxSessions);
     expectSessions({ sessions: state.sessions, summary }, records.filter(isBeforeLog));
     expect(summary).toMatchObject(summaryOf(records.filter(isBeforeLog)));
-    expect(activeLeasesIn(state.leases)).toEqual(activeLeasesOf(records.filter(isBeforeLog)));
   }
 }
 
@@ -471,21 +451,6 @@ function expectCopies(log: LogStore, records: readonly ModelRecord[]): void {
     while (read === null && log.isRetainedReadPending(index)) read = log.readRetained(index, 0);
     expect(Buffer.from(read!.bytes).toString("hex")).toBe(hex);
   }
-}
-
-/** Returns the active leases of a table, keyed by name. */
-function activeLeasesIn(table: LeaseTable): ReadonlyMap<string, Lease> {
-  return new Map([...table.active].map((row) => [row.name, row]));
-}
-
-/** Returns the active leases that result from applying `records`, keyed by name. */
-function activeLeasesOf(records: readonly ModelRecord[]): ReadonlyMap<string, Lease> {
-  const table = new LeaseTable(NO_LEASES);
-  for (const record of records) {
-    const { change } = commandOf(record);
-    if (change !== undefined) table.apply(change, record.header.firstIndex, record.header.timeMs);
-  }
-  return activeLeasesIn(table);
 }
 
 function commandOf({ header, hex }: ModelRecord): ControlCommand {

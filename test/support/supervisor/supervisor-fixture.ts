@@ -1,24 +1,23 @@
-/** Sets up a `Supervisor` with a fake client, fake commands and a fake clock. */
+/** Sets up a `Supervisor` with fake contenders, fake commands and a fake clock. */
 
 import { constants } from "node:os";
 import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import type { Lease } from "../../../src/protocol/leases.ts";
-import { type LeaseClient, Supervisor } from "../../../src/supervisor/supervisor.ts";
+import type { HoldOptions } from "../../../src/client/lock-contender.ts";
+import { type Contender, Supervisor } from "../../../src/supervisor/supervisor.ts";
 import type {
   ReceivedSignal,
   RunOptions,
   RunResult,
   SupervisorOutcome,
 } from "../../../src/supervisor/types.ts";
-import { localTime } from "../cli/sample-data.ts";
 import { FakeTime } from "../client/fake-time.ts";
 
 /** The TTL of the leases in the supervisor tests. */
 export const TTL_MS = 5_000;
 /** The result of a command that ran and exited with code 0. */
-export const SUCCESS: RunResult = {
+const SUCCESS: RunResult = {
   wasStarted: true,
   exitCode: 0,
   isLost: false,
@@ -40,42 +39,33 @@ interface FakeRun {
   readonly finish: (changes?: Partial<RunResult>) => void;
 }
 
+/** The lock that every acquisition returns by default. */
+export const ACQUIRED = {
+  type: "acquired",
+  lock: { name: "vip", token: 4802, ttlMs: TTL_MS, confirmedMs: 0 },
+} as const;
+
 /**
- * Creates a supervisor whose client records every call, with its time, in `calls`.
+ * Creates a supervisor whose contenders record every call in `calls`.
  *
- * @param overrides - Replacements for methods of the client. By default, every request succeeds.
+ * @param acquire - Replaces the contenders' method. By default, every acquisition succeeds.
  */
-export function createSupervisorFixture(overrides: Partial<LeaseClient> = {}) {
+export function createSupervisorFixture(acquire: Contender["acquire"] = async () => ACQUIRED) {
   const time = new FakeTime();
   const calls: string[] = [];
   const messages: string[] = [];
   const runs: FakeRun[] = [];
-  const holderIds = new Set<string>();
+  /** The options of each call of `hold`, through which a test reports renewals and losses. */
+  const holds: HoldOptions[] = [];
   let signalHandler = (_signal: ReceivedSignal): void => {};
-  const defaults: LeaseClient = {
-    acquire: async (name, kind) => ({ acquired: true, lease: sampleLease({ name, kind }) }),
-    renew: async () => true,
-    release: async () => {},
-    leases: async () => [],
+  const contender: Contender = {
+    acquire: (options) => (calls.push("acquire"), acquire(options)),
+    hold: (_, options) => void holds.push(options),
+    release: async () => void calls.push("release"),
   };
-  const client = Object.fromEntries(
-    Object.entries({ ...defaults, ...overrides }).map(([call, method]) => [
-      call,
-      (...args: unknown[]) => {
-        const offset = typeof args[2] === "number" ? ` ${args[2]}` : "";
-        calls.push(`${Math.round(time.nowMs)} ${call}${offset}`);
-        const options = args[2] as { holderId?: string } | undefined;
-        if (options?.holderId !== undefined) holderIds.add(options.holderId);
-        return (method as (...methodArgs: unknown[]) => unknown)(...args);
-      },
-    ]),
-  ) as unknown as LeaseClient;
-  const clock = { ...time.clock, wallMs: () => localTime(14, 2) + time.nowMs };
   const supervisor = new Supervisor({
-    client,
-    clock,
-    sinceBootMs: () => time.nowMs,
-    userHost: "ben@lab-08",
+    createContender: () => contender,
+    clock: time.clock,
     startCommand(run) {
       const result = Promise.withResolvers<RunResult>();
       const expiring = Promise.withResolvers<void>();
@@ -98,33 +88,9 @@ export function createSupervisorFixture(overrides: Partial<LeaseClient> = {}) {
     onEvent: (event) => void messages.push(formatLeaseEvent(event, "./hold.sh")),
     onUnavailable: () => {},
   });
-  const count = (call: string): number =>
-    calls.filter((entry) => entry.includes(` ${call}`)).length;
   const signal = (name: NodeJS.Signals = "SIGTERM"): void =>
     signalHandler({ number: constants.signals[name], isFatal: true });
-  return { time, calls, count, messages, runs, holderIds, supervisor, signal };
-}
-
-/** Returns a lease with `changes` applied. The default is the lock "vip", held by ben@lab-08. */
-export function sampleLease(changes: Partial<Lease> = {}): Lease {
-  return {
-    name: "vip",
-    kind: "lock",
-    holder: { id: "0".repeat(32), userHost: "ben@lab-08" },
-    ttlMs: TTL_MS,
-    token: 4802,
-    offset: null,
-    sinceMs: localTime(14, 2),
-    done: null,
-    ageMs: 0,
-    live: null,
-    ...changes,
-  };
-}
-
-/** Returns the error of a request that was not applied because the cluster has no leader. */
-export function noResponse(): RaftError {
-  return new RaftError("NO_RESPONSE", "no leader");
+  return { time, calls, messages, runs, holds, supervisor, signal };
 }
 
 /** Returns the error that the client reports if two clusters have the same name. */

@@ -16,7 +16,6 @@ import {
 const OLD_CLUSTER_ID = "5f".repeat(16);
 const NEW_CLUSTER_ID = "77".repeat(16);
 const REPLACED = { code: "CLUSTER_REPLACED" };
-const HOLDER = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 
 /** Stops all nodes, and restarts the nodes with the given IDs as a new cluster. */
 function replaceCluster(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
@@ -46,8 +45,6 @@ const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> 
   transferLeadership: (client) => client.transferLeadership(),
   stopNode: (client) => client.stopNode(1),
   setRetention: (client) => client.setRetention({ bytes: 1e6, ageMs: null }),
-  acquire: (client) => client.acquire("vip", "lock", HOLDER),
-  renew: (client) => client.renew("vip", 2, { ttlMs: 5_000, timeoutMs: 2_500 }),
 };
 
 describe.each([

@@ -63,7 +63,7 @@ describe("other pending calls after the client was closed", () => {
   it.each<[string, (client: RaftClient) => Promise<unknown>]>([
     ["status", (client) => client.status({ timeoutMs: Infinity })],
     ["leader", (client) => client.leader({ wait: true, timeoutMs: Infinity })],
-    ["lease", (client) => client.lease("vip")],
+    ["locks", (client) => client.locks()],
     ["log", (client) => client.log().next()],
     ["follow", (client) => client.follow().next()],
   ])("%s fails with CLOSED", async (_, call) => {
@@ -83,8 +83,8 @@ describe("other pending calls after the client was closed", () => {
 
   it("reports a change that was already sent as OUTCOME_UNKNOWN", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.intercept("leases", () => "drop");
-    const pending = client.release("vip", 7);
+    cluster.intercept("trim", () => "drop");
+    const pending = client.trim(1);
     cluster.time.after(100, () => void client.close());
     expect(await expectFailure(cluster, pending)).toMatchObject({
       code: "OUTCOME_UNKNOWN",

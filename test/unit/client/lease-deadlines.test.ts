@@ -81,12 +81,4 @@ describe("LeaseDeadlines (when to stop a command that runs under a lease)", () =
     expect(deadlines.takeAction(0.79 * TTL_MS)).toBe(null);
     expect(deadlines.takeAction(0.8 * TTL_MS)).toBe("kill");
   });
-
-  it("never stops the command if the TTL is infinite", () => {
-    const deadlines = new LeaseDeadlines(Infinity);
-    deadlines.recordRenewal(0);
-    expect(deadlines.takeAction(1e12)).toBe("start");
-    expect(deadlines.takeAction(1e15)).toBe(null);
-    expect(deadlines.nextCheckDelayMs(1e15)).toBe(null);
-  });
 });

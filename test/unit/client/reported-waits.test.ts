@@ -3,10 +3,8 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
-import { sampleLease } from "../../support/supervisor/supervisor-fixture.ts";
 
 const OPTIONS = { timeoutMs: 2_000 };
-const HOLDER = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
 
 describe("a call whose first step takes most of the timeout", () => {
   it.each<[string, (client: RaftClient) => Promise<unknown>]>([
@@ -17,17 +15,11 @@ describe("a call whose first step takes most of the timeout", () => {
     ["transferLeadership", (client) => client.transferLeadership(2, OPTIONS)],
     ["stopNode", (client) => client.stopNode(2, OPTIONS)],
     ["stopLeader", (client) => client.stopLeader(OPTIONS)],
-    ["acquire", (client) => client.acquire("vip", "lock", { ...HOLDER, ...OPTIONS })],
   ])("reports the whole timeout of %s", async (_, call) => {
     const { cluster, client } = await createClientWithEntry("x");
     const slowUntilMs = cluster.time.nowMs + 600;
     const isSlow = (): boolean => cluster.time.nowMs < slowUntilMs;
     cluster.intercept("leader", () => (isSlow() ? "drop" : undefined));
-    cluster.intercept("leases", ({ operation }) =>
-      isSlow() || operation.type === "acquire"
-        ? "drop"
-        : { type: "leases", rows: [], commitIndex: sampleLease().token },
-    );
     for (const type of ["trim", "retention", "members", "transfer", "stop"] as const)
       cluster.intercept(type, () => "drop");
     expect((await expectFailure(cluster, call(client))).summary).toMatch(/(within|waited) 2\.0 s/);

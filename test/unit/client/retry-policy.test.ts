@@ -10,7 +10,6 @@ const POSITION = { clientId: "0".repeat(32), firstSequence: 1, sessionStartIndex
 const APPEND = createAppendRequest(POSITION, [new Uint8Array(1)], {
   kind: "client",
   ifLast: null,
-  lock: null,
 });
 const LONG_POLL: ReadRequest = {
   type: "read",

@@ -12,7 +12,7 @@ describe("RaftClient when nodes stop responding", () => {
     const { cluster, client } = await createClientWithEntry("before");
     for (const id of [1, 2, 3]) cluster.stop(id);
     expect((await expectFailure(cluster, client.send("after"))).code).toBe("UNREACHABLE");
-    expect((await expectFailure(cluster, client.release("api", 7))).code).toBe("UNREACHABLE");
+    expect((await expectFailure(cluster, client.trim(1))).code).toBe("UNREACHABLE");
   });
 
   it("fails the first write after all nodes crash with OUTCOME_UNKNOWN, and the next write with UNREACHABLE", async () => {

@@ -8,14 +8,12 @@ import { createClientWithEntry } from "../../support/client/connect-client.ts";
 /** Passes a value that the type checker would reject, as a JavaScript caller can. */
 const untyped = (value: unknown): never => value as never;
 
-const HOLDER = { holderId: "ab".repeat(16), userHost: "ana@lab-07", ttlMs: 5_000 };
-
 const INVALID_CALLS: readonly [argument: string, call: (client: RaftClient) => unknown][] = [
   ["entries", (client) => client.send(untyped({ a: 1 }))],
   ["entries", (client) => client.session().send(untyped(["a", 1]))],
   ["options", (client) => client.send("a", untyped(null))],
   ["options.ifLast", (client) => client.send("a", { ifLast: -1 })],
-  ["options.lock", (client) => client.send("a", { lock: { name: "vip", token: 0 } })],
+  ["options.lock", (client) => client.kv.put("a", "b", { lock: { name: "vip", token: 0 } })],
   ["options.from", (client) => client.log({ from: 1.5 })],
   ["options.signal", (client) => client.follow({ signal: untyped({}) })],
   ["options.node", (client) => client.pages({ node: 1_000 })],
@@ -28,17 +26,11 @@ const INVALID_CALLS: readonly [argument: string, call: (client: RaftClient) => u
   ["firstEntry", (client) => client.trim(-1)],
   ["id", (client) => client.addMember(untyped(undefined))],
   ["id", (client) => client.removeMember(1_000)],
-  ["name", (client) => client.acquire("", "lock", HOLDER)],
-  ["kind", (client) => client.acquire("vip", untyped("mutex"), HOLDER)],
-  ["options.ttlMs", (client) => client.acquire("vip", "lock", { ...HOLDER, ttlMs: 100 })],
-  ["options", (client) => client.renew("vip", 1, untyped(undefined))],
   ["name", (client) => client.withLock("a\n", () => {})],
+  ["name", (client) => client.withLock("a/b", () => {})],
   ["callback", (client) => client.withLock("vip", untyped({ ttlMs: 5_000 }))],
   ["options.ttlMs", (client) => client.withLock("vip", () => {}, { ttlMs: 4_999 })],
   ["options.waitMs", (client) => client.withLock("vip", () => {}, { waitMs: -1 })],
-  ["token", (client) => client.release("vip", 0)],
-  ["offset", (client) => client.saveOffset("mailer", 1, -1)],
-  ["result.exit", (client) => client.completeJob("job", 1, { exit: 256, tookMs: 1 })],
 ];
 
 describe("RaftClient argument validation", () => {

@@ -31,17 +31,12 @@ describe("POST /log", () => {
   it("appends the request body unchanged, with the options from the headers and the query string", async () => {
     const { log, post } = createFixture();
     const bytes = Uint8Array.of(0, 10, 255);
-    const response = await post(
-      bytes,
-      { "idempotency-key": "order-17" },
-      "?if-last=0&lock=vip&token=4711",
-    );
-    const lock = { name: "vip", token: 4_711 };
+    const response = await post(bytes, { "idempotency-key": "order-17" }, "?if-last=0");
     expect(await response.text()).toBe(
       '{"index":1,"count":1,"term":1,"timeMs":5,"duplicate":false}\n',
     );
     expect(log.entries[0]?.bytes).toEqual(bytes);
-    expect(log.sendOptions).toEqual([{ ifLast: 0, lock, requestId: "order-17" }]);
+    expect(log.sendOptions).toEqual([{ ifLast: 0, requestId: "order-17" }]);
   });
 
   it.each([
@@ -60,7 +55,6 @@ describe("POST /log", () => {
     ["an empty Idempotency-Key", "a", { "idempotency-key": "" }, "", 400],
     ["an unknown query parameter", "a", {}, "?iflast=3", 400],
     ["a negative if-last index", "a", {}, "?if-last=-1", 400],
-    ["a lock name but no fencing token", "a", {}, "?lock=vip", 400],
     ["an entry that is too large", "a".repeat(2_097_153), {}, "", 413],
     ["too many entries", "\n".repeat(16_385), NDJSON, "", 413],
     ["a repeated query parameter", "a", {}, "?if-last=0&if-last=7", 400],

@@ -155,30 +155,6 @@ describe("RequestRouter", () => {
     },
   );
 
-  it("lets a client use locks without admin rights", () => {
-    const handled: string[] = [];
-    const replica = {
-      handleLeaseRequest: ({ type }: { type: string }) => void handled.push(type),
-      appends: { handleRequest: ({ type }: { type: string }) => void handled.push(type) },
-    };
-    const lock = { name: "vip", token: 4 };
-    const append = {
-      clientId: "c1".repeat(16),
-      firstSequence: 1,
-      count: 1,
-      sessionStartIndex: 0,
-      ifLast: null,
-    };
-    const payloads = new Uint8Array(7);
-    const requests: readonly Request[] = [
-      { type: "leases", operation: { type: "get", ...lock } },
-      { type: "lockedAppend", ...append, payloads, lock },
-    ];
-    const peers = { isAdmin: () => false };
-    for (const request of requests) expect(responseTo(request, { replica, peers })).toBeNull();
-    expect(handled).toEqual(["get", "lockedAppend"]);
-  });
-
   it.each([
     [null, "done"],
     [2, "done"],

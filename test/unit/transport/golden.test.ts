@@ -41,12 +41,6 @@ import {
   encodeReplies,
 } from "../../../src/protocol/kv/query-codec.ts";
 import {
-  type LeaseChange,
-  leaseChange,
-  type LeaseKind,
-  leaseRequest,
-} from "../../../src/protocol/leases.ts";
-import {
   encodePayloads,
   encodeRangePayload,
   encodeRecord,
@@ -105,7 +99,6 @@ import {
   configuration,
   bootstrapRecord,
   frames,
-  holder,
   index,
   query,
   REPORT,
@@ -141,15 +134,6 @@ const identity: Identity = {
   lastUsedMs: 1_700_000_000_001,
 };
 
-const lock = { name: "vip", kind: "lock", holder, ttlMs: 10_000 } as const;
-const changes: readonly LeaseChange[] = [
-  { type: "acquire", ...lock, offset: 7, afterIndex: 8 },
-  { type: "release", name: "vip", token: 9, deletes: true },
-  { type: "done", name: "backup", token: 9, exit: 3, tookMs: 41_000 },
-  { type: "offset", name: "mail", token: 9, offset: 7 },
-  { type: "checkpoint", name: "vip", token: 9, ageMs: 250 },
-];
-
 const cleaner = new RangeCleaner(5, 0xfedc_ba98);
 cleaner.skip({ lastIndex: index, term: 4, checksum: 0x1234_5678 });
 cleaner.finish();
@@ -179,7 +163,6 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
     [encodeRetention({ bytes: 30e9, ageMs: null })],
     { retention: { bytes: 30e9, ageMs: null } },
   ],
-  ...changes.map((change) => [change.type, [encode(leaseChange, change)], { change }] as const),
   ["format", [encodeFormat(2_003_004)], { format: 2_003_004 }],
   ["backup", [encodeBackup(index)], { backedUpTo: index }],
 ];
@@ -238,10 +221,6 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
     termRuns: [{ firstIndex: 650, term: 3 }],
     configurations: [configuration],
     sessions: new Uint8Array(32).fill(0xc1),
-    leases: {
-      rows: [{ ...lock, token: 9, offset: null, sinceMs: 5, done: null, ageMs: 250, live: null }],
-      maxReleasedToken: 8,
-    },
   },
 };
 const batch = { isFirst: true, length: 700, number: 17, firstIndex: index, checksumBefore: 5 };
@@ -461,7 +440,7 @@ function choiceSamples(): Sample[] {
       ...{ "not leader": 1, "no leader": 1, "not bootstrapped": 1, "not member": 1, busy: 1 },
       ...{ transferring: 1, "out of order": 1, "session expired": 1, "last index mismatch": 1 },
       ...{ "too large": 1, "disk full": 1, unknown: 1, "configuration changed": 1, outdated: 1 },
-      ...{ forbidden: 1, corrupt: 1, trimmed: 1, "bad request": 1, stopping: 1, "lock lost": 1 },
+      ...{ forbidden: 1, corrupt: 1, trimmed: 1, "bad request": 1, stopping: 1 },
     }).map((code) => responseSample({ ...rejection, code })),
     ...allOf<Variant<Request, "read">["consistency"]>({ linearizable: 1, stale: 1 }).map(
       (consistency) =>
@@ -481,12 +460,6 @@ function choiceSamples(): Sample[] {
       snapshot: 1,
     }).map((kind) =>
       requestSample({ type: "stateMachineAppend", ...append, ifLast: null, payloads: bytes, kind }),
-    ),
-    ...allOf<LeaseKind>({ lock: 1, once: 1, consumer: 1 }).map((kind) =>
-      requestSample({
-        type: "leases",
-        operation: { type: "acquire", ...lock, kind, offset: null, afterIndex: 8 },
-      }),
     ),
     ...allOf<Variant<RaftMessage, "voteReply">["result"]>({
       granted: 1,
@@ -579,7 +552,6 @@ const plainFrames = frames.filter((frame) => frame.type !== "raft");
 const messages = frames.flatMap((frame) =>
   frame.type === "raft" ? [{ ...frame.message, prevChecksum: 0, bytes }] : [],
 );
-const leaseOperations = requests.flatMap((each) => (each.type === "leases" ? each.operation : []));
 
 describe("the golden samples", () => {
   it.each<[string, Schema<unknown>, readonly unknown[]]>([
@@ -587,8 +559,6 @@ describe("the golden samples", () => {
     ["Raft message", raftMessages, messages],
     ["request", requestSchema, requests],
     ["response", responseSchema, allResponses],
-    ["operation on a lease", leaseRequest, leaseOperations],
-    ["change of a lease", leaseChange, changes],
     ["change of a state machine", stateMachineChange, stateMachineChanges],
     ["change of the revocations", revocationChange, revocationChanges],
   ])("include every %s", (_, schema, values) => {
@@ -639,7 +609,6 @@ describe("the specifications", () => {
     ["Raft message", raftMessages, messages, "1, "],
     ["request", requestSchema, requests, ""],
     ["response", responseSchema, allResponses, ""],
-    ["operation on a lease", leaseRequest, leaseOperations, ""],
   ])("have a layout with the right code for every %s", (_, schema, values, prefix) => {
     const missing = values.filter((value) => {
       const layout = `^ {4}${value.type} +\\[${prefix}${codeOf(schema, value)}[,\\]]`;

@@ -7,12 +7,13 @@ import type { LiveNode } from "../../../src/ui/portable/api.ts";
 import { findLeader } from "../../../src/ui/page/live/cluster.ts";
 import { CleaningFixture } from "../../support/simulator/cleaning-fixture.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
+import { runStoreServices } from "../../support/simulator/store-services.ts";
 import { CollectorFixture } from "../../support/ui/collector-fixture.ts";
 
 const isFollower = ({ state, down }: LiveNode) => state?.role === "follower" && down === null;
 
-async function watchCluster({ isOnOwnMachine = false } = {}) {
-  const scenario = await ScenarioFixture.bootstrapped();
+async function watchCluster({ isOnOwnMachine = false, store = false } = {}) {
+  const scenario = await ScenarioFixture.bootstrapped({ store });
   const host = isOnOwnMachine ? undefined : scenario.leader()!.host;
   const page = await CollectorFixture.connect(scenario, host);
   await page.runFor(500);
@@ -237,11 +238,12 @@ describe("Collector", () => {
   });
 
   it("lists the locks, and no locks without a leader", async () => {
-    const { scenario, page, leader, follower } = await watchCluster();
+    const { scenario, page, leader, follower } = await watchCluster({ store: true });
+    runStoreServices(scenario.cluster);
     const client = await scenario.connectClient(undefined, { userHost: "ana@lab-07" });
     void client.withLock("printer", () => new Promise(() => {}));
     expect(await page.runFor(3_000)).toMatchObject({
-      locks: [{ name: "printer", kind: "lock", holder: "ana@lab-07" }],
+      locks: [{ name: "printer", holder: "ana@lab-07" }],
     });
     leader.kill();
     follower.kill();
@@ -249,7 +251,7 @@ describe("Collector", () => {
     expect((await page.poll()).locks).toBeNull();
     follower.start();
     await page.until("a leader", () => (page.collector.status?.leader ?? null) !== null);
-    expect((await page.runFor(300)).locks).not.toBeNull();
+    expect((await page.runFor(1_000)).locks).not.toBeNull();
   });
 });
 

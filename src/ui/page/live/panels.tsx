@@ -32,12 +32,12 @@ export function EntriesPanel(
   );
 }
 
-/** Lists the locks, consumers and run-once jobs with their holders. */
+/** Lists the locks with their holders. */
 export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "commands">) {
   return (
     <Panel title="Locks">
       {locks === null ? (
-        <p class="muted">Unknown until a leader responds.</p>
+        <p class="muted">Unknown until the store responds.</p>
       ) : locks.length === 0 ? (
         <Empty text="No locks. Try:" command={commands.lock} />
       ) : (
@@ -129,9 +129,8 @@ function NameList({ rows }: { readonly rows: readonly (readonly [string, string]
   );
 }
 
-function describeLock({ kind, holder, token }: LockRow): string {
-  if (holder === null) return `${kind}, not held`;
-  return token === null ? `${kind} held by ${holder}` : `${kind}, token ${token}, ${holder}`;
+function describeLock({ holder, token }: LockRow): string {
+  return `token ${token}, ${holder}`;
 }
 
 function describeSnapshot({ snapshotIndex, snapshotBytes }: StateMachineSummary): string {

@@ -127,9 +127,12 @@ describe("the command reference of raft help --all", () => {
     }
   });
 
-  it.each([FLAGS.peers.description, "{leases: ["])("prints a shared text only once: %s", (text) => {
-    expect([shared, ...sections].filter((section) => section.includes(text))).toHaveLength(1);
-  });
+  it.each([FLAGS.peers.description, "{cluster, bytes"])(
+    "prints a shared text only once: %s",
+    (text) => {
+      expect([shared, ...sections].filter((section) => section.includes(text))).toHaveLength(1);
+    },
+  );
 });
 
 describe("command registry", () => {

@@ -8,7 +8,6 @@ import {
 } from "../../../../src/cli/output/entries.ts";
 import { entryJson } from "../../../../src/client/json.ts";
 import type { LogEntry } from "../../../../src/client/types.ts";
-import type { LeaseChange } from "../../../../src/protocol/leases.ts";
 import { APPEND_RESULT } from "../../../support/cli/sample-data.ts";
 
 function entry(bytes: Uint8Array | string, changes: Partial<LogEntry> = {}): LogEntry {
@@ -76,81 +75,6 @@ describe("raft log output", () => {
       "7  (membership: node 1 voter, node 4 learner)",
     );
   });
-
-  const holder = { id: "0".repeat(32), userHost: "ana@lab-07" };
-  const holderJson = { process: holder.id, userHost: holder.userHost };
-  const acquire = {
-    type: "acquire",
-    name: "x",
-    holder,
-    ttlMs: 5_000,
-    offset: 3,
-    afterIndex: 6,
-  } as const;
-  const lease = { name: "x", token: 4 };
-
-  it.each<[LeaseChange, string, object]>([
-    [
-      { ...acquire, kind: "consumer" },
-      'consumer "x" started by ana@lab-07',
-      {
-        type: "acquire",
-        name: "x",
-        kind: "consumer",
-        holder: holderJson,
-        ttlMs: 5_000,
-        offset: 3,
-        afterIndex: 6,
-      },
-    ],
-    [
-      { ...acquire, kind: "lock", offset: null },
-      'lock "x" acquired by ana@lab-07',
-      {
-        type: "acquire",
-        name: "x",
-        kind: "lock",
-        holder: holderJson,
-        ttlMs: 5_000,
-        offset: null,
-        afterIndex: 6,
-      },
-    ],
-    [
-      { type: "release", ...lease, deletes: true },
-      'lease "x" deleted, fencing token 4',
-      { type: "release", ...lease, deleted: true },
-    ],
-    [
-      { type: "done", ...lease, exit: 3, tookMs: 5 },
-      'run-once job "x" finished with exit code 3',
-      { type: "done", ...lease, exit: 3, tookMs: 5 },
-    ],
-    [
-      { type: "done", ...lease, exit: null, tookMs: null },
-      'run-once job "x" closed with an unknown outcome',
-      { type: "done", ...lease, exit: null, tookMs: null },
-    ],
-    [
-      { type: "offset", ...lease, offset: 9 },
-      'consumer "x" saved offset 9',
-      { type: "offset", ...lease, offset: 9 },
-    ],
-    [
-      { type: "checkpoint", ...lease, ageMs: 250 },
-      'lease "x" not renewed for 250 ms',
-      { type: "checkpoint", ...lease, ageMs: 250 },
-    ],
-  ])(
-    "prints the log entries of locks, consumers and run-once jobs as text and as JSON (case %#)",
-    (change, text, json) => {
-      const value = entry("", { kind: change.type, change });
-      expect(formatEntryLine(value)).toBe(`7  (${text})`);
-      const { kind, change: printed } = entryJson(value, true);
-      expect(printed).toEqual(json);
-      expect(printed).toHaveProperty("type", kind);
-    },
-  );
 
   it("shows the limits of a retention policy", () => {
     const policy = { bytes: 30e9, ageMs: null };

@@ -5,7 +5,9 @@ import { ReadQueue } from "../../../../src/node/replica/read-queue.ts";
 import { TIME_SLICE_MS } from "../../../../src/node/time-slice.ts";
 import type { ReadRequest } from "../../../../src/protocol/requests.ts";
 import type { Response } from "../../../../src/protocol/responses.ts";
+import type { Connection } from "../../../../src/transport/types.ts";
 import { FakeLeader } from "../../../support/node/fake-leader.ts";
+import { stub } from "../../../support/stub.ts";
 
 /**
  * Creates a read queue on a fully committed log. Each argument is the entry count of one record.
@@ -105,13 +107,15 @@ describe("ReadQueue with stale reads", () => {
 });
 
 describe("ReadQueue with several readers", () => {
+  const connections = Array.from({ length: 4 }, () => stub<Connection>({}));
+
   it("keeps room for another reader, however many long polls the first ones send", () => {
     const { reads, responses, send } = setUp(1);
     const poll = { type: "read", from: 9, maxBytes: 0, consistency: "stale", waitMs: 99 } as const;
     const flood = (reader: number): number => {
       let accepted = 10_000;
       for (let count = 0; count < 10_000; count++)
-        reads.handleRequest(poll, () => accepted--, 0, reader);
+        reads.handleRequest(poll, () => accepted--, 0, connections[reader]);
       return accepted;
     };
     expect([1, 2, 3].map(flood)).toEqual([5_000, 2_500, 1_250]);
@@ -129,7 +133,7 @@ describe("ReadQueue with several readers", () => {
         served.push(reader);
         leader.nowMs += TIME_SLICE_MS;
       };
-      reads.handleRequest(null, respondSlowly, 0, reader);
+      reads.handleRequest(null, respondSlowly, 0, connections[reader]);
     }
     for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 1, 0);
     for (let iteration = 0; iteration < 7; iteration++) {

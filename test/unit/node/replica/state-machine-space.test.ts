@@ -51,7 +51,7 @@ function createLeader(segments: number, rows: readonly StateMachineRow[], limitB
     get firstRetainedIndex(): number {
       return this.firstReadableIndex;
     },
-    state: { leases: { active: [] }, summary },
+    state: { summary },
   };
   const core = { commitIndex: segments * 10 + 1, term: 3, termAt: () => 3 };
   const disk = { availableBytes: Infinity };

@@ -5,9 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
-import { encode } from "../../../../src/base/schema.ts";
-import { encodeRetention } from "../../../../src/protocol/control-command.ts";
-import { leaseChange } from "../../../../src/protocol/leases.ts";
+import { encodeBackup, encodeRetention } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import type { StoreOptions } from "../../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
@@ -153,17 +151,8 @@ describe("LogStore on a full disk", () => {
       appendText(log, 1, ["x".repeat(1_000)]);
       await advance();
     }
-    // A lock acquisition may not use the reserve either.
-    const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
-    const times = { ttlMs: 5_000, offset: null, afterIndex: 20 };
-    const acquisition = encode(leaseChange, {
-      type: "acquire",
-      name: "vip",
-      kind: "lock",
-      holder,
-      ...times,
-    });
-    log.append(nextRecord(log, 1, [acquisition], { kind: RECORD_KIND.acquire }));
+    // The report of a backup may not use the reserve either.
+    log.append(nextRecord(log, 1, [encodeBackup(20)], { kind: RECORD_KIND.backup }));
     await advance();
     expect([log.acceptsEntries, log.isFlushing]).toEqual([false, true]);
     const policy = encodeRetention({ bytes: 5, ageMs: null });

@@ -4,11 +4,9 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { encode } from "../../../../src/base/schema.ts";
 import type { BootstrapRecord } from "../../../../src/base/types.ts";
 import { type Disk, CorruptionError } from "../../../../src/os/disk.ts";
 import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
-import { leaseChange } from "../../../../src/protocol/leases.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { logIdOf } from "../../../../src/protocol/cluster-id.ts";
 import { CorruptionMarker } from "../../../../src/storage/directory/corruption-marker.ts";
@@ -222,13 +220,10 @@ describe("restore (creates a new cluster from a backup or a stopped node's log)"
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
-  it("preserves consumer offsets and client sessions even if the source log was compacted", async () => {
+  it("preserves client sessions even if the source log was compacted", async () => {
     const { disk } = await createPredecessor();
     const { log } = openTestStore(disk);
-    const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
-    const fields = { name: "list", holder, ttlMs: 5_000, offset: 20, afterIndex: 31 };
-    const acquisition = encode(leaseChange, { type: "acquire", kind: "consumer", ...fields });
-    log.append(nextRecord(log, 3, [acquisition], { kind: RECORD_KIND.acquire }));
+    await appendAndFlush(log, 3, ["trimmed"]);
     await appendAndFlush(log, 3, ["another client's"], { clientId: "5".repeat(32) });
     await appendAndFlush(log, 3, ["stays"], { clientId: "6".repeat(32) });
     log.markCommitted(34);
@@ -238,59 +233,8 @@ describe("restore (creates a new cluster from a backup or a stopped node's log)"
     const successor = openLog(
       optionsOf(target, runToCompletion(restore(openOffline(disk), target, NEW_MEMBER))),
     );
-    expect([successor.firstReadableIndex, successor.state.leases.get("list")?.offset]).toEqual([
-      34, 20,
-    ]);
+    expect(successor.firstReadableIndex).toBe(34);
     expect(successor.state.sessions.get("5".repeat(32))).toMatchObject({ lastIndex: 33 });
-  });
-
-  it("gives a lock its full TTL, because the entry of its renewal may be lost", async () => {
-    const { disk } = await createPredecessor();
-    const { log } = openTestStore(disk);
-    const holder = { id: "a1".repeat(16), userHost: "ana@lab-07" };
-    const fields = { name: "vip", holder, ttlMs: 5_000, offset: null, afterIndex: 31 };
-    for (const change of [
-      { type: "acquire", kind: "lock", ...fields },
-      { type: "checkpoint", name: "vip", token: log.lastIndex + 1, ageMs: 4_000 },
-    ] as const)
-      log.append(
-        nextRecord(log, 3, [encode(leaseChange, change)], { kind: RECORD_KIND[change.type] }),
-      );
-    await appendAndFlush(log, 3, ["last"]);
-    expect(log.state.leases.get("vip")).toMatchObject({ holder, ageMs: 4_000 });
-    const target = new FakeDisk();
-    const successor = openLog(
-      optionsOf(target, runToCompletion(restore(openOffline(disk), target, NEW_MEMBER))),
-    );
-    expect(successor.state.leases.get("vip")).toMatchObject({ holder, ageMs: 0 });
-  });
-
-  it("rewinds a consumer's offset if it points past the end of the backup", async () => {
-    const source = openOffline((await createPredecessor()).disk);
-    const [copied, target] = [new FakeDisk(), new FakeDisk()];
-    const writer = BackupWriter.open(copied, BOOTSTRAP_RECORD) as BackupWriter;
-    const consumer = {
-      name: "list",
-      kind: "consumer",
-      ttlMs: 5_000,
-      sinceMs: 0,
-      ageMs: 0,
-    } as const;
-    const far = { token: GAP_END + 5, offset: GAP_END + 500 };
-    writer.add(source.read(20, 0), [{ ...consumer, ...far, holder: null, done: null, live: null }]);
-    writer.close();
-    const successor = openLog(
-      optionsOf(target, runToCompletion(restore(openOffline(copied), target, NEW_MEMBER))),
-    );
-    expect(successor.state.leases.get("list")).toMatchObject({
-      token: 19,
-      offset: writer.lastIndex,
-    });
-    writer.add(source.read(writer.lastIndex + 1, 0));
-    writer.close();
-    const shorter = new FakeDisk();
-    const identity = runToCompletion(restore(openOffline(copied), shorter, NEW_MEMBER, 20));
-    expect(openLog(optionsOf(shorter, identity)).state.leases.get("list")?.offset).toBe(20);
   });
 
   it("rejects a source log that has lost entries to corruption", async () => {

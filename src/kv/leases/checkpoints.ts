@@ -1,5 +1,5 @@
 /**
- * Defines when a leader writes checkpoints, both for locks and for the leases of the store.
+ * Defines when a leader writes checkpoints for the leases.
  *
  * A renewal normally changes only a timer in the leader's memory, so a new leader cannot know when
  * a lease was last renewed. If each leader gave every lease its full TTL, frequent elections would

@@ -1,0 +1,50 @@
+/**
+ * Makes a write depend on a lock, with an outer transaction that any etcd client could send too:
+ *
+ *     if no key of the lock was created at the token, then nothing, else the write
+ *
+ * A holder's key stays the oldest for as long as it exists, so its existence proves the lock. The
+ * condition is negated because a comparison of a range must hold for all of its keys.
+ */
+
+import { EMPTY_COMPARE, EMPTY_RANGE } from "../../protocol/kv/commands.ts";
+import { COMPARE_RESULT, COMPARE_TARGET, type TxnRequest } from "../../protocol/kv/messages.ts";
+import type { StoreReply } from "../../protocol/kv/queries.ts";
+import { validateTxn } from "../../protocol/kv/validation.ts";
+import { type HeldLock, lockPrefix } from "../lock-keys.ts";
+import { toPrefixRange } from "./conversions.ts";
+import { lockLostError, transactionTooLargeError } from "./errors.ts";
+
+/** Returns the transaction that runs `request` only while `lock` is held, or always without one. */
+export function fence(request: TxnRequest, lock: HeldLock | undefined): TxnRequest {
+  if (lock === undefined) return request;
+  const range = toPrefixRange(lockPrefix(lock.name));
+  const comparison = { target: COMPARE_TARGET.create, result: COMPARE_RESULT.notEqual };
+  const isLost = { ...EMPTY_COMPARE, ...range, ...comparison, createRevision: lock.token };
+  // A reply lists the operations that ran, but not which branch of a nested transaction they are
+  // from. Their number shows it, because a read without a result keeps the lengths different.
+  const { compare, success, failure } = request;
+  const padding = { requestRange: { ...EMPTY_RANGE, key: range.key, countOnly: true } };
+  const padded = failure.length === success.length ? [...failure, padding] : failure;
+  const write = compare.length === 0 ? success : [{ requestTxn: { ...request, failure: padded } }];
+  const fenced = { compare: [isLost], success: [], failure: write };
+  if (validateTxn(fenced) !== null) throw transactionTooLargeError();
+  return fenced;
+}
+
+/**
+ * Converts the reply to `fence(request, lock)` to the reply to `request`.
+ *
+ * @throws {RaftError} `LEASE_LOST` if the lock was not held.
+ */
+export function unfence<Reply extends StoreReply<"result"> | null>(
+  reply: Reply,
+  { success, failure }: TxnRequest,
+  lock: HeldLock | undefined,
+): Reply {
+  if (lock === undefined) return reply;
+  if (reply === null || reply.succeeded) throw lockLostError(lock);
+  const succeeded = reply.operations.length === success.length;
+  const operations = succeeded ? reply.operations : reply.operations.slice(0, failure.length);
+  return { ...reply, succeeded, operations };
+}
