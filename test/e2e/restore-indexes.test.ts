@@ -66,7 +66,7 @@ if (!hasLua) console.warn("skipped: the Lua client (luajit or lua-cjson is not i
 describe.skipIf(!hasLua)("a Lua client of a restored cluster", () => {
   it("watches from exactly the next revision", async () => {
     const fixture = createFixture();
-    const server = (await startEtcdCluster(fixture)).server(1);
+    const server = (await startEtcdCluster(fixture, 1)).server(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();
