@@ -88,7 +88,7 @@ describe("a backup with a store", () => {
     expect(JSON.parse(await fixture.mustRun(["backup", backup, "--json"])).store).toEqual({
       incomplete: false,
     });
-    expect(await fixture.mustRun(["verify", backup])).toContain(COMPLETE);
+    expect(await fixture.mustRun(["verify", backup])).toContain("store has 1 key");
     const { recordIndex } = (await client.stateMachines())[0]!.snapshot!;
     const tooEarly = ["restore", backup, "--id", "2", "--to", String(recordIndex - 1)];
     await fixture.node(1).kill();

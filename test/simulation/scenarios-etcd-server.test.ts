@@ -329,8 +329,9 @@ describe("a program that appends records of the store with the cluster key", () 
 
   it("keeps a server from starting if its snapshot is in the log", async () => {
     const { id } = await intrude();
-    const fields = { id, attemptId: 1, lastIncludedIndex: etcd.lastIndex, bytes: 9, version: 1 };
-    const chunk = encodePrefixed({ id, senderId: 1, version: 1, counter: 0 }, Buffer.alloc(9, 99));
+    const data = Buffer.alloc(99, 99);
+    const fields = { id, attemptId: 1, lastIncludedIndex: etcd.lastIndex, bytes: 99, version: 1 };
+    const chunk = encodePrefixed({ id, senderId: 1, version: 1, counter: 0 }, data);
     const record = encode(stateMachineChange, { type: "snapshot", ...fields });
     await wait(send(etcd.sim.admin, appendRequest("chunk", chunk, "c".repeat(32))));
     await wait(send(etcd.sim.admin, appendRequest("snapshot", record)));
