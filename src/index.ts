@@ -55,7 +55,6 @@ export type {
   StateMachine,
   StatePosition,
 } from "./client/state-machine/types.ts";
-export type { StateMachineChange, StateMachineStatus } from "./protocol/state-machines.ts";
 export type { ClusterKey } from "./transport/key.ts";
 export type { HeldLock, LockInfo } from "./client/lock-keys.ts";
 export type {

@@ -56,7 +56,7 @@ const longUnits = [
   "test/unit/client/{admin,reader-properties}.test.ts",
   "test/unit/kv/{store/model,etcd/transport/grpc}.test.ts",
   "test/unit/node/replica/{lease-manager,responses}.test.ts",
-  "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/state-machines}.test.ts",
+  "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/store-in-backup}.test.ts",
   "test/unit/transport/{codec,endpoint}.test.ts",
   "test/unit/ui/collector.test.ts",
 ];

@@ -90,7 +90,6 @@ const EXIT_BY_ERROR_CODE: Readonly<Record<ErrorCode, ExitCode>> = {
   TRIM_BLOCKED: EXIT.rejected,
   TOO_LARGE: EXIT.rejected,
   STORE_FULL: EXIT.rejected,
-  STORE_REPLACED: EXIT.rejected,
   COMPACTED: EXIT.rejected,
   FUTURE_REVISION: EXIT.rejected,
   CLIENT_TOO_OLD: EXIT.rejected,

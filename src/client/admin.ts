@@ -476,7 +476,7 @@ export class AdminClient {
     return {
       policy: retention.policy,
       defaultLimitBytes: report.defaultLimitBytes ?? null,
-      oldestStateMachine: disk.stateMachines?.oldest ?? null,
+      store: disk.store?.retention ?? null,
       firstIndex: report.firstRetainedIndex,
       cleanedBefore: report.firstIndex,
       lastIndex: commitIndex,
@@ -489,8 +489,8 @@ export class AdminClient {
    * Sets the retention policy. The cluster permanently deletes the oldest entries when the log
    * exceeds `policy.bytes`, or when they are older than `policy.ageMs`. If both are null, all
    * user entries are retained. A size limit deletes whole segments of up to 32 MB. Every policy
-   * stops at the oldest entry that a state machine needs, and continues after that state machine's
-   * next snapshot.
+   * stops at the oldest entry that the key-value store needs, and continues after the store's next
+   * snapshot.
    *
    * @returns The first retained index, once the leader has deleted the entries before it. With
    *   `dryRun`, the call changes nothing and returns the index that the policy would retain.
@@ -520,8 +520,8 @@ export class AdminClient {
    *
    * @param firstEntry - The index of the first entry to retain. The entry must be committed.
    * @returns The first retained index.
-   * @throws {RaftError} `REJECTED` if the entry is not committed, `TRIM_BLOCKED` if a state machine
-   *   needs an earlier entry, `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
+   * @throws {RaftError} `REJECTED` if the entry is not committed, `TRIM_BLOCKED` if the store needs
+   *   an earlier entry, `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
    *
    * @example
    * await client.trim(1_000);

@@ -6,7 +6,7 @@
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
-import type { StateMachineStatus } from "../protocol/state-machines.ts";
+import { type StoreState } from "../protocol/store-log.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import {
   type LogPoint,
@@ -23,7 +23,6 @@ import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { ignoreRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import { delayReason } from "./failures.ts";
 import { StoreClient } from "./kv/store-client.ts";
-import { deleteStore, listStateMachines } from "./kv/table.ts";
 import type { KvCallOptions, KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./system.ts";
 import { REVOCATION_POLL_TIMEOUT_MS } from "./timeouts.ts";
@@ -230,26 +229,12 @@ export class RaftClient extends AdminClient {
   }
 
   /**
-   * Returns the nodes' table of state machines, which has the key-value store if that exists. The
-   * read is linearizable.
+   * Returns where in the log the key-value store begins. The read is linearizable.
    *
    * @internal
    */
-  stateMachines(): Promise<readonly StateMachineStatus[]> {
-    return listStateMachines({ rpc: this.rpc, limit: () => this.deadlineMs() });
-  }
-
-  /**
-   * Deletes the key-value store permanently. The call needs the cluster key, and also works if the
-   * disks are full.
-   *
-   * @returns False if the cluster has no store.
-   * @throws {RaftError} `PERMISSION_DENIED` or `OUTCOME_UNKNOWN`.
-   * @internal
-   */
-  deleteStore(): Promise<boolean> {
-    const access = { rpc: this.rpc, limit: () => this.deadlineMs() };
-    return deleteStore(access, () => this.changeTimeLimit({}, this.timeLimit()));
+  async storeState(): Promise<StoreState> {
+    return (await this.rpc.request({ type: "storeState" }, "leader", this.deadlineMs())).store;
   }
 
   /**

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { DiskFullDiagnostic, RetainingStateMachine } from "../diagnostics/request-failures.ts";
+import type { DiskFullDiagnostic, StoreRetention } from "../diagnostics/request-failures.ts";
 import type { KvEntry } from "./kv/entry.ts";
 import type { LockInfo } from "./lock-keys.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
@@ -118,10 +118,10 @@ export interface RaftErrorDetails {
     /** The index of the command that could not be applied. */
     readonly index: LogIndex;
   };
-  /** A trim would delete entries that a state machine needs. */
+  /** A trim would delete entries that the key-value store needs. */
   TRIM_BLOCKED: {
-    /** The state machine that needs the oldest entries. */
-    readonly stateMachine: RetainingStateMachine;
+    /** The part of the log that the store needs. */
+    readonly store: StoreRetention;
   };
   /** The `ifAbsent`, `ifValue` or `ifRevision` of a write to the key-value store does not hold. */
   CONDITION_FAILED: {
@@ -132,8 +132,6 @@ export interface RaftErrorDetails {
   TOO_LARGE: undefined;
   /** A write would enlarge the key-value store beyond its quota. Reads and deletions still work. */
   STORE_FULL: undefined;
-  /** The key-value store that a write, a list or a watch was using has been deleted. */
-  STORE_REPLACED: undefined;
   /** The key-value store no longer has the history of the requested revision. */
   COMPACTED: {
     /** The oldest revision that can still be read or watched. */

@@ -198,8 +198,7 @@ function formatNotAppended(append: Append): string {
 }
 
 function formatEntriesWere({ kind, payloads }: Append): string {
-  if (kind === "command" || kind === "command with result") return "the command was";
-  if (kind !== "client") return `the ${kind === "chunk" ? kind : "snapshot record"} was`;
+  if (kind === "command") return "the command was";
   return payloads.length === 1 ? "the entry was" : "the entries were";
 }
 
@@ -258,7 +257,7 @@ function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
     const summary = `${heading}: the if-last condition failed because ${actual}`;
     return new RaftError("LAST_INDEX_MISMATCH", summary, { details: { lastIndex }, advice });
   }
-  // Only a state machine's records can be forbidden, and its user does not think of appends.
+  // Only the store's commands can be forbidden, and its user does not think of appends.
   if (code === "forbidden")
     return new RaftError("PERMISSION_DENIED", rejectionReason(rejection), {
       advice: RETRY_WILL_FAIL,
@@ -409,15 +408,9 @@ function connectivityError(context: FailureContext, name: string | null = null):
 /** Reports whether a request other than an append changes the state of a node or the cluster. */
 export function isMutating(request: Request): boolean {
   if (request.type === "retention") return request.replacesIndex !== null;
-  return [
-    "stop",
-    "transfer",
-    "members",
-    "trim",
-    "changeRevocations",
-    "deleteStateMachine",
-    "upgradeStateMachine",
-  ].includes(request.type);
+  return ["stop", "transfer", "members", "trim", "changeRevocations", "clearStore"].includes(
+    request.type,
+  );
 }
 
 /** Returns the error for a read of trimmed entries. A reader never skips such entries silently. */
@@ -632,18 +625,18 @@ function explainsFailure({ code }: Rejection): boolean {
 }
 
 /**
- * Returns the error for a trim before the committed index `firstEntry` if a state machine needs an
+ * Returns the error for a trim before the committed index `firstEntry` if the store needs an
  * entry that the trim would delete. Otherwise returns null.
  */
 export function trimBlockedError(
   firstEntry: LogIndex,
-  { oldestStateMachine: stateMachine, cleanedBefore, lastIndex }: RetentionInfo,
+  { store, cleanedBefore, lastIndex }: RetentionInfo,
 ): RaftError | null {
-  if (stateMachine === null || firstEntry > lastIndex) return null;
-  if (firstEntry <= Math.max(stateMachine.firstIndex, cleanedBefore)) return null;
-  const summary = formatTrimBlocked(firstEntry, stateMachine);
+  if (store === null || firstEntry > lastIndex) return null;
+  if (firstEntry <= Math.max(store.firstIndex, cleanedBefore)) return null;
+  const summary = formatTrimBlocked(firstEntry, store);
   return new RaftError("TRIM_BLOCKED", summary, {
-    details: { stateMachine },
+    details: { store },
     advice: RETRY_WILL_FAIL,
   });
 }

@@ -102,9 +102,7 @@ export function createAppendRequest(
   const count = entries.length;
   const type = "append" as const;
   const append = { type, clientId, firstSequence, sessionStartIndex, count, ifLast, payloads };
-  if (kind === "command with result") return { ...append, type: "storeAppend" };
-  if (kind !== "client") return { ...append, type: "stateMachineAppend", kind };
-  return append;
+  return kind === "command" ? { ...append, type: "storeAppend" } : append;
 }
 
 function keyOf(clientId: string, sequence: number): string {

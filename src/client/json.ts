@@ -4,16 +4,8 @@
  */
 
 import { formatAddress } from "../base/hosts.ts";
-import type { LogIndex } from "../base/types.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
 import { formatCommand } from "../protocol/command-text/command.ts";
-import {
-  incompleteReasonOf,
-  PREFIX_BYTES,
-  readPrefix,
-  type StateMachineChange,
-  type StateMachineStatus,
-} from "../protocol/state-machines.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
 import { listMemberKeys } from "./status-keys.ts";
 import { memberReports } from "./status-reports.ts";
@@ -26,13 +18,8 @@ import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./
  *
  * @param withKind - Whether to include the field `kind`, which is useful if internal entries are
  *   listed too.
- * @param name - The name of the entry's state machine, or null if it is unknown.
  */
-export function entryJson(
-  entry: LogEntry,
-  withKind: boolean,
-  name: string | null = null,
-): Record<string, unknown> {
+export function entryJson(entry: LogEntry, withKind: boolean): Record<string, unknown> {
   const { index, term, timeMs, kind, bytes } = entry;
   const json: Record<string, unknown> = { index, term, timeMs };
   if (withKind) json["kind"] = kind;
@@ -47,30 +34,10 @@ export function entryJson(
     const text = decodeUtf8(bytes);
     if (text === null) json["base64"] = encodeBase64(bytes);
     else json["entry"] = text;
-  } else if (kind === "command" || kind === "chunk")
-    json["stateMachine"] = payloadJson(entry, name);
-  else if (entry.stateMachineChange !== undefined)
-    json["stateMachine"] = tableChangeJson(entry.stateMachineChange, index, name);
+  } else if (kind === "command") json["command"] = formatCommand(bytes);
+  else if (kind === "snapshot") json["snapshotIndex"] = entry.snapshot?.lastIncludedIndex;
+  else if (kind === "clear") json["revision"] = entry.clear?.revision;
   return json;
-}
-
-/**
- * Returns the JSON form of an entry that holds a state machine's command or a chunk of its
- * snapshot. Returns null if the entry belongs to no state machine.
- */
-function payloadJson({ kind, bytes }: LogEntry, name: string | null): object | null {
-  const prefix = readPrefix(bytes, 0, bytes.length);
-  if (prefix === null) return null;
-  const json = { id: prefix.id, name, bytes: bytes.length - PREFIX_BYTES };
-  return kind === "command" ? { ...json, command: formatCommand(bytes, name) } : json;
-}
-
-/** Describes the create, snapshot, upgrade or delete record at `index`. */
-function tableChangeJson(change: StateMachineChange, index: LogIndex, name: string | null): object {
-  if (change.type === "create") return { id: index, name: change.name };
-  if (change.type === "delete") return { id: change.id, name };
-  if (change.type === "upgrade") return { id: change.id, name, version: change.version };
-  return { id: change.id, name, snapshotIndex: change.lastIncludedIndex, bytes: change.bytes };
 }
 
 /** A shared decoder, because creating a decoder takes longer than decoding a typical entry. */
@@ -96,11 +63,6 @@ export function leaderJson({ id, address, term }: LeaderInfo): Record<string, un
 
 /** Returns the object that `raft status --json` prints and `GET /cluster` responds with. */
 export function statusJson(status: ClusterStatus): Record<string, unknown> {
-  // Each member lists the state machines as of its own commit index, so use the report with the
-  // highest commit index.
-  const [newest] = status.reports
-    .filter(({ stateMachines }) => stateMachines !== undefined)
-    .toSorted((a, b) => b.commitIndex - a.commitIndex);
   return {
     cluster: status.cluster,
     auth: status.auth,
@@ -137,8 +99,6 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       corrupt: node.corrupt,
       scrubbedMs: node.disk?.scrubbedMs ?? null,
     })),
-    stateMachines:
-      newest?.stateMachines?.map((row) => stateMachineJson(row, newest.firstIndex)) ?? null,
     services: listServices(status.reports).map(
       ({ store: _store, stoppedAt: _stoppedAt, tls, ...service }) => ({
         ...service,
@@ -147,6 +107,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
     ),
     keys: listMemberKeys(status).nodes,
     store: storeJson(status),
+    storeLog: storeLogJson(status),
     lastBackup: status.lastBackup,
   };
 }
@@ -160,25 +121,20 @@ function storeJson({ reports }: ClusterStatus): object | null {
   return { dataBytes, quotaBytes, keys, leases, nearlyFull, full };
 }
 
-/**
- * Returns the JSON form of a state machine.
- *
- * @param firstIndex - The index from which the log has entries of all kinds.
- */
-export function stateMachineJson(
-  row: StateMachineStatus,
-  firstIndex: LogIndex,
-): Record<string, unknown> {
-  const { name, id, version, snapshot, retainedBytes } = row;
+/** Describes the store's part of the log, as the member with the highest commit index has it. */
+function storeLogJson({ reports }: ClusterStatus): object | null {
+  const [newest] = reports
+    .filter(({ disk }) => disk.store !== undefined)
+    .toSorted((a, b) => b.commitIndex - a.commitIndex);
+  if (newest === undefined) return null;
+  const snapshot = newest.storeState?.snapshot;
+  const { retainedBytes, isIncomplete } = newest.disk.store!.retention;
   return {
-    name,
-    id,
-    version,
     snapshotIndex: snapshot?.lastIncludedIndex ?? null,
     snapshotBytes: snapshot?.bytes ?? null,
     snapshotTimeMs: snapshot?.timeMs ?? null,
     retainedBytes,
-    incomplete: incompleteReasonOf(row, firstIndex) !== null,
+    incomplete: isIncomplete,
   };
 }
 

@@ -216,6 +216,7 @@ function createEntry(header: RecordHeader, index: LogIndex, bytes: Uint8Array): 
     members,
     cleaning,
     lastClientIndex: _,
+    jump: _jump,
     ...command
   } = decodeControlCommand(header.kind, bytes) ?? NO_COMMAND;
   return {

@@ -24,8 +24,8 @@ const MAX_BATCH_ENTRIES = 1_000;
  */
 const MAX_CONSUMED_SLOTS = 4_096;
 
-/** What a session appends: a kind of record, or commands whose results the leader sends back. */
-export type SessionKind = AppendKind | "command with result";
+/** What a session appends: user entries, or commands of the key-value store. */
+export type SessionKind = Extract<AppendKind, "client" | "command">;
 
 /** One call of `send`: its entries, its options and its promise. */
 export interface Submission {

@@ -94,7 +94,7 @@ export function reachableRow(
  * own figure can be lower, because it depends on the size of its log files.
  */
 function lacksHeadroom({ disk }: NodeReport, leader: NodeReport | null): boolean {
-  const headroomBytes = leader?.disk.stateMachines?.headroomBytes;
+  const headroomBytes = leader?.disk.store?.headroomBytes;
   if (headroomBytes === undefined || disk.diskBytes === 0) return false;
   return disk.freeBytes - diskReserveBytes(disk.diskBytes) <= headroomBytes;
 }

@@ -9,8 +9,8 @@ import {
   diagnoseStoreSize,
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
-import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import type { NodeReport, ServiceReport, StoreUsage } from "../protocol/status-report.ts";
+import { isStoreUsed, UNUSED_STORE } from "../protocol/store-log.ts";
 import { leaderOf, memberReports } from "./status-reports.ts";
 
 /** Returns the problems of the store and of the members' services, the most serious first. */
@@ -60,8 +60,8 @@ export function listServices(reports: readonly NodeReport[]): readonly ServiceRo
 }
 
 function diagnoseUnavailableStore(members: readonly NodeReport[]): readonly ServiceDiagnostic[] {
-  const exists = leaderOf(members)?.stateMachines?.some(({ name }) => name === RESERVED_NAME);
-  if (exists !== true || storeUsageOf(members) !== null) return [];
+  const { storeState = UNUSED_STORE } = leaderOf(members) ?? {};
+  if (!isStoreUsed(storeState) || storeUsageOf(members) !== null) return [];
   const areAllDown = members.every(({ services = [] }) =>
     services.some(({ kind, state }) => kind === "store" && state === "down"),
   );

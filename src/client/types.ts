@@ -2,12 +2,12 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/types.ts";
-import type { RetainingStateMachine } from "../diagnostics/request-failures.ts";
+import type { StoreRetention } from "../diagnostics/request-failures.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../discovery/beacon.ts";
 import type { RevocationChange } from "../protocol/revocations.ts";
-import type { StateMachineChange } from "../protocol/state-machines.ts";
+import { type SnapshotDeclaration } from "../protocol/store-log.ts";
 import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
@@ -48,7 +48,7 @@ export interface LogEntry {
   readonly kind:
     | ("entry" | "noop" | "configuration" | "trim" | "retention" | "format" | "backup")
     | ("copy" | "cleaning" | "revocation")
-    | (StateMachineChange["type"] | "command" | "chunk");
+    | ("command" | "chunk" | "snapshot" | "clear");
   /** The entry's payload. */
   readonly bytes: Uint8Array;
   /** The new membership of the cluster. Set only if `kind` is "configuration". */
@@ -68,8 +68,10 @@ export interface LogEntry {
   readonly backedUpTo?: LogIndex;
   /** The change to the revoked certificates. Set only if `kind` is "revocation". */
   readonly revocationChange?: RevocationChange;
-  /** The change to a state machine, if `kind` is "create", "snapshot", "upgrade" or "delete". */
-  readonly stateMachineChange?: StateMachineChange;
+  /** The snapshot of the key-value store that is now complete. Set only if `kind` is "snapshot". */
+  readonly snapshot?: SnapshotDeclaration;
+  /** The revision at which the emptied store begins. Set only if `kind` is "clear". */
+  readonly clear?: { readonly revision: number };
 }
 
 /**
@@ -101,10 +103,10 @@ export interface RetentionInfo {
    */
   readonly defaultLimitBytes: number | null;
   /**
-   * The state machine that needs the oldest log entries to rebuild its state, or null if there is
-   * none. The cluster does not trim those entries, whatever the retention policy says.
+   * The entries that the key-value store needs to rebuild its state, or null if it has never been
+   * used. The cluster does not trim those entries, whatever the retention policy says.
    */
-  readonly oldestStateMachine: RetainingStateMachine | null;
+  readonly store: StoreRetention | null;
   /** The index of the oldest retained entry. A read of an earlier index fails with `TRIMMED`. */
   readonly firstIndex: LogIndex;
   /** The index from which the log also has all internal entries. It is at least `firstIndex`. */

@@ -9,7 +9,7 @@ import type { ClosedSegment } from "../storage/types.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
-import type { DiskFullDiagnostic, RetainingStateMachine } from "./request-failures.ts";
+import type { DiskFullDiagnostic, StoreRetention } from "./request-failures.ts";
 
 /** The recent period over which the growth rate of the log is measured. */
 const GROWTH_WINDOW_MS = 7 * DAY_MS;
@@ -33,15 +33,15 @@ export interface DiskUsage {
    * no estimate is possible.
    */
   readonly fullInMs: number | null;
-  /** The effect of state machines on the disk space. Undefined if there is no state machine. */
-  readonly stateMachines?:
+  /** The effect of the key-value store on the disk space. Undefined if it has never been used. */
+  readonly store?:
     | {
         /** The free space that only snapshots may use. */
         readonly headroomBytes: number;
         /** The size that the log can reach before the leader trims or cleans it. */
         readonly limitBytes: number;
-        /** The state machine that needs the oldest entries. */
-        readonly oldest: RetainingStateMachine;
+        /** The part of the log that the store needs. */
+        readonly retention: StoreRetention;
       }
     | undefined;
 }
@@ -73,24 +73,24 @@ export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diag
 }
 
 /**
- * Decides whether the log needs a lower size limit, whether a state machine is in the way, or both.
+ * Decides whether the log needs a lower size limit, whether the store is in the way, or both.
  *
  * @param fittingBytes - A size limit that would free enough space, or null if there is none.
  */
 function chooseRemedies(
-  { stateMachines, logBytes }: DiskUsage,
+  { store, logBytes }: DiskUsage,
   fittingBytes: number | null,
-): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "stateMachine"> {
-  if (stateMachines === undefined) return { suggestedLimitBytes: fittingBytes };
-  const { headroomBytes, limitBytes, oldest } = stateMachines;
+): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "store"> {
+  if (store === undefined) return { suggestedLimitBytes: fittingBytes };
+  const { headroomBytes, limitBytes, retention } = store;
   if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
   const targetBytes = Math.min(fittingBytes, limitBytes);
-  // No limit deletes what a state machine retains. It would only cost the older user entries.
-  const canTrim = oldest.retainedBytes <= MAX_RETAINED_FRACTION * logBytes;
+  // No limit deletes what the store retains. It would only cost the older user entries.
+  const canTrim = retention.retainedBytes <= MAX_RETAINED_FRACTION * logBytes;
   return {
     suggestedLimitBytes: canTrim && targetBytes < limitBytes ? fittingBytes : null,
     headroomBytes,
-    ...(oldest.retainedBytes > targetBytes && { stateMachine: oldest }),
+    ...(retention.retainedBytes > targetBytes && { store: retention }),
   };
 }
 
@@ -118,15 +118,10 @@ export function diagnoseFillingDisk(usages: readonly PeerDiskUsage[]): readonly 
  * twice the disk reserve and the headroom for snapshots free. Returns null if trimming would not
  * help, because the log is too small a part of what fills the disk.
  */
-function suggestSizeLimit({
-  freeBytes,
-  diskBytes,
-  logBytes,
-  stateMachines,
-}: DiskUsage): number | null {
+function suggestSizeLimit({ freeBytes, diskBytes, logBytes, store }: DiskUsage): number | null {
   const usableBytes = logBytes + freeBytes - 2 * diskReserveBytes(diskBytes);
   // The headroom shrinks with the log, so a third of the space always leaves enough of it.
-  const fittingBytes = Math.max(usableBytes - (stateMachines?.headroomBytes ?? 0), usableBytes / 3);
+  const fittingBytes = Math.max(usableBytes - (store?.headroomBytes ?? 0), usableBytes / 3);
   const limitBytes = Math.min(MAX_RETAINED_FRACTION * logBytes, fittingBytes);
   if (diskBytes === 0 || limitBytes < 0.25 * logBytes || limitBytes < 1e6) return null;
   // Round down to one significant digit, so that the limit is easy to type.

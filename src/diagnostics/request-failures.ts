@@ -6,9 +6,7 @@
  */
 
 import { formatList, formatNodes } from "../base/lists.ts";
-import { capitalize } from "../base/text.ts";
 import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
-import { formatStateMachine, RESERVED_NAME } from "../protocol/state-machines.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import {
   advice,
@@ -33,88 +31,75 @@ export interface DiskFullDiagnostic {
   readonly diskBytes: number;
   /** A size limit for the log that would free enough space. Null if a new limit would not help. */
   readonly suggestedLimitBytes: number | null;
-  /** The free space that only the snapshots of state machines may use. Absent without any. */
+  /** The free space that only the snapshots of the store may use. Absent if it is unused. */
   readonly headroomBytes?: number;
-  /** The state machine that keeps the log from being trimmed far enough, if there is one. */
-  readonly stateMachine?: RetainingStateMachine;
+  /** What the store needs, if that keeps the log from being trimmed far enough. */
+  readonly store?: StoreRetention;
 }
 
-/** A state machine, and the part of the log that cannot be trimmed because of it. */
-export interface RetainingStateMachine {
-  readonly name: string;
-  /** The index of the oldest entry that a new replica needs. */
+/** The part of the log that cannot be trimmed because the key-value store needs it. */
+export interface StoreRetention {
+  /** The index of the oldest entry that a node needs in order to load the store. */
   readonly firstIndex: LogIndex;
   /** The size of the log files that cannot be deleted, in bytes. */
   readonly retainedBytes: number;
-  /** True if the log begins after `firstIndex`, so that no replica can start. */
+  /** True if the log begins after `firstIndex`, so that no node can load the store. */
   readonly isIncomplete: boolean;
 }
 
-/** Says what ends a state machine's hold on the log. */
-export function formatRetainerRemedy({ name, isIncomplete }: RetainingStateMachine): string {
-  if (name === RESERVED_NAME)
-    return isIncomplete
-      ? "The log lacks a part of the store, so no node can load it and write a snapshot. The log cannot be trimmed until the store is deleted."
-      : "Those entries can be trimmed only after the store has written a newer snapshot. It does so once the log has grown enough, or when you run 'raft kv defrag' on the machine of any member.";
+/** Says what ends the store's hold on the log. */
+function formatRetentionRemedy({ isIncomplete }: StoreRetention): string {
   return isIncomplete
-    ? "The state machine is incomplete, so no replica can start and write a snapshot. The log cannot be trimmed until the state machine is deleted."
-    : "Those entries can be trimmed only after a replica has written a newer snapshot, or after the state machine has been deleted. A running replica writes a snapshot once the log has grown enough, or when its program calls snapshot().";
+    ? "The log lacks a part of the store, so no node can load it and write a snapshot. The log cannot be trimmed until the store is emptied."
+    : "Those entries can be trimmed only after the store has written a newer snapshot. It does so once the log has grown enough, or when you run 'raft kv defrag' on the machine of any member.";
 }
 
 /**
- * Suggests the command that deletes the store. Returns false for a complete key-value store,
- * because its next snapshot releases the log without any loss.
+ * Suggests the command that empties an incomplete store. Returns false for a complete one, because
+ * its next snapshot releases the log without any loss.
  */
-export function deleteStateMachineAdvice(
-  { name, isIncomplete }: RetainingStateMachine,
+export function clearStoreAdvice(
+  { isIncomplete }: StoreRetention,
   suggestions: CommandSuggestions,
 ): string | false {
-  if (name !== RESERVED_NAME || !isIncomplete) return false;
-  return suggestions.adminAdvice(
-    "If the store is no longer needed, permanently delete it with all keys and leases:",
-    "kv clear",
-  );
+  if (!isIncomplete) return false;
+  const text = "If the store is no longer needed, permanently delete all its keys and leases:";
+  return suggestions.adminAdvice(text, "kv clear");
 }
 
-/** Formats the message for a trim that would delete entries that a state machine needs. */
-export function formatTrimBlocked(
-  firstEntry: LogIndex,
-  stateMachine: RetainingStateMachine,
-): string {
-  const { name, firstIndex } = stateMachine;
+/** Formats the message for a trim that would delete entries that the store needs. */
+export function formatTrimBlocked(firstEntry: LogIndex, store: StoreRetention): string {
   return lines(
-    `cannot trim before index ${firstEntry} because ${formatStateMachine(name)} needs the entries from index ${firstIndex} on`,
-    formatRetainerRemedy(stateMachine),
+    `cannot trim before index ${firstEntry} because the key-value store needs the entries from index ${store.firstIndex} on`,
+    formatRetentionRemedy(store),
   );
 }
 
-/** Says in two or three sentences how much log a state machine retains, and what ends that. */
-export function formatRetainer(stateMachine: RetainingStateMachine): string {
-  const { name, firstIndex, retainedBytes } = stateMachine;
-  return `${capitalize(formatStateMachine(name))} needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log. ${formatRetainerRemedy(stateMachine)}`;
+/** Says in two or three sentences how much log the store retains, and what ends that. */
+export function formatStoreRetention(store: StoreRetention): string {
+  return `The key-value store needs the entries from index ${store.firstIndex} on, and so retains ${formatSize(store.retainedBytes)} of the log. ${formatRetentionRemedy(store)}`;
 }
 
 /** Formats the message that says which nodes have a full disk, and how much space they need. */
 export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   const { peers, freeBytes, logBytes, diskBytes, suggestedLimitBytes } = diagnostic;
-  const { headroomBytes = 0, stateMachine } = diagnostic;
+  const { headroomBytes = 0, store } = diagnostic;
   const nodes = formatNodes(peers.map(({ id }) => id));
   const [has, resumes] =
     peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
   const share = `${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk`;
   const usage =
-    suggestedLimitBytes === null && stateMachine === undefined
+    suggestedLimitBytes === null && store === undefined
       ? `The log uses only ${share}, so trimming it would not free enough space.`
       : `The log uses ${share}, and at most ${formatSize(freeBytes)} is free.`;
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
     diskBytes > 0 && formatSpaceNeeded(diskBytes),
     headroomBytes > 0 &&
-      `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of the key-value store and of state machines.`,
+      `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of the key-value store.`,
     diskBytes > 0 && usage,
-    stateMachine !== undefined && formatRetainer(stateMachine),
-    stateMachine?.name === RESERVED_NAME &&
-      !stateMachine.isIncomplete &&
+    store !== undefined && formatStoreRetention(store),
+    store?.isIncomplete === false &&
       "A snapshot needs as much free space as the keys take. If it does not fit, delete keys with 'raft kv delete'.",
     `Free some disk space on ${formatList([...new Set(peers.map((peer) => formatHost(peer)))])}. ${resumes} automatically.`,
   );
@@ -122,12 +107,12 @@ export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
 
 /** Suggests the commands that let the log shrink on a full disk. Returns null if none helps. */
 export function diskFullAdvice(
-  { suggestedLimitBytes, stateMachine }: DiskFullDiagnostic,
+  { suggestedLimitBytes, store }: DiskFullDiagnostic,
   suggestions: CommandSuggestions,
 ): string | null {
   const text = lines(
     suggestedLimitBytes !== null && retentionAdvice(suggestedLimitBytes, suggestions),
-    stateMachine !== undefined && deleteStateMachineAdvice(stateMachine, suggestions),
+    store !== undefined && clearStoreAdvice(store, suggestions),
   );
   return text === "" ? null : text;
 }

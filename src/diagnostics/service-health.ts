@@ -98,7 +98,7 @@ export function neededMemoryBytes(quotaBytes: number): number {
 /**
  * Returns a diagnostic if any of the nodes has too little memory for a full store.
  *
- * @param usage - The quota to judge, and the size of the store. Null if there is no store.
+ * @param usage - The quota to judge, and the size of the store. Null if no node has loaded it.
  */
 export function diagnoseStoreMemory(
   nodes: readonly Pick<NodeReport, "id" | "services">[],

@@ -117,22 +117,15 @@ groups:
           summary: "{{ $labels.instance }} drops datagrams ({{ $labels.reason }})."
           description: Run 'raft help metrics dropped-datagrams' to see what this reason means.
 
-      # A running replica writes a snapshot once the log has grown by 16 MB and by four times the
-      # size of its last snapshot. The retained log also holds the snapshots of all state machines.
-      - alert: RaftStateMachineRetainsLog
-        expr: >
-          max by (job, state_machine) (raft_state_machine_retained_log_bytes)
-          > on (job) group_left ()
-          256e6 + 10 * sum by (job) (
-            max by (job, state_machine) (raft_state_machine_snapshot_bytes)
-          )
+      # The store writes a snapshot once the log has grown by 16 MB and by four times the size of
+      # its last snapshot.
+      - alert: RaftStoreRetainsLog
+        expr: raft_store_retained_log_bytes > 256e6 + 10 * raft_store_snapshot_bytes
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: >-
-            {{ if eq $labels.state_machine "kv" }}The key-value store{{ else }}State machine
-            {{ $labels.state_machine }}{{ end }} keeps the log from being trimmed.
+          summary: The key-value store keeps the log from being trimmed.
           description: It needs a newer snapshot. Run 'raft status' for the remedy.
 
       # No service works without a leader, which RaftNoLeader reports.

@@ -8,7 +8,7 @@ const CONFIG_KEYS = { prefix: "greeter/" };
 const WORK_INTERVAL_MS = 1_000;
 const RETRY_DELAY_MS = 1_000;
 /** The errors after which a task can start again, besides those with `isRetryable`. */
-const RESTART_CODES = ["LEASE_LOST", "OUTCOME_UNKNOWN", "COMPACTED", "STORE_REPLACED"];
+const RESTART_CODES = ["LEASE_LOST", "OUTCOME_UNKNOWN", "COMPACTED"];
 
 const name = process.argv[2] ?? `process ${process.pid}`;
 const stopping = new AbortController();

@@ -170,7 +170,7 @@ export class LogFeed {
     const to = Math.min(from + CATCH_UP_LIMITS.entries, this.#nextIndex) - 1;
     let batch = await readBatch(this.#client, { from, to }, CATCH_UP_LIMITS);
     if (batch.entries.length === 0 && batch.next < this.#nextIndex) {
-      // State machines can write millions of internal entries, which must not take a read for every
+      // The store can write millions of internal entries, which must not take a read for every
       // few hundred indexes. Continue up to the next client entry in one read.
       const rest = { from: batch.next, to: this.#nextIndex - 1 };
       batch = await readBatch(this.#client, rest, { ...CATCH_UP_LIMITS, entries: 1 });

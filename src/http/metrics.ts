@@ -111,7 +111,7 @@ export async function formatMetrics(
   if (node === null) return builder.registry.metrics();
   addClusterMetrics(builder, node);
   addLogMetrics(builder, node);
-  addStateMachineMetrics(builder, node.report);
+  addSnapshotMetrics(builder, node.report);
   addServiceMetrics(builder, node.report);
   addKeyMetrics(builder, node.report);
   addStoreMetrics(builder, node);
@@ -219,25 +219,24 @@ function addLogMetrics(builder: MetricsBuilder, { report, measures }: ParentStat
   );
 }
 
-function addStateMachineMetrics(builder: MetricsBuilder, { stateMachines = [] }: NodeReport): void {
+function addSnapshotMetrics(builder: MetricsBuilder, { storeState, disk }: NodeReport): void {
+  if (disk.store === undefined) return;
+  const snapshot = storeState?.snapshot ?? null;
   builder.gauge(
-    "state_machine_snapshot_bytes",
-    "The size of the latest snapshot of a state machine or of the key-value store (kv), or 0 if it has none.",
-    { state_machine: stateMachines.map(({ name, snapshot }) => [name, snapshot?.bytes ?? 0]) },
+    "store_snapshot_bytes",
+    "The size of the latest snapshot of the store, or 0 if it has none.",
+    snapshot?.bytes ?? 0,
   );
+  if (snapshot !== null)
+    builder.gauge(
+      "store_snapshot_timestamp_seconds",
+      "The Unix time at which the latest snapshot of the store was written.",
+      snapshot.timeMs / 1_000,
+    );
   builder.gauge(
-    "state_machine_snapshot_timestamp_seconds",
-    "The Unix time at which the latest snapshot of a state machine or of the key-value store (kv) was written.",
-    {
-      state_machine: stateMachines.flatMap(({ name, snapshot }) =>
-        snapshot === null ? [] : [[name, snapshot.timeMs / 1_000] as const],
-      ),
-    },
-  );
-  builder.gauge(
-    "state_machine_retained_log_bytes",
-    "The size of the log that cannot be trimmed until a state machine or the key-value store (kv) has a newer snapshot.",
-    { state_machine: stateMachines.map(({ name, retainedBytes }) => [name, retainedBytes]) },
+    "store_retained_log_bytes",
+    "The size of the log that cannot be trimmed until the store has a newer snapshot.",
+    disk.store.retention.retainedBytes,
   );
 }
 

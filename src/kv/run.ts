@@ -32,7 +32,7 @@ export type StoreEvent = PortEvent | RunnerEvent;
 
 /** The settings of a {@link StoreService}. */
 export interface StoreServiceOptions {
-  /** The port for etcd's clients, or null for none. Only a service with one creates the store. */
+  /** The port for etcd's clients, or null for none. */
   readonly port: Pick<PortOptions, "endpoint" | "tls" | "sharing"> | null;
   /** The entry of this server in the member list. */
   readonly identity: Omit<ServerIdentity, "clientUrls">;
@@ -85,7 +85,6 @@ export class StoreService implements Service {
       entropy: systemEntropy,
       meter: service.#meter,
       identity: { ...options.identity, clientUrls: () => port?.clientUrls() ?? [] },
-      createsStore: port !== null,
       onEvent: (event) => service.#handleEvent(event),
       onProgress: options.onProgress,
     });
@@ -142,13 +141,10 @@ export class StoreService implements Service {
         if (reason !== null) this.#port?.closeConnections();
         break;
       }
-      case "deleted":
       case "blocked": {
         // Clients get the first line of a problem that lasts until an operator acts.
         const [summary] = event.problem.split("\n", 1);
         this.#gate.shut(new EtcdError(GRPC_STATUS.unavailable, `raft: ${summary}`));
-        // A service without a port has no clients after a deletion, and is about to be stopped.
-        if (event.type === "deleted" && this.#port === null) return;
       }
     }
     this.#options.onEvent(event);

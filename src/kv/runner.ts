@@ -2,15 +2,15 @@
  * Defines `StoreRunner`, which handles the messages from a service's node. It performs no I/O of
  * its own, so the simulator runs it too.
  *
- *                  load              loaded, and the store has the cluster's ID
- *     no replica -------> loading -----------------------------------------------> serving
- *         ^                  |                                                        |
- *         +------------------+------------ a new load, or an unusable entry ----------+
+ *                  load              loaded
+ *     no replica -------> loading ------------------------------------> serving
+ *         ^                  |                                             |
+ *         +------------------+------- a new load, or an unusable entry ----+
  */
 
 import { assert } from "../base/assert.ts";
 import { decode, encode } from "../base/schema.ts";
-import type { Term } from "../base/types.ts";
+import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Entropy } from "../os/entropy.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../protocol/kv/limits.ts";
@@ -22,16 +22,11 @@ import {
   serviceMessages,
 } from "../protocol/kv/pipe-messages.ts";
 import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../protocol/snapshots.ts";
-import {
-  incompleteReasonOf,
-  MAX_STATE_MACHINES,
-  RESERVED_NAME,
-  type StateMachineRow,
-} from "../protocol/state-machines.ts";
+import { incompleteReasonOf, type StoreState } from "../protocol/store-log.ts";
 import type { ServiceStatus, StorePipe } from "../service/service.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";
 import { EtcdServer } from "./etcd/server/server.ts";
-import { ignoreReplicaError, type ReplicaError, UnusableEntryError } from "./replica/errors.ts";
+import { type ReplicaError, UnusableEntryError } from "./replica/errors.ts";
 import { NodeLink } from "./replica/node-link.ts";
 import { StoreReplica } from "./replica/replica.ts";
 import type { RequestMeter } from "./request-meter.ts";
@@ -41,20 +36,9 @@ import { StoreServer } from "./server/server.ts";
 /** The delay before the service loads again after a failure. It doubles with each failure. */
 const MIN_RETRY_DELAY_MS = 100;
 const MAX_RETRY_DELAY_MS = 5_000;
-/** The timeout of the requests that create the store and record the cluster's ID. */
-const SETUP_TIMEOUT_MS = 5_000;
-/**
- * A placeholder for the previous cluster's ID. A store that is created in a restored or recovered
- * cluster records it before the real ID, because a change of the ID makes the store skip the
- * revisions that the previous cluster may have used.
- */
-const UNKNOWN_CLUSTER_ID = "unknown";
 
-const DELETED_PROBLEM =
-  "the key-value store was deleted\nTo create a new, empty store, write a key with 'raft kv put'.";
-const TABLE_FULL_PROBLEM = `cannot create the key-value store, because the cluster already has the maximum of ${MAX_STATE_MACHINES} state machines\nDelete a state machine that is no longer needed.`;
 const INCOMPLETE_ADVICE =
-  "This happens if a cluster is restored or recovered from a log that lacks a part of the store. Restore the cluster from a complete backup, or delete the store to start again with an empty one.";
+  "This happens if a cluster is restored or recovered from a log that lacks a part of the store. Restore the cluster from a complete backup, or empty the store with 'raft kv clear'.";
 
 /** What a {@link StoreRunner} reports. Its `status` already reflects the event. */
 export type RunnerEvent =
@@ -62,10 +46,8 @@ export type RunnerEvent =
   | { readonly type: "serving"; readonly etcd: EtcdServer }
   /** The server has stopped, so its watches and revisions are no longer valid. */
   | { readonly type: "stopped" }
-  /** The service loads the store again, because a trim has overtaken it or the store is new. */
-  | { readonly type: "reloading"; readonly cause: "trimmed" | "replaced" }
-  /** The store was deleted. The service does not create it again. */
-  | { readonly type: "deleted"; readonly problem: string }
+  /** The service loads the store again, because a trim has overtaken it or it was emptied. */
+  | { readonly type: "reloading"; readonly cause: "trimmed" | "cleared" }
   /** The store cannot be served until an operator acts. Reported once, although attempts go on. */
   | { readonly type: "blocked"; readonly problem: string }
   /** The node is not a member, so the store gets no changes. A null `reason` ends that. */
@@ -82,8 +64,6 @@ export interface StoreRunnerOptions {
   readonly meter: RequestMeter;
   /** The entry of this server in etcd's member list. */
   readonly identity: ServerIdentity;
-  /** Whether to create the store if the cluster has none when the service starts. */
-  readonly createsStore: boolean;
   readonly onEvent: (event: RunnerEvent) => void;
   /** Called for each read and each command, including those that a starting replica replays. */
   readonly onProgress: () => void;
@@ -96,8 +76,8 @@ export interface StoreRunnerOptions {
 interface Instance {
   readonly replica: StoreReplica;
   readonly results: RecentResults;
-  /** The term in which the replica has found a new store without a cluster ID, as the leader. */
-  firstTerm: Term | null;
+  /** The index of the latest clear record when the replica was created, or 0. */
+  readonly clearIndex: LogIndex;
   servers: { readonly store: StoreServer; readonly etcd: EtcdServer } | null;
 }
 
@@ -106,12 +86,6 @@ export class StoreRunner {
   readonly #options: StoreRunnerOptions;
   readonly #link: NodeLink;
   #instance: Instance | null = null;
-  /** True from a `load` without a store until the next `load`, if no store was deleted. */
-  #isStoreMissing = false;
-  /** True once a `load` has named a store. A later `load` without one then means a deletion. */
-  #hasSeenStore = false;
-  /** True while a request that creates the store or records the cluster's ID is in flight. */
-  #isSettingUp = false;
   /** The problem that lasts until an operator acts, and the entry that has caused it. */
   #blockage: { readonly problem: string; readonly entry: UnusableEntryError | null } | null = null;
   #retryDelayMs = MIN_RETRY_DELAY_MS;
@@ -157,8 +131,7 @@ export class StoreRunner {
         this.#link.handleState(message);
         this.#instance?.replica.handleState();
         this.#instance?.servers?.store.leases.handleState();
-        this.#sendStatus();
-        return this.#advanceStart();
+        return this.#sendStatus();
       case "load":
         return this.#handleLoad(message);
       case "records":
@@ -186,30 +159,27 @@ export class StoreRunner {
     this.#link.close();
   }
 
-  #handleLoad({ row, firstIndex }: NodeMessage<"load">): void {
+  #handleLoad({ store, firstIndex }: NodeMessage<"load">): void {
     const { onEvent } = this.#options;
     const previous = this.#instance;
     const wasServing = previous !== null && previous.servers !== null;
     this.#cancelRetry();
     this.#stopInstance();
-    this.#isStoreMissing = row === null && !this.#hasSeenStore;
-    if (row === null) return this.#hasSeenStore ? this.#handleDeletion() : this.#advanceStart();
-    this.#hasSeenStore = true;
-    const gap = incompleteReasonOf(row, firstIndex);
+    const gap = incompleteReasonOf(store, firstIndex);
     if (gap !== null)
       return this.#fail(`the key-value store is incomplete: ${gap}\n${INCOMPLETE_ADVICE}`, null);
     // An unusable entry stays in the status until an attempt succeeds.
     if (this.#blockage?.entry === null) this.#blockage = null;
-    this.#instance = this.#createInstance(row);
-    const cause = previous?.replica.id === row.id ? "trimmed" : "replaced";
+    this.#instance = this.#createInstance(store);
+    const cause = previous?.clearIndex === this.#instance.clearIndex ? "trimmed" : "cleared";
     if (wasServing) onEvent({ type: "reloading", cause });
   }
 
-  #createInstance(row: StateMachineRow): Instance {
+  #createInstance(store: StoreState): Instance {
     const { clock, entropy, onEvent, onProgress } = this.#options;
     const { limits = SIZE_LIMITS, snapshotLimits = SNAPSHOT_LIMITS } = this.#options;
     const results = new RecentResults(clock);
-    const replica = new StoreReplica(row, {
+    const replica = new StoreReplica(store, {
       link: this.#link,
       entropy,
       limits,
@@ -226,7 +196,8 @@ export class StoreRunner {
         instance.servers?.etcd.handleChange(change);
       },
     });
-    const instance: Instance = { replica, results, firstTerm: null, servers: null };
+    const clearIndex = store.clear?.index ?? 0;
+    const instance: Instance = { replica, results, clearIndex, servers: null };
     return instance;
   }
 
@@ -238,7 +209,6 @@ export class StoreRunner {
       this.#fail(`${error.message}\n'raft status' shows how to recover.`, error);
     }
     this.#options.onProgress();
-    this.#advanceStart();
     for (const { length } of message.runs) this.#unacknowledgedBytes += length;
     if (this.#unacknowledgedBytes < FEED_ACK_BYTES) return;
     this.#send({ type: "ack", bytes: this.#unacknowledgedBytes });
@@ -251,7 +221,7 @@ export class StoreRunner {
     this.#blockage = null;
     this.#retryDelayMs = MIN_RETRY_DELAY_MS;
     this.#sendStatus();
-    this.#advanceStart();
+    this.#serve(this.#instance);
   }
 
   async #handleQueries(message: NodeMessage<"queries">): Promise<void> {
@@ -263,43 +233,14 @@ export class StoreRunner {
     this.#reply(message.id, instance === this.#instance ? (body ?? null) : null);
   }
 
-  /** Takes the next step toward serving, if the service is waiting for one. */
-  #advanceStart(): void {
-    const instance = this.#instance;
-    const { node } = this.#link;
-    if (node === null || (instance !== null && instance.servers !== null)) return;
-    if (instance?.replica.isLoaded === true) {
-      if (instance.replica.store.clusterId === node.clusterId) this.#serve(instance);
-      else if (node.isLeader) this.#setUp(() => recordClusterId(instance));
-    } else if (this.#isStoreMissing && this.#options.createsStore) {
-      if (node.isTableFull) return this.#block(TABLE_FULL_PROBLEM, null);
-      const limits = { deadlineMs: this.#link.clock.monotonicMs() + SETUP_TIMEOUT_MS, term: null };
-      const request = { type: "createStateMachine", name: RESERVED_NAME } as const;
-      if (this.#link.hasLeader) this.#setUp(() => this.#link.call(request, limits));
-    }
-  }
-
-  /** Runs one step at a time. If it fails, the node's next state causes another attempt. */
-  #setUp(step: () => Promise<unknown>): void {
-    if (this.#isSettingUp) return;
-    this.#isSettingUp = true;
-    const hadStore = this.#hasSeenStore;
-    void step()
-      .catch(ignoreReplicaError)
-      .then(() => {
-        this.#isSettingUp = false;
-        if (this.#hasSeenStore !== hadStore) this.#advanceStart();
-      });
-  }
-
   #serve(instance: Instance): void {
     const { clock, meter, identity, onProgress, onEvent } = this.#options;
-    const { replica, results, firstTerm } = instance;
+    const { replica, results } = instance;
     const onLeaderLost = (): void => etcd.handleLeaderLost();
     const store = new StoreServer({
       replica,
       results,
-      firstTerm,
+      firstTerm: replica.node.firstTerm,
       clock,
       meter,
       onProgress,
@@ -310,12 +251,6 @@ export class StoreRunner {
     void etcd.started.then(() => {
       if (this.#instance === instance) onEvent({ type: "serving", etcd });
     });
-  }
-
-  #handleDeletion(): void {
-    const isNew = this.#blockage?.problem !== DELETED_PROBLEM;
-    this.#blockage = { problem: DELETED_PROBLEM, entry: null };
-    if (isNew) this.#options.onEvent({ type: "deleted", problem: DELETED_PROBLEM });
   }
 
   /** Stops the replica, and loads the store again later, when it may have a newer snapshot. */
@@ -344,7 +279,6 @@ export class StoreRunner {
     if (instance.servers !== null) this.#options.onEvent({ type: "stopped" });
   }
 
-  /** A loaded service is ready, because as the leader's it can record the cluster's ID. */
   #sendStatus(): void {
     this.#send({
       type: "status",
@@ -360,28 +294,4 @@ export class StoreRunner {
   #send(message: ServiceMessage): void {
     if (!this.#isClosed) this.#options.pipe.send(encode(serviceMessages, message));
   }
-}
-
-/**
- * Proposes the cluster's ID unless the store already has it. After a restore or recovery, the
- * command raises the revision above every revision that the previous cluster has used.
- *
- * @throws {ReplicaError} If the replica's node does not lead, or cannot commit.
- */
-async function recordClusterId(instance: Instance): Promise<void> {
-  const { replica } = instance;
-  const { term, clusterId, successorRevision } = replica.node;
-  // An earlier leader may have proposed the ID, and a second jump would cancel the watches.
-  await replica.confirmLeadership(term, SETUP_TIMEOUT_MS);
-  const storedId = replica.store.clusterId;
-  if (storedId === clusterId) return;
-  if (storedId === null) instance.firstTerm = term;
-  // After a restore or recovery, even a new store must skip the revisions that the previous cluster
-  // may have used in the lost part of the log. A store does that only when its cluster ID changes,
-  // so record a placeholder ID first.
-  const needsPlaceholder = storedId === null && successorRevision !== null;
-  const ids = needsPlaceholder ? [UNKNOWN_CLUSTER_ID, clusterId] : [clusterId];
-  const command = { type: "setClusterId", revision: successorRevision ?? 0 } as const;
-  const commands = ids.map((id) => ({ ...command, clusterId: id }));
-  await replica.proposeInTerm(term, commands, SETUP_TIMEOUT_MS);
 }

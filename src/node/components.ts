@@ -211,7 +211,7 @@ function createHandlers(
     directory,
     replica,
     route: (request, respond, nowMs): void => router.handleServiceRequest(request, respond, nowMs),
-    onStoreChange: () => options.services?.handleStoreChange(),
+    onStoreUsed: () => options.services?.handleStoreUsed(),
   });
   const router = new RequestRouter({
     self,

@@ -27,7 +27,8 @@ import { collectMetrics } from "./metrics.ts";
 import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
 import type { Respond } from "./responses.ts";
-import { storeRowOf } from "./store/feed.ts";
+import { isStoreUsed } from "../protocol/store-log.ts";
+import { committedStoreOf } from "./store/feed.ts";
 import type { NodeMetrics, NodeStats, NodeHandle, NodeOptions, StoreConnection } from "./types.ts";
 
 /** One running node. It owns the replica and all other components. */
@@ -132,9 +133,9 @@ export class RaftNode implements NodeHandle {
     return this.#components.description.report();
   }
 
-  /** Reports whether this node knows that the cluster has a key-value store. */
-  hasStore(): boolean {
-    return this.#replica !== null && storeRowOf(this.#replica) !== null;
+  /** Reports whether this node knows that the key-value store has been used. */
+  isStoreUsed(): boolean {
+    return this.#replica !== null && isStoreUsed(committedStoreOf(this.#replica));
   }
 
   /** Fetches the revoked certificates for the etcd port. Resolves with null if they are unknown. */

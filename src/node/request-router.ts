@@ -5,7 +5,7 @@
 
 import { assert } from "../base/assert.ts";
 import { splitUserHost } from "../base/hosts.ts";
-import type { ClusterId, LogIndex, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
+import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
@@ -136,7 +136,7 @@ export class RequestRouter {
     const previousPolicy = isPrevious ? policy.policy : undefined;
     const respond = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
     const refusal =
-      this.#checkAvailability(replica, request) ?? this.#checkPermission(replica, from, request);
+      this.#checkAvailability(replica, request) ?? this.#checkPermission(from, request);
     if (refusal !== null) return respond(refusal);
     switch (request.type) {
       case "status":
@@ -241,24 +241,15 @@ export class RequestRouter {
    * Returns a rejection if the sender lacks the permission for a request. The node that the client
    * has contacted must check, because the leader trusts a request that a member has forwarded.
    */
-  #checkPermission(replica: Replica | null, from: Connection, request: Request): Response | null {
+  #checkPermission(from: Connection, request: Request): Response | null {
     if (this.#deps.peers.isAdmin(from)) return null;
-    // Only a committed create record proves which name belongs to an ID.
-    const findCommitted = (id: LogIndex) =>
-      replica === null || id > replica.core.commitIndex
-        ? undefined
-        : replica.log.state
-            .summaryAt(replica.core.commitIndex)
-            .stateMachines.rows.find((row) => row.id === id);
-    switch (permissionOf(request, findCommitted)) {
+    switch (permissionOf(request)) {
       case "client":
         return null;
       case "admin":
         return this.#forbidden(from);
       case "invalid":
         return rejection("bad request", "the request is malformed, or not valid for the store");
-      case "unknown":
-        return rejection("busy", "the node does not know the state machine");
     }
   }
 
@@ -292,13 +283,12 @@ export class RequestRouter {
       case "storeAppend":
         return storeRelay.handleAppend(replica, request, respond, nowMs);
       case "append":
-      case "stateMachineAppend":
+      case "serviceAppend":
         return replica.appends.handleRequest(request, respond, nowMs);
-      case "listStateMachines":
-      case "createStateMachine":
-      case "upgradeStateMachine":
-      case "deleteStateMachine":
-        return replica.handleStateMachineRequest(request, respond, nowMs);
+      case "storeState":
+        return replica.handleStoreStateRequest(respond, nowMs);
+      case "clearStore":
+        return replica.handleClearRequest(request, respond);
       case "transfer":
         return respond(this.#handleTransfer(replica, request.term, request.to, nowMs));
       case "members":

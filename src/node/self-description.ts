@@ -44,14 +44,13 @@ import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";
 import { peerReports } from "./peer-reports.ts";
 import type { Peers } from "./peers.ts";
-import { describeRetainer } from "./replica/log-trimmer.ts";
 import type { Replica } from "./replica/replica.ts";
-import { stateMachinesAt } from "./replica/state-machine-manager.ts";
 import {
   isSnapshotOverdue,
-  oldestStateMachine,
   snapshotHeadroomBytes,
-} from "./replica/state-machine-space.ts";
+  storeRetentionOf,
+} from "./replica/store-space.ts";
+import { committedStoreOf } from "./store/feed.ts";
 import { commandSuggestionsFor, advertisedDataDir, type NodeOptions } from "./types.ts";
 
 /** The time without contact after which a client counts as gone. An idle one polls every 20 s. */
@@ -177,7 +176,7 @@ export class SelfDescription {
       networkDisk: directory.networkDisk,
       acceptsEntries: this.#entrySpaceBytes() > 0,
       disk: {
-        stateMachines: undefined,
+        store: undefined,
         ...this.#diskUsage(),
         scrubbedMs: replica?.scrubber.lastPassEndedMs ?? null,
       },
@@ -210,8 +209,7 @@ export class SelfDescription {
       ),
       health: replica?.health(nowMs),
       commitLatency: latency && { count: latency.count, sumMs: latency.sum },
-      stateMachines:
-        replica === null ? undefined : stateMachinesAt(replica.core.commitIndex, replica.log),
+      storeState: replica === null ? undefined : committedStoreOf(replica),
       lastClientIndex: replica === null ? undefined : lastClientIndexOf(replica),
       clock: replica?.clusterClock.report(),
       lastBackup: replica?.lastBackup,
@@ -287,9 +285,9 @@ export class SelfDescription {
     const { log } = replica;
     const { policy } = log.state.summary.retention;
     const { sizeLimitBytes } = replica.retention;
-    const oldest = oldestStateMachine(log.state.summary.stateMachines);
-    // No policy stops the growth of the log while a state machine writes no snapshots.
-    const isBlocked = oldest !== undefined && isSnapshotOverdue(oldest, log);
+    const retention = storeRetentionOf(log) ?? undefined;
+    // No policy stops the growth of the log while the store writes no snapshots.
+    const isBlocked = isSnapshotOverdue(log);
     // In a log that is cleaned, only the user entries add up.
     const isCleaned = !isBlocked && policy.bytes === null;
     const segments = log.closedSegments.map((segment) =>
@@ -305,10 +303,10 @@ export class SelfDescription {
         segments,
         clock.wallMs(),
       ),
-      stateMachines: oldest && {
+      store: retention && {
         headroomBytes: snapshotHeadroomBytes(log),
         limitBytes: sizeLimitBytes,
-        oldest: describeRetainer(oldest, log),
+        retention,
       },
     };
   }

@@ -89,8 +89,8 @@ export interface KeyFileState {
 export interface NodeServices {
   /** Returns the last known state of each service. Must not wait for the services. */
   reports(): readonly ServiceReport[];
-  /** Called when the result of `NodeHandle.hasStore` has changed. */
-  handleStoreChange(): void;
+  /** Called when `NodeHandle.isStoreUsed` has become true. */
+  handleStoreUsed(): void;
 }
 
 /** A node's end of the pipe to one process of its store service. */
@@ -142,8 +142,8 @@ export interface NodeHandle {
   setKey(key: ClusterKey): void;
   /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
-  /** Reports whether the cluster has a key-value store, according to this node's committed log. */
-  hasStore(): boolean;
+  /** Reports whether the key-value store has been used, according to this node's committed log. */
+  isStoreUsed(): boolean;
   /**
    * Fetches the revoked certificates from the leader, or else from this node's log. Resolves with
    * null if neither has them.

@@ -17,8 +17,8 @@ export function randomId(entropy: Entropy): string {
 }
 
 /**
- * Returns a random integer below 2^53, for a replica or an attempt to write a snapshot. That is
- * enough, because it only has to differ from those that one state machine uses at about one time.
+ * Returns a random integer below 2^53, for a lease, an import or an attempt to write a snapshot.
+ * That is enough, because it only has to differ from those that the store uses at about one time.
  */
 export function randomSenderId(entropy: Entropy): number {
   const bytes = entropy(8);

@@ -5,14 +5,24 @@
  */
 
 import { writeId } from "../base/ids.ts";
-import { decode, encode, integer, struct, u32, uint } from "../base/schema.ts";
-import type { RetentionPolicy, LogIndex } from "../base/types.ts";
+import { MAX_ENTRY_BYTES } from "../base/limits.ts";
+import {
+  bytes as byteString,
+  decode,
+  encode,
+  integer,
+  nullable,
+  struct,
+  u32,
+  uint,
+} from "../base/schema.ts";
+import type { RetentionPolicy, LogIndex, Predecessor } from "../base/types.ts";
 import type { Member } from "../raft/types.ts";
 import { writeU16 } from "./bytes.ts";
 import { type Cleaning, cleaningPayload } from "./cleaning.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "./format.ts";
 import {
-  isTableChangeKind,
+  encodeRangePayload,
   RECORD_KIND,
   type RecordKind,
   payloadsOf,
@@ -20,10 +30,10 @@ import {
 } from "./record.ts";
 import { type RevocationChange, revocationChange } from "./revocations.ts";
 import { retentionPolicy, members } from "./schemas.ts";
-import { type StateMachineChange, stateMachineChange } from "./state-machines.ts";
+import { clearPayload, snapshotPayload, type StoreControl } from "./store-log.ts";
 
 /** A decoded control command. The kind of the record determines which fields are set. */
-export interface ControlCommand {
+export interface ControlCommand extends StoreControl {
   /** The new list of members. */
   readonly members?: readonly Member[];
   /** The index before which all entries are deleted. */
@@ -36,8 +46,6 @@ export interface ControlCommand {
   readonly retention?: RetentionPolicy;
   /** The format version that is required to read the log after this entry. */
   readonly format?: number;
-  /** A change to the table of state machines. */
-  readonly stateMachineChange?: StateMachineChange;
   /** The last index of a backup that has just been completed. */
   readonly backedUpTo?: LogIndex;
   /** A change to the list of revoked certificates. */
@@ -97,11 +105,15 @@ export function raisesToUnsupportedFormat(
  * `readControlCommand`, this function accepts any format version, so it is suitable for display.
  */
 export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): ControlCommand | null {
-  if (kind === RECORD_KIND.configuration || kind === RECORD_KIND.successor) {
-    const members = decodeMembers(
-      kind === RECORD_KIND.successor ? rangeContentOf(payload) : payload,
-    );
+  if (kind === RECORD_KIND.configuration) {
+    const members = decodeMembers(payload);
     return members === null ? null : { members };
+  }
+  if (kind === RECORD_KIND.successor) {
+    const content = decode(successorContent, rangeContentOf(payload));
+    if (typeof content === "string") return null;
+    const members = decodeMembers(content.members);
+    return members === null ? null : { members, jump: { clockMs: content.clockMs } };
   }
   if (kind === RECORD_KIND.trim) {
     const trim = decode(trimPayload, payload);
@@ -127,10 +139,13 @@ export function decodeControlCommand(kind: RecordKind, payload: Uint8Array): Con
     const change = decode(revocationChange, payload);
     return typeof change === "string" ? null : { revocationChange: change };
   }
-  if (isTableChangeKind(kind)) {
-    const change = decode(stateMachineChange, payload);
-    if (typeof change === "string") return null;
-    return RECORD_KIND[change.type] === kind ? { stateMachineChange: change } : null;
+  if (kind === RECORD_KIND.snapshot) {
+    const snapshot = decode(snapshotPayload, payload);
+    return typeof snapshot === "string" ? null : { snapshot };
+  }
+  if (kind === RECORD_KIND.clear) {
+    const clear = decode(clearPayload, payload);
+    return typeof clear === "string" ? null : { clear };
   }
   return null;
 }
@@ -139,6 +154,7 @@ const trimPayload = struct({
   firstEntry: integer(1, Number.MAX_SAFE_INTEGER),
   lastClientIndex: uint,
 });
+const successorContent = struct({ clockMs: nullable(uint), members: byteString(MAX_ENTRY_BYTES) });
 const formatPayload = struct({ format: u32 });
 const backupPayload = struct({ backedUpTo: integer(1, Number.MAX_SAFE_INTEGER) });
 
@@ -149,6 +165,15 @@ const backupPayload = struct({ backedUpTo: integer(1, Number.MAX_SAFE_INTEGER) }
  */
 export function encodeTrim(firstEntry: LogIndex, lastClientIndex = firstEntry - 1): Uint8Array {
   return encode(trimPayload, { firstEntry, lastClientIndex });
+}
+
+/** Encodes the payload of the first record of a restored or recovered cluster. */
+export function encodeSuccessor(
+  { gapEnd, clockMs }: Pick<Predecessor, "gapEnd" | "clockMs">,
+  members: readonly Member[],
+): Uint8Array {
+  const content = encode(successorContent, { clockMs, members: encodeMembers(members) });
+  return encodeRangePayload(gapEnd, content);
 }
 
 /** Encodes the command to replace the old part of the log by its copies, once it is committed. */

@@ -121,7 +121,7 @@ const frames = {
   /**
    * The sender's wall clock, the cumulative log size at which its disk will be full, and whether it
    * could serve the key-value store as the leader. With "down", it would pass leadership on.
-   * "uncertain" covers the time before that, and a cluster without a store. `leasesServedAtMs`
+   * "uncertain" covers the time before that, and a store that is unused. `leasesServedAtMs`
    * is the last time at which the sender knows that leases could be renewed, or 0.
    */
   resourceReport: [

@@ -7,23 +7,13 @@
  */
 
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from "../base/limits.ts";
-import type { LogIndex } from "../base/types.ts";
-import { decodeControlCommand } from "./control-command.ts";
 import { type StoreCommand, tryDecodeCommand } from "./kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "./kv/limits.ts";
 import type { StoreQuery } from "./kv/queries.ts";
 import { decodeQueries } from "./kv/query-codec.ts";
 import { validateDeleteRange, validatePut, validateTxn } from "./kv/validation.ts";
-import { checkPayloads, payloadsIn, RECORD_KIND } from "./record.ts";
-import type { AppendKind, Request } from "./requests.ts";
-import {
-  byteArrayIn,
-  FIRST_VERSION,
-  PREFIX_BYTES,
-  readPrefix,
-  RESERVED_NAME,
-  type StateMachineRow,
-} from "./state-machines.ts";
+import { checkPayloads, payloadsIn } from "./record.ts";
+import type { Request } from "./requests.ts";
 
 /**
  * Who may send a request.
@@ -31,20 +21,15 @@ import {
  * - "client": Every sender.
  * - "admin": Only an administrator.
  * - "invalid": No client, because the request is malformed or could harm the store.
- * - "unknown": The request names a state machine that this node does not know. It may be the store,
- *   whose creation this node has yet to see, so the client must try again.
  */
-export type Permission = "client" | "admin" | "invalid" | "unknown";
-
-/** Returns the committed state machine with an ID, or undefined if the node knows none. */
-export type FindStateMachine = (id: LogIndex) => Pick<StateMachineRow, "name"> | undefined;
+export type Permission = "client" | "admin" | "invalid";
 
 /** A row for each type in a union: either a fixed permission, or a function that decides. */
 type Table<Union extends { readonly type: string }> = {
   readonly [Type in Union["type"]]:
     | "client"
     | "admin"
-    | ((value: Extract<Union, { type: Type }>, find: FindStateMachine) => Permission);
+    | ((value: Extract<Union, { type: Type }>) => Permission);
 };
 
 /** The permission that each type of request needs. */
@@ -61,18 +46,17 @@ const REQUESTS = {
   status: "client",
   leader: "client",
   trace: "client",
-  listStateMachines: "client",
-  // This includes the store, so that a program's first put works in a new cluster.
-  createStateMachine: "client",
-  upgradeStateMachine: ({ id }, find) => permissionForStateMachine(id, find),
-  stateMachineAppend: ({ kind, payloads }, find) => permissionToAppend(kind, payloads, find),
-  storeAppend: ({ payloads }, find) => permissionToAppend("command", payloads, find),
-  store: ({ body }, find) => {
+  storeState: "client",
+  storeAppend: ({ payloads }) => permissionToAppend(payloads),
+  // A member forwards these for its service. A function keeps them out of the log of admin
+  // requests.
+  serviceAppend: () => "admin",
+  store: ({ body }) => {
     const queries = decodeQueries(body);
     if (typeof queries === "string") return "invalid";
-    return firstObstacle(queries, (query) => lookUp(STORE_QUERIES, query, find));
+    return firstObstacle(queries, (query) => lookUp(STORE_QUERIES, query));
   },
-  deleteStateMachine: "admin",
+  clearStore: "admin",
   changeRevocations: "admin",
   members: "admin",
   transfer: "admin",
@@ -95,7 +79,6 @@ const STORE_COMMANDS: Table<StoreCommand> = {
   checkpoint: "admin",
   register: "admin",
   unregister: "admin",
-  setClusterId: "admin",
   setQuota: "admin",
   import: "admin",
 };
@@ -113,8 +96,8 @@ const STORE_QUERIES: Table<StoreQuery> = {
 };
 
 /** Returns who may send an untrusted request. It takes time in proportion to the request's size. */
-export function permissionOf(request: Request, find: FindStateMachine): Permission {
-  return lookUp<Request>(REQUESTS, request, find);
+export function permissionOf(request: Request): Permission {
+  return lookUp<Request>(REQUESTS, request);
 }
 
 type AdminType = {
@@ -132,10 +115,9 @@ export function isAdminRequest(request: Request): request is AdminRequest {
 function lookUp<Union extends { readonly type: string }>(
   table: Table<Union>,
   value: Union,
-  find: FindStateMachine,
 ): Permission {
   const row: Table<Union>[Union["type"]] = table[value.type as Union["type"]];
-  return typeof row === "string" ? row : row(value as never, find);
+  return typeof row === "string" ? row : row(value as never);
 }
 
 /** Returns "client" if every item has that permission, and otherwise the first other permission. */
@@ -150,52 +132,20 @@ function firstObstacle<Item>(
   return "client";
 }
 
-/** Returns who has full control of a state machine. A client controls all but the store. */
-function permissionForStateMachine(id: LogIndex, find: FindStateMachine): Permission {
-  const row = find(id);
-  if (row === undefined) return "unknown";
-  return row.name === RESERVED_NAME ? "admin" : "client";
-}
-
-/** Returns who may append these commands, chunks or this snapshot record to a state machine. */
-function permissionToAppend(
-  kind: Exclude<AppendKind, "client">,
-  payloads: Uint8Array,
-  find: FindStateMachine,
-): Permission {
+/** Returns who may append these commands to the store. */
+function permissionToAppend(payloads: Uint8Array): Permission {
   if (typeof checkPayloads(payloads, MAX_ENTRY_BYTES) === "string") return "invalid";
   const entries = payloadsIn(payloads);
   // A full request of dense transactions would take longer to validate than an election timeout.
   const isTooCostly =
     entries.length > 1 && entries.reduce((sum, { length }) => sum + length, 0) > MAX_BATCH_BYTES;
-  return firstObstacle(entries, (payload) => {
-    if (kind === "snapshot") {
-      const change = decodeControlCommand(RECORD_KIND.snapshot, payload)?.stateMachineChange;
-      return change?.type === "snapshot" ? permissionForStateMachine(change.id, find) : "invalid";
-    }
-    const prefix = readPrefix(payload, 0, payload.length);
-    if (prefix === null) return "invalid";
-    const owner = permissionForStateMachine(prefix.id, find);
-    if (kind === "chunk" || owner === "client") return owner;
-    // A data command is safe whichever state machine has the ID, so it need not wait for this node
-    // to learn of a new store.
-    const permission =
-      prefix.version === FIRST_VERSION && !isTooCostly
-        ? permissionForStoreCommand(payload.subarray(PREFIX_BYTES), find)
-        : "invalid";
-    return permission !== "client" && owner === "unknown" ? owner : permission;
-  });
+  return isTooCostly ? "invalid" : firstObstacle(entries, permissionForStoreCommand);
 }
 
-/**
- * Returns who may append one command to the store.
- *
- * @param value - The payload after its prefix: the command as a byte array in msgpackr's encoding.
- */
-function permissionForStoreCommand(value: Uint8Array, find: FindStateMachine): Permission {
-  const bytes = byteArrayIn(value);
-  const command = bytes && bytes.length <= MAX_REQUEST_BYTES ? tryDecodeCommand(bytes) : null;
+/** Returns who may append one command to the store. */
+function permissionForStoreCommand(payload: Uint8Array): Permission {
+  const command = payload.length <= MAX_REQUEST_BYTES ? tryDecodeCommand(payload) : null;
   if (command === null) return "invalid";
   // Only a server knows the certificate of a caller.
-  return command.caller === undefined ? lookUp(STORE_COMMANDS, command, find) : "admin";
+  return command.caller === undefined ? lookUp(STORE_COMMANDS, command) : "admin";
 }

@@ -46,18 +46,14 @@ export const RECORD_KIND = {
   retention: 4,
   /** An increase of the format version that is required to read the rest of the log. */
   format: 9,
-  /** The creation of a state machine. */
-  create: 10,
-  /** Commands for the replicas of a state machine to apply. */
+  /** Commands of the key-value store (see protocol/store-log.ts). */
   command: 11,
-  /** A part of the snapshot of a state machine. */
+  /** A part of a snapshot of the store. */
   chunk: 12,
   /** The declaration that all chunks of a snapshot are in the log. */
   snapshot: 13,
-  /** The deletion of a state machine. */
-  delete: 14,
-  /** An increase of the version of a state machine. */
-  upgrade: 15,
+  /** The deletion of all contents of the store. */
+  clear: 14,
   /**
    * The first entry of a restored or recovered cluster. It holds that cluster's members, and covers
    * the indexes that the cluster skips (see protocol/successor.ts).
@@ -86,12 +82,10 @@ export const ENTRY_KINDS = {
   [RECORD_KIND.trim]: "trim",
   [RECORD_KIND.retention]: "retention",
   [RECORD_KIND.format]: "format",
-  [RECORD_KIND.create]: "create",
   [RECORD_KIND.command]: "command",
   [RECORD_KIND.chunk]: "chunk",
   [RECORD_KIND.snapshot]: "snapshot",
-  [RECORD_KIND.delete]: "delete",
-  [RECORD_KIND.upgrade]: "upgrade",
+  [RECORD_KIND.clear]: "clear",
   [RECORD_KIND.successor]: "configuration",
   [RECORD_KIND.backup]: "backup",
   [RECORD_KIND.copy]: "copy",
@@ -110,16 +104,6 @@ export function isSessionKind(kind: RecordKind): boolean {
     kind === RECORD_KIND.client ||
     kind === RECORD_KIND.command ||
     kind === RECORD_KIND.chunk ||
-    kind === RECORD_KIND.snapshot
-  );
-}
-
-/** Reports whether the payload of records of a kind is a change to the table of state machines. */
-export function isTableChangeKind(kind: RecordKind): boolean {
-  return (
-    kind === RECORD_KIND.create ||
-    kind === RECORD_KIND.delete ||
-    kind === RECORD_KIND.upgrade ||
     kind === RECORD_KIND.snapshot
   );
 }

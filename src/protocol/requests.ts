@@ -25,7 +25,6 @@ import {
 import type { MembershipChange } from "../raft/types.ts";
 import { logPoint, revocationChange } from "./revocations.ts";
 import { retentionPolicy } from "./schemas.ts";
-import { stateMachineId, stateMachineName, stateMachineVersion } from "./state-machines.ts";
 import { messageText } from "./status-report.ts";
 
 const MAX_SUCCESSORS_PER_REQUEST = 64;
@@ -150,16 +149,16 @@ export const requests = variants({
    * not the boot ID of the node's process, the events start at sequence number 0 instead.
    */
   trace: [15, { bootId: nullable(id16), fromSequence: uint }],
-  /** A linearizable read of the table of state machines. */
-  listStateMachines: [16, {}],
-  /** Adds a state machine to the table, unless the name is taken or the table is full. */
-  createStateMachine: [17, { name: stateMachineName }],
-  /** Removes the state machine `id` from the table. `name` is only for the node's log. */
-  deleteStateMachine: [18, { id: stateMachineId, name: stateMachineName }],
-  /** Appends commands, chunks or one snapshot record of a state machine. `ifLast` must be null. */
-  stateMachineAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
-  /** Raises the version of the state machine `id`, unless that version is already as high. */
-  upgradeStateMachine: [20, { id: stateMachineId, version: stateMachineVersion }],
+  /** A linearizable read of where in the log the key-value store begins. */
+  storeState: [16, {}],
+  /**
+   * Empties the store, unless it has been emptied after `knownIndex`, which is from the response to
+   * `storeState`. `knownRevision` is the store's revision as read after that, or 0 if it is
+   * unknown.
+   */
+  clearStore: [17, { knownIndex: uint, knownRevision: uint }],
+  /** Appends commands, chunks or one snapshot record for a service. `ifLast` must be null. */
+  serviceAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
   /**
    * Carries queries (kv/queries.ts) to the receiving node's store service. `waitMs` is the time for
    * which the client expects the service to hold them. `consistency` is what the node ensures
@@ -191,24 +190,14 @@ export const requests = variants({
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;
-/** A request to append user entries, or records of a state machine, in a client session. */
-export type AppendRequest = Extract<
-  Request,
-  { type: "append" | "stateMachineAppend" | "storeAppend" }
->;
+/** A request to append user entries, or records of the store, in a client session. */
+export type AppendRequest = Extract<Request, { type: "append" | "serviceAppend" | "storeAppend" }>;
 /** The kind of record that an append creates. "client" stands for user entries. */
-export type AppendKind = "client" | Extract<Request, { type: "stateMachineAppend" }>["kind"];
+export type AppendKind = "client" | Extract<Request, { type: "serviceAppend" }>["kind"];
 /** A request to read a page of committed records. */
 export type ReadRequest = Extract<Request, { type: "read" }>;
 /** A request that sets the retention policy or trims the log. */
 export type RetentionRequest = Extract<Request, { type: "retention" | "trim" }>;
-/** A request that reads or changes the table of state machines. */
-export type StateMachineRequest = Extract<
-  Request,
-  {
-    type: "listStateMachines" | "createStateMachine" | "deleteStateMachine" | "upgradeStateMachine";
-  }
->;
 
 /** Reports whether a request appends in a client session. */
 export function isAppendRequest(request: Request): request is AppendRequest {
@@ -218,5 +207,5 @@ export function isAppendRequest(request: Request): request is AppendRequest {
 /** Returns the kind of record that an append request creates. */
 export function appendKindOf(request: AppendRequest): AppendKind {
   if (request.type === "storeAppend") return "command";
-  return request.type === "stateMachineAppend" ? request.kind : "client";
+  return request.type === "serviceAppend" ? request.kind : "client";
 }

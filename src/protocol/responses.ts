@@ -30,7 +30,7 @@ import {
 } from "./requests.ts";
 import { revocationReportFields } from "./revocations.ts";
 import { address, configuration } from "./schemas.ts";
-import { MAX_STATE_MACHINES, stateMachineStatus } from "./state-machines.ts";
+import { storeState } from "./store-log.ts";
 import { messageText, nodeReport } from "./status-report.ts";
 import { traceReport } from "./trace-report.ts";
 
@@ -176,20 +176,12 @@ export const responses = variants({
     10,
     { payloads: list(nullable(copiedBytes(MAX_ENTRY_BYTES)), MAX_POINT_READS_PER_REQUEST) },
   ],
-  /** The table of state machines as of `commitIndex`. */
-  stateMachines: [
-    11,
-    {
-      rows: list(stateMachineStatus, MAX_STATE_MACHINES),
-      commitIndex: uint,
-      /** The ID of the state machine whose replicas should write a snapshot now, or null. */
-      snapshotNeededId: nullable(uint),
-    },
-  ],
+  /** Where in the log the key-value store begins, as of the committed `index`. */
+  storeState: [11, { store: storeState, index: uint }],
   /** The node's current state and one page of its recent events. */
   trace: [12, { report: json(traceReport, MAX_REPORT_BYTES) }],
-  /** The replies of the store service, or null if a linearizable read has found no store. */
-  store: [13, { body: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
+  /** The replies to the queries of a `store` request. */
+  store: [13, { body: copiedBytes(MAX_STORE_BODY_BYTES) }],
   /**
    * Confirms that the commands of a `storeAppend` are committed. `results` is the body of a `store`
    * response with the first page of each result, or null if the leader's service has none.

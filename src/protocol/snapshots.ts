@@ -1,4 +1,4 @@
-/** Defines when the replicas of all state machines write snapshots, and in pieces of what size. */
+/** Defines when the store service writes a snapshot, and in pieces of what size. */
 
 /** The limits for snapshots. Programs use `SNAPSHOT_LIMITS`, and simulations use smaller values. */
 export interface SnapshotLimits {
@@ -27,13 +27,13 @@ export const SNAPSHOT_LIMITS: SnapshotLimits = {
  */
 const MAX_STARTUP_FACTOR = 1.75;
 
-/** The sizes, in bytes, that decide whether a state machine needs a new snapshot. */
+/** The sizes, in bytes, that decide whether the store needs a new snapshot. */
 export interface SnapshotSizes {
   /** The size of the latest snapshot, or 0 if there is none. */
   readonly snapshotBytes: number;
   /**
-   * The size of the records after it. Chunks and copies do not count, because the snapshots of idle
-   * state machines and the cleanings would otherwise trigger each other forever.
+   * The size of the records after it. Chunks and copies do not count, because the snapshots of an
+   * idle store and the cleanings would otherwise trigger each other forever.
    */
   readonly logBytes: number;
   /** The size of the snapshot and of the records that a new replica must process after it. */

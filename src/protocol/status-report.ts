@@ -25,7 +25,7 @@ import {
 import { printable } from "../base/text.ts";
 import { logPoint } from "./revocations.ts";
 import { address, configuration, retentionPolicy, predecessor } from "./schemas.ts";
-import { MAX_STATE_MACHINES, stateMachineName, stateMachineStatus } from "./state-machines.ts";
+import { storeState } from "./store-log.ts";
 
 const MAX_PEERS = 1_024;
 const MAX_SERVICES = 16;
@@ -88,15 +88,14 @@ const peerReport = struct({
 /** The part of a status report that describes one peer of the reporting node. */
 export type PeerReport = ValueOf<typeof peerReport>;
 
-/** The limits on the size of a log that has a state machine. */
-const stateMachineSpace = struct({
+/** The limits on the size of a log whose key-value store has been used. */
+const storeSpace = struct({
   /** The free space that only snapshots may use. */
   headroomBytes: uint,
   /** The size that the log can reach before the leader trims or cleans it. */
   limitBytes: uint,
-  /** The state machine that needs the oldest entries. */
-  oldest: struct({
-    name: stateMachineName,
+  /** The part of the log that the store needs. */
+  retention: struct({
     firstIndex: uint,
     retainedBytes: uint,
     isIncomplete: bool,
@@ -114,8 +113,8 @@ const diskUsage = struct({
   fullInMs: nullable(finiteNumber),
   /** The wall-clock end of the last check of the log for corruption. Null if none has ended. */
   scrubbedMs: nullable(finiteNumber),
-  /** The effect of state machines on the disk space. Undefined if there is no state machine. */
-  stateMachines: optional(stateMachineSpace),
+  /** The effect of the key-value store on the disk space. Undefined if it has never been used. */
+  store: optional(storeSpace),
 });
 /** The value of a report's `retention` field if no retention policy has been set. */
 export const NO_RETENTION_POLICY = { index: 0, policy: { bytes: null, ageMs: null } };
@@ -373,11 +372,8 @@ export const nodeReport = struct({
   peers: list(peerReport, MAX_PEERS),
   /** The problems that reduce fault tolerance. Undefined for a non-member. */
   health: optional(health),
-  /**
-   * The state machines as of `commitIndex`, oldest first, with the size of the log that each one
-   * retains on this node. Undefined for a non-member.
-   */
-  stateMachines: optional(list(stateMachineStatus, MAX_STATE_MACHINES)),
+  /** Where the key-value store begins, as of `commitIndex`. Undefined for a non-member. */
+  storeState: optional(storeState),
   /**
    * The index of the last client entry up to `commitIndex`, or 0 if there is none. Undefined for a
    * non-member, and if corruption hides part of the log.

@@ -73,6 +73,18 @@ export function successorRevision({ clockMs }: Pick<Predecessor, "clockMs">): nu
   return clockMs === null ? 0 : revisionFromClock(clockMs);
 }
 
+/**
+ * Returns the revision at which a store begins that was still unused when a successor was created.
+ * It grows with the end of the gap, even if the clock was unusable.
+ */
+export function firstRevisionAfterGap({
+  gapEnd,
+  clockMs,
+}: Pick<Predecessor, "gapEnd" | "clockMs">): number {
+  if (clockMs !== null) return revisionFromClock(clockMs);
+  return Math.floor(gapEnd / INDEXES_PER_MS) * REVISIONS_PER_MS + CLOCKLESS_GAP_REVISIONS;
+}
+
 /** Returns the index of the first new entry in a restored or recovered cluster. */
 export function successorStartIndex(predecessor: Predecessor): LogIndex {
   return predecessor.gapEnd + 1;

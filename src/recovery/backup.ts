@@ -22,7 +22,7 @@ import {
   historyLimitBytes,
 } from "../storage/offline/backup-cleaner.ts";
 import { ConcurrentBackupError } from "../storage/offline/pending-segment.ts";
-import { isRestorable, type StoredStateMachines } from "../storage/offline/inspect.ts";
+import { isRestorable, type StoreInLog } from "../storage/offline/inspect.ts";
 import { type Manifest, readManifest, writeManifest } from "../storage/offline/manifest.ts";
 
 /** The surroundings of one run of {@link backUp}. */
@@ -55,7 +55,7 @@ export interface BackupResult {
   readonly addedBytes: number;
   readonly source: BackupSource;
   readonly tookMs: number;
-  readonly stored: StoredStateMachines;
+  readonly stored: StoreInLog;
 }
 
 /** The reason why a backup cannot be started or extended. It loses nothing that it had. */
@@ -120,14 +120,11 @@ export async function backUp(
 
 /** Cleans the backup before the index `firstNeeded`, as far as its limit requires. */
 async function limitHistory(
-  { run, stateMachines }: BackupWriter,
+  { run, store }: BackupWriter,
   firstNeeded: LogIndex,
   { historyBytes, clock, signal }: BackupOptions,
 ): Promise<void> {
-  const snapshotBytes = stateMachines.reduce(
-    (sum, { snapshot }) => sum + (snapshot?.bytes ?? 0),
-    0,
-  );
+  const snapshotBytes = store.snapshot?.bytes ?? 0;
   for (const _ of cleanBackup(run, firstNeeded, historyBytes ?? historyLimitBytes(snapshotBytes))) {
     await new Promise<void>((resolve) => clock.defer(resolve));
     signal.throwIfAborted();
@@ -205,14 +202,14 @@ async function copyLog(
     addedBytes: bytes,
     source: sources[0],
     tookMs: Math.round(clock.monotonicMs() - startedMs),
-    stored: { stateMachines: writer.stateMachines, firstIndex: writer.firstIndex },
+    stored: { store: writer.store, firstIndex: writer.firstIndex },
   };
 }
 
 /**
- * Adds a page before which the backup lacks records, together with the cluster's state machines,
- * sessions and revoked certificates. They are fetched after the page, so that they
- * are not older than its first entry.
+ * Adds a page before which the backup lacks records, together with the state of the cluster's
+ * store, sessions and revoked certificates. They are fetched after the page, so that they are not
+ * older than its first entry.
  */
 async function addWithState(
   writer: BackupWriter,
@@ -221,12 +218,12 @@ async function addWithState(
 ): Promise<ReturnType<BackupWriter["add"]>> {
   const firstComplete = Math.max(page.firstIndex, page.cleanedBefore);
   // Fetch everything first. If a request fails, the writer must still describe what it has.
-  const rows = firstComplete > 1 ? await client.stateMachines() : null;
+  const store = firstComplete > 1 ? await client.storeState() : null;
   const revocations = firstComplete > 1 ? (await client.revocations()).list : null;
   const sessions = page.firstIndex > 1 ? await client.sessionTable() : null;
   // The first record may begin with entries that have been trimmed.
   const trimmedTo = writer.isEmpty ? (await leaderReport(client))?.firstRetainedIndex : 0;
-  if (rows !== null) writer.seedStateMachines(rows, firstComplete);
+  if (store !== null) writer.seedStore(store, firstComplete);
   if (revocations !== null) writer.seedRevocations(revocations);
   if (sessions !== null) writer.setTrimmedSessions(sessions, page.firstIndex);
   const firstEntry = Math.max(page.firstIndex, Math.min(trimmedTo ?? 0, page.lastIndex));
@@ -241,7 +238,7 @@ const MAX_PASSES = 5;
  * backup before it requests the next. Skips trimmed entries if none of them was a user entry.
  *
  * A run may need several passes. If the cluster trims or cleans its log during a pass, that pass
- * can miss both the old commands of a state machine and the new snapshot that replaces them. The
+ * can miss both the old commands of the store and the new snapshot that replaces them. The
  * next pass fetches that snapshot.
  */
 export async function* readMissingPages(

@@ -4,11 +4,8 @@ import type { LogIndex } from "../base/types.ts";
 import { UnusableEntryError } from "../kv/replica/errors.ts";
 import type { Disk } from "../os/disk.ts";
 import type { Revision } from "../protocol/kv/messages.ts";
-import {
-  incompleteRows,
-  isRestorable,
-  type StoredStateMachines,
-} from "../storage/offline/inspect.ts";
+import { isStoreUsed } from "../protocol/store-log.ts";
+import { isIncomplete, isRestorable, type StoreInLog } from "../storage/offline/inspect.ts";
 import { readManifest } from "../storage/offline/manifest.ts";
 import { isBackupDirectory, type OfflineLog } from "../storage/offline/offline-log.ts";
 import { loadStore, type LogSteps } from "./offline-store.ts";
@@ -23,7 +20,7 @@ export type UnfinishedRun =
 /** A reason why a cluster that is restored from a log would lack data. */
 export type LogDefect =
   | UnfinishedRun
-  | { readonly type: "incomplete"; readonly stored: StoredStateMachines }
+  | { readonly type: "incomplete"; readonly stored: StoreInLog }
   | { readonly type: "unusable store"; readonly error: UnusableEntryError }
   | { readonly type: "unfinished import" };
 
@@ -38,8 +35,8 @@ export interface StoreSummary {
 
 /** The result of {@link checkCompleteness}. */
 export interface Completeness {
-  readonly stored: StoredStateMachines;
-  /** The store, or null if the log has none or it cannot be loaded. */
+  readonly stored: StoreInLog;
+  /** The store, or null if it has never been used or cannot be loaded. */
   readonly store: StoreSummary | null;
   /** The URLs in the store's member list, at which the cluster has served etcd's API. */
   readonly etcdUrls: readonly string[];
@@ -62,13 +59,13 @@ export function* checkCompleteness(
   to: LogIndex | null = null,
 ): LogSteps<Completeness> {
   if (log.corruption !== null) throw log.corruption;
-  const stored = { stateMachines: log.stateMachines(), firstIndex: log.firstIndex };
+  const stored = { store: log.storeState(), firstIndex: log.firstIndex };
   const unfinished = to === null ? findUnfinishedRun(log, disk) : null;
   const defects: LogDefect[] = unfinished === null ? [] : [unfinished];
   if (unfinished?.type === "interrupted") return { stored, store: null, etcdUrls: [], defects };
-  if (incompleteRows(stored).length > 0) defects.push({ type: "incomplete", stored });
+  if (isIncomplete(stored)) defects.push({ type: "incomplete", stored });
   try {
-    const store = yield* loadStore(log, to ?? log.lastIndex);
+    const store = isStoreUsed(stored.store) ? yield* loadStore(log, to ?? log.lastIndex) : null;
     if (store === null) return { stored, store, etcdUrls: [], defects };
     // A node that stopped during an import has lost nothing, because it continues when it starts.
     if (store.isImporting && isBackupDirectory(disk)) defects.push({ type: "unfinished import" });
@@ -105,7 +102,7 @@ export function findUnfinishedRun(log: OfflineLog, disk: Disk): UnfinishedRun | 
   if (expectedIndex === undefined) return { type: "no manifest" };
   if (
     firstIndex > expectedIndex &&
-    !isRestorable({ firstIndex, lastIndex, stateMachines: log.stateMachines() })
+    !isRestorable({ firstIndex, lastIndex, store: log.storeState() })
   )
     return { type: "interrupted", restoreIndex: expectedIndex };
   return lastIndex < expectedIndex ? { type: "ends early", lastIndex, expectedIndex } : null;

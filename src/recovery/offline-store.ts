@@ -5,30 +5,28 @@
  * A store compacts its history, but the log may still have older snapshots and the commands after
  * them. Each snapshot begins a *period*, and replaying the period passes through all its revisions:
  *
- *     create ........ snapshot 1 ........ snapshot 2 ........ end of the log
+ *     command ....... snapshot 1 ........ snapshot 2 ........ end of the log
  *     |---- period 0 ----|---- period 1 ----|---- period 2 ----|
  *
- * A search tries the newest period first. If the store was deleted and created again, only the
- * latest store counts, because the revisions of two stores are unrelated.
+ * A clear record begins a period too. A search tries the newest period first.
  */
 
 import type { LogIndex, WallMs } from "../base/types.ts";
 import { StoreApplier } from "../kv/replica/applier.ts";
 import { UnusableEntryError } from "../kv/replica/errors.ts";
-import { DEFAULT_LAYOUT } from "../kv/store/layout.ts";
-import { Store, type StoreChange } from "../kv/store/store.ts";
+import type { Store, StoreChange } from "../kv/store/store.ts";
 import { rangeContains, toInterval } from "../protocol/kv/keys.ts";
 import { SIZE_LIMITS } from "../protocol/kv/limits.ts";
 import type { KeyRange, RangeRequest, RangeResponse, Revision } from "../protocol/kv/messages.ts";
-import { isTableChangeKind, recordHeadersOf } from "../protocol/record.ts";
+import { recordHeadersOf } from "../protocol/record.ts";
 import {
-  applyStateMachineChange,
+  applyStoreRecord,
   incompleteReasonOf,
+  isStoreUsed,
   lastIncludedIndexOf,
   loadedIndexOf,
-  RESERVED_NAME,
-  type StateMachineRow,
-} from "../protocol/state-machines.ts";
+  type StoreState,
+} from "../protocol/store-log.ts";
 import { decodeCommand } from "../state/replicated-state.ts";
 import { type OfflineLog, READ_CHUNK_BYTES } from "../storage/offline/offline-log.ts";
 
@@ -60,8 +58,8 @@ export interface Deletion {
 
 /** A part of the log that one `StoreApplier` replays. */
 interface Period {
-  /** The store's row, with the snapshot at which the period begins. */
-  readonly row: StateMachineRow;
+  /** The state with the snapshot or clear record at which the period begins. */
+  readonly start: StoreState;
   readonly lastIndex: LogIndex;
 }
 
@@ -74,16 +72,11 @@ type StoreVisitor = (
   command: { readonly change: StoreChange; readonly timeMs: WallMs } | null,
 ) => boolean;
 
-/** Returns the store of a cluster that has never written a key. */
-export function emptyStore(): Store {
-  return new Store(SIZE_LIMITS, DEFAULT_LAYOUT);
-}
-
 /**
  * Loads the store as a node would: the latest snapshot, and then the later commands.
  *
  * @param lastIndex - The last entry to apply. It must end a record.
- * @returns The store, or null if none exists at that index or the log lacks a part of it.
+ * @returns The store, or null if the log lacks a part of it.
  * @throws {UnusableEntryError} If the snapshot or a command is invalid.
  */
 export function* loadStore(log: OfflineLog, lastIndex = log.lastIndex): LogSteps<Store | null> {
@@ -187,42 +180,34 @@ function* search(
   return unusable;
 }
 
-/** Returns the period that ends with the log, unless the store is missing or incomplete there. */
+/** Returns the period that ends with the log, unless the store is incomplete there. */
 function currentPeriod(log: OfflineLog): Period | undefined {
-  const row = log.stateMachines().find(isStore);
-  if (row === undefined || incompleteReasonOf(row, log.firstIndex) !== null) return undefined;
-  return { row, lastIndex: log.lastIndex };
+  const start = log.storeState();
+  if (incompleteReasonOf(start, log.firstIndex) !== null) return undefined;
+  return { start, lastIndex: log.lastIndex };
 }
 
-/** Returns the complete periods of the latest store up to `lastIndex`, newest first. */
+/** Returns the complete periods up to `lastIndex`, newest first. */
 function* findPeriods(log: OfflineLog, lastIndex: LogIndex): LogSteps<readonly Period[]> {
-  let table = log.stateBeforeFirstEntry().summary.stateMachines;
-  let rows = table.rows.filter(isStore);
-  let deleteIndex = Infinity;
+  const starts = [log.stateBeforeFirstEntry().summary.store];
   for (let next = log.firstIndex; next <= lastIndex;) {
     const { bytes } = log.read(next, READ_CHUNK_BYTES);
     let offset = 0;
     for (const header of recordHeadersOf(bytes, lastIndex)) {
-      const change = isTableChangeKind(header.kind)
-        ? decodeCommand(bytes, offset, header).stateMachineChange
-        : undefined;
+      const store = applyStoreRecord(starts[0]!, header, decodeCommand(bytes, offset, header));
+      if (!isStoreUsed(starts[0]!)) starts[0] = store;
+      else if (store !== starts[0]) starts.unshift(store);
       offset += header.bytes;
       next = header.lastIndex + 1;
-      if (change === undefined) continue;
-      table = applyStateMachineChange(table, change, header.firstIndex, header.timeMs);
-      const row = table.rows.find(isStore);
-      if (row === undefined) deleteIndex = Math.min(deleteIndex, header.firstIndex);
-      else if (row.id !== rows[0]?.id) [rows, deleteIndex] = [[row], Infinity];
-      else if (row.snapshot !== rows[0].snapshot) rows.unshift(row);
     }
     yield next - 1;
   }
-  return rows.flatMap((row, i) => {
-    if (incompleteReasonOf(row, log.firstIndex) !== null) return [];
-    if (i === 0) return { row, lastIndex: Math.min(lastIndex, deleteIndex - 1) };
+  return starts.flatMap((start, i) => {
+    if (incompleteReasonOf(start, log.firstIndex) !== null) return [];
+    if (i === 0) return { start, lastIndex };
     // Two attempts can overlap, so the next snapshot may begin before this one is complete.
-    const end = Math.max(loadedIndexOf(row), lastIncludedIndexOf(rows[i - 1]!));
-    return { row, lastIndex: log.headerAt(end).lastIndex };
+    const end = Math.max(loadedIndexOf(start), lastIncludedIndexOf(starts[i - 1]!));
+    return { start, lastIndex: log.headerAt(end).lastIndex };
   });
 }
 
@@ -233,7 +218,7 @@ function* findPeriods(log: OfflineLog, lastIndex: LogIndex): LogSteps<readonly P
  */
 function* replay(
   log: OfflineLog,
-  { row, lastIndex }: Period,
+  { start, lastIndex }: Period,
   visit: StoreVisitor = () => false,
 ): LogSteps<Store> {
   let isLoaded = false;
@@ -244,7 +229,7 @@ function* replay(
     if (!isLoaded) isEnded = visit(applier.store, null);
     isLoaded = true;
   };
-  const applier: StoreApplier = new StoreApplier(row, SIZE_LIMITS, {
+  const applier: StoreApplier = new StoreApplier(start, SIZE_LIMITS, {
     onRecord(header) {
       timeMs = header.timeMs;
       visitLoaded();
@@ -253,7 +238,7 @@ function* replay(
     onApplied: (change) => void (isEnded ||= visit(applier.store, { change, timeMs })),
     onCompacting: () => {},
   });
-  while (applier.appliedIndex < lastIndex) {
+  while (isStoreUsed(start) && applier.appliedIndex < lastIndex) {
     const { bytes } = log.read(applier.appliedIndex + 1, READ_CHUNK_BYTES);
     const headers = recordHeadersOf(bytes, lastIndex);
     const size = headers.reduce((sum, header) => sum + header.bytes, 0);
@@ -271,8 +256,4 @@ function* replay(
   }
   visitLoaded();
   return applier.store;
-}
-
-function isStore({ name }: StateMachineRow): boolean {
-  return name === RESERVED_NAME;
 }

@@ -5,7 +5,7 @@ import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import { randomId } from "../os/entropy.ts";
-import { findMissingCopies, inspectDiskStateMachines } from "../storage/offline/inspect.ts";
+import { findMissingCopies, inspectDiskStore } from "../storage/offline/inspect.ts";
 import { recover } from "../storage/offline/restore.ts";
 import {
   checkNetwork,
@@ -53,7 +53,7 @@ export async function runRecovery<Node>(
   if (problem !== null) return { type: "wrong clock", problem };
 
   host.onVerifying(remaining);
-  const stored = inspectDiskStateMachines(best.disk, limits);
+  const stored = inspectDiskStore(best.disk, limits);
   const corruption = findCorruption(best, limits);
   if (corruption !== null && !(corruption.isRecoverable && discardsCorrupt))
     return { type: "corrupt", node, stored, corruption };

@@ -8,7 +8,7 @@ import type { Disk } from "../os/disk.ts";
 import type { Entropy } from "../os/entropy.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { Identity } from "../storage/directory/identity-file.ts";
-import type { Inspection, StoredStateMachines } from "../storage/offline/inspect.ts";
+import type { Inspection, StoreInLog } from "../storage/offline/inspect.ts";
 import type { FileReport } from "../storage/offline/verify.ts";
 import type { StoreProblem } from "../storage/open.ts";
 import type { LogLimits } from "../storage/types.ts";
@@ -70,7 +70,7 @@ export interface RemainingNodes<Node = unknown> {
 
 /** The result of reading a survivor's entire log. */
 export interface LogCondition {
-  readonly stored: StoredStateMachines | null;
+  readonly stored: StoreInLog | null;
   /** The index before which the log may lack user entries that the cluster had, or null. */
   readonly missingCopiesBefore: LogIndex | null;
   /** The corrupt parts, or null if the log is intact. */
@@ -96,8 +96,8 @@ export type RecoveryOutcome<Node> =
       readonly type: "recovered";
       readonly node: Node;
       readonly identity: Identity;
-      /** The state machines in the intact end of the log. Null if an earlier run did the work. */
-      readonly stored: StoredStateMachines | null;
+      /** The store in the intact end of the log. Null if an earlier run did the work. */
+      readonly stored: StoreInLog | null;
     };
 
 /** The reason why a recovery is unnecessary, unsafe or impossible. No cluster was created. */
@@ -116,7 +116,7 @@ export type RecoveryRefusal<Node> =
   | {
       readonly type: "corrupt";
       readonly node: Node;
-      readonly stored: StoredStateMachines | null;
+      readonly stored: StoreInLog | null;
       readonly corruption: LogCorruption;
     }
   | { readonly type: "cannot open"; readonly node: Node; readonly problem: StoreProblem };

@@ -99,22 +99,18 @@ export class ServiceHost {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#firstAttempt.abort();
-    this.checkDemand();
+    this.#period?.demand.abort();
     await this.#period?.ended;
   }
 
-  /** Starts or stops the service. Call it whenever the result of `isNeeded` may have changed. */
+  /** Starts the service if it is needed. Call it whenever `isNeeded` may have become true. */
   checkDemand(): void {
-    if (this.#isStopped || this.#options.isNeeded?.() === false)
-      return this.#period?.demand.abort();
-    if (this.#period !== null) return;
+    if (this.#isStopped || this.#period !== null || this.#options.isNeeded?.() === false) return;
     const demand = new AbortController();
     demand.signal.addEventListener("abort", () => void this.#process?.stop());
     const ended = this.#supervise(demand.signal).then(() => {
       this.#period = null;
       this.#problem = null;
-      // The service may have become needed again while it was stopping.
-      this.checkDemand();
     });
     this.#period = { demand, ended };
   }

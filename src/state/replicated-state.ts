@@ -1,6 +1,6 @@
 /**
  * The state that every node computes from its log: terms, configurations, client sessions, the
- * retention policy, the table of state machines and the revoked certificates.
+ * retention policy, the start of the key-value store and the revoked certificates.
  *
  * Unlike the state machine of the paper (§5.3), this state is updated when an entry is appended,
  * not when it commits, and it is rolled back if the entry is truncated. README.md explains why.
@@ -165,12 +165,12 @@ export class ReplicatedState {
 
   /**
    * The index of the latest entry that starts a term, changes the configuration, sets the retention
-   * policy, trims or cleans the log, deletes a state machine or revokes a certificate. These
+   * policy, trims or cleans the log, empties the store or revokes a certificate. These
    * essential entries may use the reserved disk space, because an operator may need them to deal
    * with a full disk.
    */
   get lastEssentialIndex(): LogIndex {
-    const { retention, trim, cleaning, stateMachines, revocations } = this.summary;
+    const { retention, trim, cleaning, store, revocations } = this.summary;
     const termStart = this.termRuns.at(-1)?.firstIndex ?? 0;
     const configurationIndex = this.configurations.at(-1)?.index ?? 0;
     return Math.max(
@@ -179,7 +179,7 @@ export class ReplicatedState {
       retention.index,
       trim.index,
       cleaning.index,
-      stateMachines.lastDeleteIndex,
+      store.clear?.index ?? 0,
       revocations.version.index,
     );
   }

@@ -5,7 +5,7 @@ import type { Cleaning } from "../protocol/cleaning.ts";
 import type { ControlCommand } from "../protocol/control-command.ts";
 import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../protocol/record.ts";
 import { applyRevocationChange, type RevocationList } from "../protocol/revocations.ts";
-import { applyStateMachineChange, type StateMachineTable } from "../protocol/state-machines.ts";
+import { applyStoreRecord, type StoreState } from "../protocol/store-log.ts";
 import {
   applyTrim,
   type CleaningState,
@@ -50,8 +50,8 @@ export interface LogSummary {
    * The format version that an executable must support to continue this log (protocol/format.ts).
    */
   readonly format: number;
-  /** The state machines and their latest snapshots. The table has at most 16 rows. */
-  readonly stateMachines: StateMachineTable;
+  /** Where in the log the key-value store begins. */
+  readonly store: StoreState;
   /**
    * The latest backup entry, or null if there is none. A restored or recovered cluster inherits it,
    * so that the age keeps growing until that cluster has a backup of its own.
@@ -94,7 +94,7 @@ export function copySummary(summary: LogSummary): LogSummary {
     clientBytes: summary.clientBytes,
     newestTimeMs,
     format,
-    stateMachines: summary.stateMachines,
+    store: summary.store,
     lastBackup: summary.lastBackup,
     revocations: summary.revocations,
   };
@@ -107,7 +107,7 @@ export function summarizeRecord(
   command: ControlCommand,
   sessionUndo: SessionUndo | null,
 ): AppliedRecord {
-  const { firstEntry, retention: policy, format, stateMachineChange } = command;
+  const { firstEntry, retention: policy, format } = command;
   const index = header.firstIndex;
   const isClient = header.kind === RECORD_KIND.client;
   const evictedUpTo = sessionUndo?.evicted?.session.lastIndex ?? 0;
@@ -131,10 +131,7 @@ export function summarizeRecord(
     clientBytes: before.clientBytes + (isClient ? header.bytes : 0),
     newestTimeMs: Math.max(before.newestTimeMs, header.timeMs),
     format: Math.max(before.format, format ?? 0),
-    stateMachines:
-      stateMachineChange === undefined
-        ? before.stateMachines
-        : applyStateMachineChange(before.stateMachines, stateMachineChange, index, header.timeMs),
+    store: applyStoreRecord(before.store, header, command),
     lastBackup:
       header.kind === RECORD_KIND.backup ? { index, timeMs: header.timeMs } : before.lastBackup,
     revocations:

@@ -215,10 +215,10 @@ export class TestCluster {
     }
   }
 
-  /** Starts a service beside each running node that has a store and no service. */
+  /** Starts a service beside each running node that needs one and has none. */
   #startStoreServices(): void {
     for (const machine of this.#sim.machines.values())
-      if (machine.node?.hasStore() && this.#stores.get(machine)?.program.process.alive !== true)
+      if (machine.node?.isStoreUsed() && this.#stores.get(machine)?.program.process.alive !== true)
         this.#stores.set(machine, new SimStoreService(this.#sim, machine));
   }
 

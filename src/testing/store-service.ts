@@ -14,14 +14,14 @@ import { entropyOf } from "../sim/random-streams.ts";
 
 /** The settings in which a simulated service may differ from one without an etcd port. */
 export interface SimStoreOptions extends Partial<
-  Pick<StoreRunnerOptions, "createsStore" | "limits" | "snapshotLimits" | "onEvent">
+  Pick<StoreRunnerOptions, "limits" | "snapshotLimits" | "onEvent">
 > {
   readonly identity?: Partial<StoreRunnerOptions["identity"]>;
 }
 
 /** Makes the later node processes of a machine expect a store service. */
 export function expectStoreService(machine: SimMachine): void {
-  machine.overrides.services = { reports: () => [], handleStoreChange() {} };
+  machine.overrides.services = { reports: () => [], handleStoreUsed() {} };
 }
 
 /**
@@ -59,7 +59,6 @@ export class SimStoreService {
       clock,
       entropy: entropyOf(cluster.randomStream(`store service ${cluster.clients.length}`)),
       meter: new RequestMeter(clock),
-      createsStore: options.createsStore ?? false,
       identity: {
         name: `node-${machine.id}`,
         version: formatToVersion(CURRENT_FORMAT),

@@ -12,7 +12,6 @@ import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.
 import { clusterStoreUsage, listServices } from "../client/status-services.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../os/clock.ts";
-import { RESERVED_NAME } from "../protocol/state-machines.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { ObserverEvent } from "../trace/events.ts";
 import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";
@@ -137,9 +136,6 @@ export class Collector {
     );
     const tails = trackers.flatMap(({ tail }) => tail);
     const reports = this.#status?.reports ?? [];
-    const [newest] = reports
-      .filter(({ stateMachines }) => stateMachines !== undefined)
-      .toSorted((a, b) => b.commitIndex - a.commitIndex);
     return {
       cluster: this.#cluster,
       nowMs,
@@ -148,15 +144,6 @@ export class Collector {
       samples: this.#charts.samples,
       entries: this.#newest.entries,
       locks: this.#hasLeader ? this.#locks : null,
-      // The page shows the key-value store among the services.
-      stateMachines:
-        newest?.stateMachines
-          ?.filter(({ name }) => name !== RESERVED_NAME)
-          .map(({ name, snapshot }) => ({
-            name,
-            snapshotIndex: snapshot?.lastIncludedIndex ?? null,
-            snapshotBytes: snapshot?.bytes ?? null,
-          })) ?? null,
       services: listServices(reports).map(({ node, kind, state }) => ({ node, kind, state })),
       store: clusterStoreUsage(reports),
       labels: [...new Map(tails.map((label) => [`${label.index} ${label.term}`, label])).values()],

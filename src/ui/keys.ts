@@ -38,15 +38,15 @@ type RequestOf<Type> = Extract<KeysRequest, { type: Type }>;
 export function parseKeysRequest(body: unknown): KeysRequest | null {
   if (typeof body !== "object" || body === null) return null;
   const fields = body as Record<string, unknown>;
-  const { type, prefix, from, selected, keys, key, value, storeId, revision } = fields;
+  const { type, prefix, from, selected, keys, key, value, revision } = fields;
   if (type === "list" && isBase64(prefix) && isBase64(from) && isBase64(selected))
     return { type, prefix, from, selected };
   if (type === "previews" && Array.isArray(keys) && keys.length <= PAGE_ROWS && keys.every(isKey))
     return { type, keys };
   if (!isKey(key) || !isWholeNumber(revision)) return null;
   if (type === "history") return { type, key, revision };
-  if (type === "write" && isWholeNumber(storeId) && (value === null || isBase64(value)))
-    return { type, key, value, storeId, revision };
+  if (type === "write" && (value === null || isBase64(value)))
+    return { type, key, value, revision };
   return null;
 }
 
@@ -81,17 +81,13 @@ function dispatch(request: KeysRequest, kv: KvClient): Promise<KeysResults[keyof
     case "history":
       return readHistory(request, kv);
     case "write":
-      // The client's first write after a deletion of the store goes to the deleted store, where it
-      // has no effect. The second attempt checks the precondition again.
-      return write(request, kv).catch((error: unknown) =>
-        isRaftError(error, "STORE_REPLACED") ? write(request, kv) : Promise.reject<never>(error),
-      );
+      return write(request, kv);
   }
 }
 
 async function list(request: RequestOf<"list">, kv: KvClient): Promise<KeyList> {
   const prefix = decode(request.prefix);
-  const [{ storeId, revision, count: total }, found] = await Promise.all([
+  const [{ revision, count: total }, found] = await Promise.all([
     kv.listPage(prefix, { limit: 0 }),
     request.selected === "" ? null : lookUp(decode(request.selected), kv),
   ]);
@@ -99,9 +95,9 @@ async function list(request: RequestOf<"list">, kv: KvClient): Promise<KeyList> 
   // The client sends the concurrent queries for the leases as one request.
   const [rows, selected] = await Promise.all([
     Promise.all(items.map(async (item) => ("count" in item ? item : toRow(item, kv)))),
-    found?.entry ? toRow(found.entry, kv) : null,
+    found === null ? null : toRow(found, kv),
   ]);
-  return { storeId, revision, total, offset: total - remaining, rows, next, selected };
+  return { revision, total, offset: total - remaining, rows, next, selected };
 }
 
 /** Reads one page of keys, and skips over large folders. `remaining` counts from `from` on. */
@@ -176,9 +172,8 @@ async function readHistory(request: RequestOf<"history">, kv: KvClient): Promise
 async function write(request: RequestOf<"write">, kv: KvClient): Promise<KeysResults["write"]> {
   const { value, revision } = request;
   const key = decode(request.key);
-  const { storeId, entry } = await lookUp(key, kv);
+  const entry = await lookUp(key, kv);
   if ((entry?.revision ?? 0) !== revision) return "conflict";
-  if (entry !== null && storeId !== request.storeId) return "conflict";
   // A put without the lease would make the key permanent. Only a put changes the lease of a key, so
   // the condition on the revision also covers the lease.
   const result = await kv.transaction({
@@ -192,8 +187,8 @@ async function write(request: RequestOf<"write">, kv: KvClient): Promise<KeysRes
 
 /** Reads a key without its value. */
 async function lookUp(key: Buffer, kv: KvClient) {
-  const { storeId, entries } = await kv.listPage("", { from: key, limit: 1, keysOnly: true });
-  return { storeId, entry: entries.find(({ keyBytes }) => key.equals(keyBytes)) ?? null };
+  const { entries } = await kv.listPage("", { from: key, limit: 1, keysOnly: true });
+  return entries.find(({ keyBytes }) => key.equals(keyBytes)) ?? null;
 }
 
 async function toRow({ keyBytes, revision, lease: id }: KvEntry, kv: KvClient): Promise<KeyRow> {

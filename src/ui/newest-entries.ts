@@ -57,7 +57,7 @@ export class NewestEntries {
       }
       if (bytes < SMALL_READ_BYTES) this.#span = Math.min(MAX_SPAN, this.#span * SPAN_FACTOR);
       const listed = entries.filter(({ kind }) => kind === "entry" || kind === "command");
-      const added = listed.slice(-MAX_ENTRIES).map((entry) => toRow(entry, source));
+      const added = listed.slice(-MAX_ENTRIES).map((entry) => toRow(entry));
       this.entries = [...added.reverse(), ...this.entries].slice(0, MAX_ENTRIES);
       this.#lastIndex = to;
       return bytes;
@@ -67,20 +67,13 @@ export class NewestEntries {
 }
 
 /** Returns the last committed index that may hold a client entry or a command. */
-function lastListedIndexOf({
-  lastClientIndex,
-  commitIndex,
-  stateMachines = [],
-}: NodeReport): LogIndex {
-  return stateMachines.length > 0 ? commitIndex : (lastClientIndex ?? commitIndex);
+function lastListedIndexOf({ lastClientIndex, commitIndex, disk }: NodeReport): LogIndex {
+  return disk.store !== undefined ? commitIndex : (lastClientIndex ?? commitIndex);
 }
 
-function toRow(
-  { index, term, kind, timeMs, bytes }: LogEntry,
-  { stateMachines = [] }: NodeReport,
-): LiveUpdate["entries"][number] {
+function toRow({ index, term, kind, timeMs, bytes }: LogEntry): LiveUpdate["entries"][number] {
   if (kind === "command") {
-    const text = formatCommandLabel(bytes, stateMachines, MAX_TEXT_BYTES);
+    const text = formatCommandLabel(bytes, MAX_TEXT_BYTES);
     return { index, term, kind, timeMs, text };
   }
   const isCut = bytes.length > MAX_TEXT_BYTES;

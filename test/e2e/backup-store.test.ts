@@ -40,8 +40,8 @@ function connect(fixture: ProcessFixture): Promise<RaftClient> {
 
 /** Trims every entry that the store does not need. */
 async function trimToSnapshot(client: RaftClient): Promise<void> {
-  const [row] = await client.stateMachines();
-  const index = row!.snapshot!.lastIncludedIndex + 1;
+  const row = await client.storeState();
+  const index = row.snapshot!.lastIncludedIndex + 1;
   await client.trim(index);
   await until("the log is trimmed", async () => (await client.retention()).firstIndex === index);
 }
@@ -89,7 +89,7 @@ describe("a backup with a store", () => {
       incomplete: false,
     });
     expect(await fixture.mustRun(["verify", backup])).toContain("store has 1 key");
-    const { recordIndex } = (await client.stateMachines())[0]!.snapshot!;
+    const { recordIndex } = (await client.storeState()).snapshot!;
     const tooEarly = ["restore", backup, "--id", "2", "--to", String(recordIndex - 1)];
     await fixture.node(1).kill();
     await expectFailure(
@@ -232,7 +232,7 @@ describe("raft recover --discard-corrupt", () => {
     await add(client, 1);
     await client.send("precious");
     const { stderr } = await corruptAndRecover(fixture, client);
-    expect(stderr).toMatch(/incomplete for the key-value store.*help etcd delete-the-store/);
+    expect(stderr).toMatch(/incomplete for the key-value store.*help etcd empty-the-store/);
   });
 
   it("says that an intact store needs a snapshot before the trim", async () => {

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseKeyFile } from "../../src/index.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
-import { encodeStorePayload } from "../../src/protocol/state-machines.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
@@ -26,8 +25,8 @@ describe("a client key", () => {
     if (!parsed.ok) throw new Error(parsed.reason);
     const { key } = parsed;
     const client = await fixture.client({ key, timeoutMs: 60_000 });
-    const replica = await connectProposer(client);
-    const chunk = encodeStorePayload(replica.id, Uint8Array.of(1));
+    const replica = connectProposer(client);
+    const chunk = Uint8Array.of(1);
     const member = { ...identityOn("intruder"), id: 7n, clientUrls: ["http://127.0.0.1:1"] };
     for (const [attempt, code] of [
       [() => replica.propose(Uint8Array.of(1)), "REJECTED"],

@@ -49,10 +49,10 @@ function demotionsOf(machine: DatabaseMachine): string[] {
 /** Writes a snapshot of the store, and trims all entries that the snapshot includes. */
 async function snapshotAndTrim({ host }: DatabaseMachine): Promise<void> {
   await host.mustRun(["kv", "defrag"]);
-  const { stateMachines } = JSON.parse(await host.mustRun(["status", "--json"])) as {
-    stateMachines: [{ snapshotIndex: number }];
+  const { storeLog } = JSON.parse(await host.mustRun(["status", "--json"])) as {
+    storeLog: { snapshotIndex: number };
   };
-  const before = stateMachines[0].snapshotIndex + 1;
+  const before = storeLog.snapshotIndex + 1;
   const trimmed = await host.mustRun(["trim", "--before", String(before), "--yes", "--json"]);
   expect(JSON.parse(trimmed)).toMatchObject({ first: before });
 }

@@ -33,20 +33,13 @@ describe.skipIf(noProcReason())("raft up --etcd", () => {
       expect(fixture.node(id).lines.join("\n")).not.toMatch(/kv\.(fail|resta)/);
   });
 
-  it("refuses requests after the store is deleted, until it is created again", async () => {
+  it("serves an empty store after raft kv clear", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture(), 1);
-    const { stderr } = await fixture.run(["kv", "clear"]);
-    expect(stderr).toContain("Restart all etcd clients");
-    expect(stderr).toContain(
-      `the key-value store of cluster "${fixture.cluster}", including all keys and leases`,
-    );
-    const deletion = await fixture.run(["kv", "clear", "--yes"]);
-    expect(deletion.stderr).toContain("Restart all etcd clients");
-    await fixture.node(1).waitForLine(/kv\.deleted/);
-    await expect(server(1).post("kv/put", BLUE)).rejects.toThrow("the key-value store was deleted");
-    expect(await fixture.mustRun(["status", "--json"])).toContain('"stateMachines":[]');
-    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await server(1).post("kv/put", BLUE);
+    await fixture.mustRun(["kv", "clear", "--yes"]);
+    await fixture.node(1).waitForLine(/kv\.replica_stopped.*was emptied/);
     await server(1).ready();
+    expect(await server(1).post("kv/range", { key: BLUE.key })).not.toHaveProperty("kvs");
     expect(fixture.formatNodeOutput()).not.toContain("kv.restarting");
   });
 });

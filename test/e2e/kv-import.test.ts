@@ -185,7 +185,7 @@ describe("raft kv import", () => {
     ] as const)
       await expectFailure(fixture, ["kv", "import", input], code, text);
     await expectFailure(fixture, ["restore", good, "--id", "1"], 2, "kv import");
-    expect(await fixture.mustRun(["status", "--json"])).toContain('"stateMachines":[]');
+    expect(await fixture.mustRun(["status", "--json"])).toContain('"storeLog":null');
 
     await expectFailure(
       fixture,

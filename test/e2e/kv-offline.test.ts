@@ -57,7 +57,7 @@ describe("raft kv --offline", () => {
     await client.kv.put("db/password", "secret");
     const deletion = await client.kv.delete("db/password");
     const { revision } = await client.kv.put("later", "x");
-    const proposer = await connectProposer(client);
+    const proposer = connectProposer(client);
     await proposer.propose(encodeCommand({ type: "compact", revision }));
     await fixture.mustRun(["backup", backup]);
     await client.kv.defragment();
@@ -97,12 +97,10 @@ describe("raft kv --offline", () => {
     await fixture.mustRun(["backup", backup]);
     await client.kv.delete("db/password");
     const { revision } = await client.kv.put("later", "x");
-    const proposer = await connectProposer(client);
+    const proposer = connectProposer(client);
     await proposer.propose(encodeCommand({ type: "compact", revision }));
     await client.kv.defragment();
-    const [{ snapshotIndex }] = JSON.parse(
-      await fixture.mustRun(["status", "--json"]),
-    ).stateMachines;
+    const { snapshotIndex } = JSON.parse(await fixture.mustRun(["status", "--json"])).storeLog;
     await fixture.mustRun(["trim", "--before", String(snapshotIndex), "--yes"]);
     await fixture.mustRun(["backup", backup]);
 
@@ -118,7 +116,7 @@ describe("raft kv --offline", () => {
     const list = ["kv", "list", "--offline", backup];
     await fixture.mustRun(["backup", backup]);
     expect(await fixture.run(list)).toMatchObject({ code: 0, stdout: "", stderr: "" });
-    await expectFailure(fixture, [...list, "--revision", "2"], 8, /has no key-value store/);
+    await expectFailure(fixture, [...list, "--revision", "2"], 8, /holds only revision 1/);
 
     await client.kv.put("color", "blue");
     await fixture.mustRun(["backup", backup]);
@@ -126,8 +124,8 @@ describe("raft kv --offline", () => {
     await fixture.mustRun(["backup", backup]);
     await fixture.mustRun(["kv", "clear", "--yes"]);
     await fixture.mustRun(["backup", backup]);
-    const deleted = await expectFailure(fixture, list, 8, /store in \S+ has been deleted/);
-    expect(await fixture.mustRun(suggestedArgs(deleted))).toBe("color\tred\n");
+    expect(await fixture.mustRun(list)).toBe("");
+    expect(await fixture.mustRun([...list, "--revision", "3"])).toBe("color\tred\n");
 
     rmSync(join(backup, "0000000004.log"));
     const stderr = expect.stringMatching(/^warning: the backup lacks its newest files/);

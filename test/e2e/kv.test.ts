@@ -185,8 +185,8 @@ describe("raft kv", () => {
 
   it("writes a snapshot with defrag", async () => {
     await mustKv("defrag");
-    const [row] = await (await fixture.client()).stateMachines();
-    expect(row).toMatchObject({ name: "kv", snapshot: { bytes: expect.any(Number) } });
+    const row = await (await fixture.client()).storeState();
+    expect(row).toMatchObject({ snapshot: { bytes: expect.any(Number) } });
   });
 
   it("reaches the cluster with --peers if multicast does not work", async () => {
@@ -319,10 +319,9 @@ describe.skipIf(noProcReason())("raft kv in a cluster without a store", () => {
     const children = () => childPids(fixture.node(1).pid);
     const watch = fixture.start(["kv", "watch", "color", "--from", "1"]);
     expect(await fixture.mustRun(["kv", "list"])).toBe("");
-    for (const action of ["get", "delete"])
-      await expectFailure(fixture, ["kv", action, "color"], 9, "does not exist");
+    await expectFailure(fixture, ["kv", "get", "color"], 9, "does not exist");
     expect(await fixture.mustRun(["kv", "defrag"])).toContain("Wrote no snapshot");
-    expect(await (await fixture.client()).stateMachines()).toEqual([]);
+    expect(await (await fixture.client()).storeState()).toMatchObject({ firstCommandIndex: 0 });
     expect(children()).toEqual([]);
 
     await fixture.mustRun(["kv", "put", "color", "blue"]);
@@ -332,23 +331,18 @@ describe.skipIf(noProcReason())("raft kv in a cluster without a store", () => {
     await fixture.mustRun(["kv", "clear", "--yes"]);
     await watch.waitForLine(/start a new watch/);
     expect(await watch.exited).toMatchObject({ code: 8 });
-    await until("the store service has exited", () => children().length === 0);
     await fixture.mustRun(["kv", "put", "shape", "round"]);
     expect(await fixture.mustRun(["kv", "list"])).toBe("shape\tround\n");
   });
 });
 
 describe("the first put of a cluster", () => {
-  it("follows no other command of the store than its cluster ID", async () => {
+  it("is the first record of the store, and is stored in 13 bytes", async () => {
     const fixture = createFixture({ env: PATIENT });
     await fixture.bootstrap(1);
     await fixture.mustRun(["kv", "put", "color", "blue"]);
-    const lines = (await fixture.mustRun(["log", "--all"])).trimEnd().split("\n");
-    expect(lines.slice(1)).toEqual([
-      expect.stringMatching(/key-value store created/),
-      expect.stringMatching(/set the store's cluster ID/),
-      expect.stringMatching(/put color = blue/),
-    ]);
+    const entries = await Array.fromAsync((await fixture.client()).log({ from: 2, all: true }));
+    expect(entries.map(({ kind, bytes }) => [kind, bytes.length])).toEqual([["command", 13]]);
   });
 });
 
@@ -358,7 +352,7 @@ describe("raft kv with raft up --local", () => {
     const demo = fixture.start(["up", "--local", "3"]);
     await demo.ready();
     expect(await fixture.mustRun(["send", "hello"])).toMatch(/^2 /);
-    expect(await fixture.mustRun(["status", "--json"])).toContain('"stateMachines":[]');
+    expect(await fixture.mustRun(["status", "--json"])).toContain('"storeLog":null');
     await fixture.mustRun(["kv", "put", "color", "blue"]);
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("blue\n");
     expect(await demo.stop("SIGINT")).toBe(130);

@@ -64,14 +64,14 @@ describe("the metrics of a healthy cluster", () => {
     expect(await fixture.mustRun(["log", "--all"])).toMatch(/\(backup: complete up to index \d+\)/);
   });
 
-  it("report the store on every node, until it is deleted", async () => {
+  it("report the store on every node", async () => {
     const client = await fixture.client({ timeoutMs: 30_000 });
-    const seriesOf = (name: string) => `raft_state_machine_${name}{state_machine="kv"}`;
+    const seriesOf = (name: string) => `raft_store_${name}`;
     await client.kv.put("color", "blue");
     await waitForMetrics(1, { [seriesOf("snapshot_bytes")]: 0 });
     expect(await scrape(1)).not.toHaveProperty([seriesOf("snapshot_timestamp_seconds")]);
     await client.kv.defragment();
-    const { snapshot } = (await client.stateMachines())[0]!;
+    const { snapshot } = await client.storeState();
     for (const id of fixture.ids) {
       await waitForMetrics(id, {
         [seriesOf("snapshot_bytes")]: snapshot!.bytes,
@@ -82,21 +82,12 @@ describe("the metrics of a healthy cluster", () => {
       expect(retained).toBeGreaterThan(snapshot!.bytes);
       expect(retained).toBeLessThanOrEqual(values["raft_log_bytes"]!);
     }
-    await client.deleteStore();
-    for (const id of fixture.ids)
-      await until(
-        "the series are gone",
-        async () => !(await scrapeText(id)).includes('state_machine="kv"'),
-      );
   });
 
   it.skipIf(noProc !== null)("match the list in the metrics documentation exactly", async () => {
     const client = await fixture.client({ timeoutMs: 30_000 });
     await client.kv.put("color", "blue");
     await client.kv.defragment();
-    onTestFinished(async () => {
-      await fixture.mustRun(["kv", "clear", "--yes"]);
-    });
     const text = await until("the leader reports a request", async () => {
       // Only the leader reports lags, and only the node that has served the put reports requests.
       const texts = await Promise.all(fixture.ids.map(scrapeText));

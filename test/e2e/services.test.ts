@@ -66,13 +66,6 @@ describe.skipIf(noProcReason())("the store service", () => {
     await kv.put("old", "value", TIMEOUT);
     await until("each node runs the service", () => services().length === 2);
     expect(await untilReported(fixture, "serving")).toMatchObject({ kind: "store", address: null });
-
-    await fixture.mustRun(["kv", "clear", "--yes"]);
-    await until("the services have exited", () => services().length === 0);
-    const client = await fixture.client();
-    expect(await client.stateMachines()).toEqual([]);
-    await client.kv.put("new", "value", TIMEOUT);
-    expect(await client.kv.get("old", TIMEOUT)).toBeNull();
     expect(parent.lines.join("\n")).not.toMatch(/kv\.(restarting|listening|failed)/);
   });
 

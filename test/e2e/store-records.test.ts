@@ -89,7 +89,7 @@ describe("the records of the store", () => {
     }
     const json = await fixture.mustRun(["log", "--all", "--json"]);
     expect(json.length).toBeLessThan(3_000);
-    expect(json).toMatch(/"name":"kv","bytes":\d+,"command":"put color = blue"/);
+    expect(json).toMatch(/"kind":"command","command":"put color = blue"/);
   });
 
   it("cannot be forged by sending the same bytes as an entry", async () => {

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
 import { encodeSnapshot } from "../../src/kv/store/snapshot.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
-import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
+import { encodeChunk, snapshotPayload } from "../../src/protocol/store-log.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
@@ -36,7 +36,7 @@ async function start(size: number) {
 describe("raft status", () => {
   it("names a command that has stopped the store, and a restore that brings the keys back", async () => {
     const { fixture, client, waitForStatus } = await start(1);
-    const replica = await connectProposer(client);
+    const replica = connectProposer(client);
     const before = await client.send("before");
     // Both commands enter one record, which a restore cannot split.
     const valid = encodeCommand({ type: "renew", id: 1n });
@@ -69,17 +69,16 @@ describe("raft status", () => {
 
   it("names a snapshot that cannot be loaded, and the command that replaces it", async () => {
     const { fixture, server, client, waitForStatus } = await start(3);
-    const { id, version } = (await client.stateMachines())[0]!;
     const { index: lastIncludedIndex } = await client.send("included");
     const contents = { ...new StoreFixture().store.contents(), quotaBytes: 2 ** 70 };
     const data = Buffer.concat(Array.from(encodeSnapshot(contents), (part) => Buffer.from(part)));
-    const chunk = encodePrefixed({ id, senderId: 1, version, counter: 0 }, data);
-    const fields = { id, attemptId: 1, lastIncludedIndex, bytes: data.length, version };
-    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    const chunk = encodeChunk({ attemptId: 1, counter: 0, content: data });
+    const fields = { attemptId: 1, lastIncludedIndex, bytes: data.length, revision: 1 };
+    const record = encode(snapshotPayload, fields);
     await send(client, appendRequest("chunk", chunk, "c".repeat(32)), POLL.timeout);
     await send(client, appendRequest("snapshot", record), POLL.timeout);
-    const [row] = await client.stateMachines();
-    const { recordIndex } = row!.snapshot!;
+    const row = await client.storeState();
+    const { recordIndex } = row.snapshot!;
 
     await server(2).kill();
     const text = await waitForStatus(/^6 .*has stopped on node 2/);
@@ -90,5 +89,26 @@ describe("raft status", () => {
     await waitForStatus(/^0 .*healthy/);
     const range = await server(2).post("kv/range", { key: btoa("color") });
     expect(range).toMatchObject({ kvs: [{ value: btoa("blue") }] });
+  });
+});
+
+describe("raft kv clear", () => {
+  it("empties a stopped store, ends its leases, and never repeats a revision", async () => {
+    const { fixture, client, waitForStatus } = await start(3);
+    const { id } = await client.kv.grantLease(600_000);
+    await connectProposer(client).propose(Uint8Array.of(1));
+    await waitForStatus(/^6 .*has stopped on nodes 1, 2 and 3/);
+    await expectFailure(fixture, ["kv", "clear"], 2, /permanently delete all keys[^]*--yes/);
+    const clear = async (): Promise<number> =>
+      JSON.parse(await fixture.mustRun(["kv", "clear", "--yes", "--json"])).revision;
+
+    const first = await clear();
+    expect(await client.kv.list()).toEqual({ revision: first, entries: [], count: 0 });
+    expect(await client.kv.getLease(id)).toBeNull();
+    await waitForStatus(/^0 .*healthy/);
+    expect(await client.kv.put("color", "red")).toEqual({ revision: first + 1 });
+    expect(await clear()).toBeGreaterThan(first + 2);
+    const watch = client.kv.watch("quiet", { from: first + 2 }).next();
+    await expect(watch).rejects.toMatchObject({ code: "COMPACTED" });
   });
 });

@@ -81,7 +81,6 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     release();
     await waitForVerdict(page, "Healthy");
     await waitForRegion(page, "Services", "store serving node 1");
-    await waitForRegion(page, "State machines", "None. To write one");
   });
 
   it("shows the nodes, logs and panels of a cluster, and appends an entry", async () => {
@@ -99,7 +98,6 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
       );
     await waitForRegion(page, "Newest entries", `raft send hello --cluster ${fixture.cluster}`);
     await waitForRegion(page, "Locks", "raft lock");
-    await waitForRegion(page, "State machines", "raft help state-machines");
     await waitForRegion(page, "Commit rate", /\d entries\/s/);
     await waitForRegion(page, "Commit latency", "not measured");
     await expectPresentable(page);

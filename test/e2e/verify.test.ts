@@ -110,7 +110,7 @@ describe("an incomplete backup", () => {
     const { fixture, client, backup } = await start();
     await client.kv.setQuota(100e6);
     const request = { ...EMPTY_IMPORT, id: 1, step: IMPORT_STEP.begin, revision: 9 };
-    await (await connectProposer(client)).propose(encodeCommand({ type: "import", request }));
+    await connectProposer(client).propose(encodeCommand({ type: "import", request }));
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();
     const reason = /ends during a 'raft kv import'/;

@@ -3,14 +3,12 @@
 import { describe, expect, it } from "vitest";
 import { ignoreRaftError } from "../../src/client/errors.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import { payloadsOf, RECORD_KIND, recordHeadersOf } from "../../src/protocol/record.ts";
-import { readPrefix, reservedIdOf } from "../../src/protocol/state-machines.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../src/protocol/record.ts";
 import { toClientKey } from "../../src/transport/key.ts";
 import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { op, putRequest, txnRequest } from "../support/etcd/store-fixture.ts";
 import { HostileRequests, type Observations } from "../support/fuzz/hostile-requests.ts";
-import { INVARIANTS } from "../support/simulator/invariants/index.ts";
 
 const SEEDS = Array.from({ length: Number(process.env["RAFT_SEEDS"] ?? 3) }, (_, at) => at + 1);
 const ROUNDS = 40;
@@ -21,16 +19,13 @@ const OBSERVED_ENTRIES = 12;
 /** Returns what any client can learn from the status reports and the end of the log. */
 function observe({ sim: { scenario } }: SimulatedKvFixture, bootIds: string[]): Observations {
   const { core, log } = scenario.replica(scenario.leader()?.id ?? 1);
-  const table = log.state.summary.stateMachines;
   const records = Array.from({ length: OBSERVED_ENTRIES }, (_, at) => log.lastIndex - at)
     .flatMap((index) => (index > log.baseIndex ? (log.read(index, 0)?.bytes.slice() ?? []) : []))
-    .map((record) => ({ header: recordHeadersOf(record)[0]!, payloads: payloadsOf(record, 0)! }))
+    .map((record) => ({ header: recordHeadersOf(record)[0]! }))
     .filter(
       ({ header }) => header.kind === RECORD_KIND.command || header.kind === RECORD_KIND.chunk,
     );
   return {
-    storeId: reservedIdOf(table)!,
-    stateMachineIds: table.rows.map(({ id }) => id),
     lastIndex: log.lastIndex,
     term: core.term,
     configurationIndex: core.configuration.index,
@@ -39,9 +34,6 @@ function observe({ sim: { scenario } }: SimulatedKvFixture, bootIds: string[]): 
       clientId,
       firstSequence: log.state.sessions.get(clientId)!.lastSequence + 1,
     })),
-    prefixes: records.flatMap(
-      ({ payloads: [first] }) => readPrefix(first!, 0, first!.length) ?? [],
-    ),
   };
 }
 
@@ -52,10 +44,8 @@ async function describeSettings({ sim, services, kv }: SimulatedKvFixture) {
   return {
     nodes: reports
       .toSorted((a, b) => a.id - b.id)
-      .map(({ id, bootId, term, configuration, retention, firstIndex, stateMachines }) => {
-        const store = stateMachines?.find(({ name }) => name === "kv");
-        const row = { id: store?.id, version: store?.version };
-        return { id, bootId, term, configuration, retention, firstIndex, store: row };
+      .map(({ id, bootId, term, configuration, retention, firstIndex, storeState }) => {
+        return { id, bootId, term, configuration, retention, firstIndex, clear: storeState?.clear };
       }),
     quotaBytes: (await sim.wait(kv.quota())).quotaBytes,
     members: (await sim.wait(Promise.all(members))).map((list) => list.members),
@@ -73,9 +63,7 @@ function hashes({ sim, services }: SimulatedKvFixture): Promise<string[]> {
 
 describe("a hostile holder of the client key", () => {
   it.each(SEEDS)("changes data and nothing else (seed %i)", { timeout: 600_000 }, async (seed) => {
-    // A client may write a broken snapshot of a state machine other than the store.
-    const invariants = INVARIANTS.filter(({ name }) => name !== "A new replica can start");
-    const fixture = await SimulatedKvFixture.withoutStore(invariants);
+    const fixture = await SimulatedKvFixture.withoutStore();
     await fixture.startServices();
     const { sim, services } = fixture;
     const { cluster } = sim.scenario;
@@ -116,9 +104,10 @@ describe("a hostile holder of the client key", () => {
       await sim.wait(Promise.all([...honest, ...attacks]));
     }
     expect([...sentTypes].sort()).toEqual([...requests.types].sort());
+    expect(outcomes).not.toContain("serviceAppend ok");
     expect([...outcomes]).toEqual(
       expect.arrayContaining(
-        ["stateMachineAppend", "storeAppend", "store"].flatMap((type) =>
+        ["storeAppend", "store"].flatMap((type) =>
           ["ok", "PERMISSION_DENIED", "REJECTED"].map((outcome) => `${type} ${outcome}`),
         ),
       ),

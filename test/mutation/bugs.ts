@@ -273,20 +273,20 @@ export const BUGS: readonly Bug[] = [
     name: "trim-passes-snapshot",
     description:
       "A leader trims the log up to the snapshot record, and so deletes the snapshot's chunks.",
-    file: "src/node/replica/log-trimmer.ts",
-    find: "Math.max(lastIncludedIndexOf(row) + 1, this.#deps.log.firstReadableIndex)",
+    file: "src/node/replica/trim-points.ts",
+    find: "Math.max(lastIncludedIndexOf(store) + 1, log.firstReadableIndex)",
     replace:
-      "Math.max((row.snapshot?.recordIndex ?? row.id) + 1, this.#deps.log.firstReadableIndex)",
+      "Math.max((store.snapshot?.recordIndex ?? lastIncludedIndexOf(store)) + 1, log.firstReadableIndex)",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   {
     name: "older-snapshot-wins",
     description:
       "A snapshot replaces a newer one, although the log may be trimmed up to the newer one.",
-    file: "src/protocol/state-machines.ts",
-    find: "lastIncludedIndex <= lastIncludedIndexOf(row) || ",
+    file: "src/protocol/store-log.ts",
+    find: "lastIncludedIndex <= lastIncludedIndexOf(store) || ",
     replace: "",
-    detectedBy: ["test/unit/protocol/state-machines.test.ts"],
+    detectedBy: ["test/unit/protocol/store-log.test.ts"],
   },
   {
     name: "new-client-id-overtakes",
@@ -338,22 +338,20 @@ export const BUGS: readonly Bug[] = [
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },
   {
-    name: "table-not-rolled-back",
-    description:
-      "A node keeps a state machine or snapshot whose record was truncated from its log.",
+    name: "store-not-rolled-back",
+    description: "A node keeps a snapshot whose record was truncated from its log.",
     file: "src/state/replicated-state.ts",
     find: "this.summary = this.applied.at(-1) ?? this.baseSummary;",
-    replace:
-      "this.summary = { ...(this.applied.at(-1) ?? this.baseSummary), stateMachines: last.stateMachines };",
+    replace: "this.summary = { ...(this.applied.at(-1) ?? this.baseSummary), store: last.store };",
     detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],
   },
   {
-    name: "table-not-in-header",
+    name: "snapshot-not-in-header",
     description:
-      "A segment header lacks the state machines, so a node forgets them when it restarts.",
+      "A segment header lacks the store's snapshot, so a node forgets it when it restarts.",
     file: "src/storage/log/segment-header.ts",
-    find: "encode(stateMachineTable, snapshot.summary.stateMachines)",
-    replace: "encode(stateMachineTable, { ...snapshot.summary.stateMachines, rows: [] })",
+    find: "encode(storeState, snapshot.summary.store)",
+    replace: "encode(storeState, { ...snapshot.summary.store, snapshot: null })",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
   ...STORE_BUGS,

@@ -35,8 +35,8 @@ export const CLEANING_BUGS: readonly Bug[] = [
     name: "cleaning-passes-snapshot",
     description: "A cleaning deletes commands that no snapshot includes.",
     file: "src/node/replica/log-trimmer.ts",
-    find: "this.#stopAtStateMachines(firstByDefault)",
-    replace: "firstByDefault",
+    find: "stopAtStore(wanted.before, this.#deps.log)",
+    replace: "wanted.before",
     detectedBy: ["simulator with replicas"],
   },
   {

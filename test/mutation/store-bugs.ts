@@ -67,7 +67,7 @@ export const STORE_BUGS: readonly Bug[] = [
   },
   {
     name: "feed-sends-everything",
-    description: "A node also passes user entries and other state machines to its service.",
+    description: "A node also passes user entries to its service.",
     file: "src/node/store/feed.ts",
     find: "else if (kind !== RECORD_KIND.copy) position.otherBytes += end - offset;",
     replace: "else continue;",

@@ -144,7 +144,6 @@ describe("the pointers to guides in messages and help texts", () => {
       "src/cli/commands/ui.ts: ui",
       "src/cli/commands/up.ts: logging",
       "src/cli/help/usage.ts: getting-started",
-      "src/cli/ui/formatter.ts: state-machines",
       "src/http/routes.ts: http",
     ]);
   });

@@ -4,14 +4,14 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { RECORD_KIND } from "../../src/protocol/record.ts";
-import type { StateMachineChange } from "../../src/protocol/state-machines.ts";
+import { RECORD_KIND, type RecordKind } from "../../src/protocol/record.ts";
+import { encodeChunk } from "../../src/protocol/store-log.ts";
 import type { Vote } from "../../src/raft/types.ts";
 import { configurationOf, FakeReplica, incarnationOf } from "../support/simulator/fake-replica.ts";
 import { InvariantFixture, recordOf } from "../support/simulator/invariant-fixture.ts";
 import * as implementation from "../support/simulator/invariants/implementation.ts";
 import * as paper from "../support/simulator/invariants/paper.ts";
-import { replicaCanStart } from "../support/simulator/invariants/state-machines.ts";
+import { replicaCanStart } from "../support/simulator/invariants/store.ts";
 import type { DurableRecord } from "../support/simulator/record-tree.ts";
 
 function voteFor(id: number): Vote {
@@ -257,19 +257,24 @@ describe("the simulator's check that an attacker has no effect", () => {
 });
 
 describe("the simulator's check that a new replica can start", () => {
-  const change = (index: number, stateMachineChange: StateMachineChange) =>
-    recordOf(index, 1, index, { stateMachineChange });
-  const create = change(1, { type: "create", name: "bank" });
-  const snapshot = (lastIncludedIndex: number) =>
-    change(5, { type: "snapshot", id: 1, attemptId: 7, lastIncludedIndex, bytes: 20, version: 1 });
+  const ofKind = (kind: RecordKind, record: DurableRecord): DurableRecord => {
+    return { ...record, header: { ...record.header, kind } };
+  };
+  const command = ofKind(RECORD_KIND.command, recordOf(2, 1, 2));
+  const snapshot = (lastIncludedIndex: number) => {
+    const declaration = { attemptId: 7, lastIncludedIndex, bytes: 20, revision: 2 };
+    return recordOf(5, 1, 5, { storeControl: { snapshot: declaration } });
+  };
   const trim = (firstEntry: number) => recordOf(6, 1, 6, { firstEntry });
   const chunk = (index: number, counter: number): DurableRecord => {
-    const payload = { id: 1, senderId: 7, version: 1, counter, index, content: new Uint8Array(10) };
-    const record = recordOf(index, 1, index, { prefixedPayloads: [payload] });
-    return { ...record, header: { ...record.header, kind: RECORD_KIND.chunk } };
+    const bytes = encodeChunk({ attemptId: 7, counter, content: new Uint8Array(10) });
+    return ofKind(
+      RECORD_KIND.chunk,
+      recordOf(index, 1, index, { storePayloads: [{ index, bytes }] }),
+    );
   };
   const check = (...newRecords: DurableRecord[]) =>
-    new InvariantFixture(replicaCanStart).onCommit({ newRecords: [create, ...newRecords] });
+    new InvariantFixture(replicaCanStart).onCommit({ newRecords: [command, ...newRecords] });
 
   it("reports a trim that passes the latest snapshot", () => {
     expect(check(chunk(3, 0), chunk(4, 1), snapshot(2), trim(3))).toBeNull();

@@ -62,8 +62,7 @@ async function restoreCluster(fixture: CleaningFixture, backup: Disk, lastIndex?
 
 function isComplete(log: OfflineLog): boolean {
   const { firstIndex, lastIndex } = log;
-  const stateMachines = log.stateMachines();
-  return isRestorable({ firstIndex, lastIndex, stateMachines });
+  return isRestorable({ firstIndex, lastIndex, store: log.storeState() });
 }
 
 describe("the data directory of a node whose log was cleaned", () => {

@@ -260,9 +260,11 @@ describe("a cleaning", () => {
     await fixture.runSeconds(60);
     expect(fixture.log.lastIndex).toBe(lastIndex);
     // An alert watches this size, and no snapshot would free the copies.
-    const [row] = await fixture.wait(fixture.client.stateMachines());
-    expect(row!.snapshot!.lastIncludedIndex).toBeLessThan(fixture.log.state.summary.cleaning.index);
-    expect(row!.retainedBytes).toBeLessThan(100_000);
+    const row = await fixture.wait(fixture.client.storeState());
+    expect(row.snapshot!.lastIncludedIndex).toBeLessThan(fixture.log.state.summary.cleaning.index);
+    expect((await fixture.wait(fixture.client.retention())).store!.retainedBytes).toBeLessThan(
+      100_000,
+    );
   });
 });
 

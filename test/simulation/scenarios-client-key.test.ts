@@ -14,13 +14,7 @@ import {
 } from "../../src/protocol/record.ts";
 import type { Request } from "../../src/protocol/requests.ts";
 import { cutIntoChunks } from "../../src/protocol/snapshots.ts";
-import {
-  encodePrefixed,
-  encodeStorePayload,
-  PREFIX_BYTES,
-  readPrefix,
-  stateMachineChange,
-} from "../../src/protocol/state-machines.ts";
+import { encodeChunk, snapshotPayload } from "../../src/protocol/store-log.ts";
 import { toClientKey } from "../../src/transport/key.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";
@@ -31,9 +25,6 @@ import { INVARIANTS } from "../support/simulator/invariants/index.ts";
 import { JOURNAL, type JournalFixture } from "../support/simulator/journal-fixture.ts";
 
 const PUT = encodeCommand({ type: "put", request: putRequest("a", "1") });
-
-/** Returns what follows the prefix in the payload of a command. */
-const contentOf = (command: Uint8Array) => encodeStorePayload(0, command).subarray(PREFIX_BYTES);
 
 /** Returns the header and the first payload of the leader's last record. */
 function lastRecord({ scenario }: JournalFixture) {
@@ -49,15 +40,13 @@ describe("a client key", () => {
     const program = await sim.connect({ key: toClientKey(cluster.key) });
     if (node === "a follower") cluster.partition([program.simClient], [sim.scenario.leader()!]);
     const { kv } = program.client;
-    const replica = await sim.wait(connectProposer(program.client));
+    const replica = connectProposer(program.client);
     await sim.wait(kv.put("a", "1"));
     await sim.runFor(5_000);
-    const { id } = replica;
     const { lastIndex } = etcd;
     const setQuota = encodeCommand({ type: "setQuota", quotaBytes: 2e9 });
     const member = { ...identityOn("10.9.9.9"), id: 7n, clientUrls: ["http://10.9.9.9:2379"] };
-    const prefix = { id, senderId: 1, version: 1, counter: 0 };
-    const snapshot = { id, attemptId: 1, lastIncludedIndex: lastIndex, bytes: 0, version: 1 };
+    const snapshot = { attemptId: 1, lastIncludedIndex: lastIndex, bytes: 0, revision: 1 };
     const forbidden = {
       "a quota": () => kv.setQuota(2e9),
       "a quota after a put in one request": () =>
@@ -65,22 +54,14 @@ describe("a client key", () => {
       "a quota with a padded code": () =>
         replica.propose(Uint8Array.of(setQuota[0]! | 0x80, 0, ...setQuota.subarray(1))),
       "a member": () => replica.propose(encodeCommand({ type: "register", member })),
-      "a chunk": () => send(program.client, appendRequest("chunk", encodePrefixed(prefix, PUT))),
+      "a chunk": () => send(program.client, appendRequest("chunk", PUT)),
       "a snapshot record": () =>
-        send(
-          program.client,
-          appendRequest("snapshot", encode(stateMachineChange, { type: "snapshot", ...snapshot })),
-        ),
-      "a new version": () => send(program.client, { type: "upgradeStateMachine", id, version: 2 }),
+        send(program.client, appendRequest("snapshot", encode(snapshotPayload, snapshot))),
+      "an empty store": () => kv.clear(),
       "a request for a snapshot": () => kv.defragment(),
     };
     const invalid = {
       "a truncated command": () => replica.propose(Uint8Array.of(1)),
-      "another MessagePack type": () =>
-        send(
-          program.client,
-          appendRequest("command", encodePrefixed(prefix, Uint8Array.of(0xc4, PUT.length, ...PUT))),
-        ),
       "an empty key": () =>
         replica.propose(encodeCommand({ type: "put", request: putRequest("") })),
       "a key that is put twice": () =>
@@ -92,11 +73,6 @@ describe("a client key", () => {
       "a value above the limit": () =>
         replica.propose(
           encodeCommand({ type: "put", request: putRequest("a", "x".repeat(MAX_REQUEST_BYTES)) }),
-        ),
-      "another version in the prefix": () =>
-        send(
-          program.client,
-          appendRequest("command", encodePrefixed({ ...prefix, version: 2 }, contentOf(PUT))),
         ),
     };
     for (const [name, attempt] of Object.entries(forbidden))
@@ -115,12 +91,9 @@ describe("a client key", () => {
     await sim.wait(
       Promise.all(Array.from({ length: 600 }, () => program.client.kv.put("a", value))),
     );
-    const [store] = await sim.wait(sim.admin.stateMachines());
-    const prefix = { id: store!.id, senderId: 1, version: 1, counter: 0 };
     const put = encodeCommand({ type: "put", request: putRequest("a", value) });
-    const payload = encodePrefixed(prefix, contentOf(put));
-    const batch = { count: 300, payloads: encodePayloads(Array(300).fill(payload)) };
-    const request = { ...appendRequest("command", payload), ...batch };
+    const batch = { count: 300, payloads: encodePayloads(Array(300).fill(put)) };
+    const request = { ...appendRequest("command", put), ...batch };
     expect((await sim.failure(send(program.client, request))).code).toBe("REJECTED");
   });
 
@@ -133,32 +106,10 @@ describe("a client key", () => {
     expect(await sim.lines(replica)).toEqual(["a"]);
   });
 
-  it("cannot change the quota through a follower that does not know the store yet", async () => {
-    const fixture = await SimulatedKvFixture.withoutStore();
-    const { sim } = fixture;
-    const { cluster } = sim.scenario;
-    const lagging = sim.scenario.follower();
-    // The follower stays connected to the leader, but behaves as if it had committed no store.
-    const { core, log } = sim.scenario.replica(lagging.id);
-    const { summary } = log.state;
-    log.state.summaryAt = () => summary;
-    const { commitIndex } = log;
-    for (const holder of [core, log])
-      Object.defineProperty(holder, "commitIndex", { get: () => commitIndex, set: () => {} });
-    const others = [...cluster.machines.values()].filter((machine) => machine !== lagging);
-    await fixture.startServices([sim.scenario.leader()!.id]);
-    const { client, simClient } = await sim.connect({ key: toClientKey(cluster.key) });
-    await sim.wait(client.kv.put("a", "1"));
-    cluster.partition([simClient], others);
-    await sim.failure(client.kv.setQuota(2e9));
-    expect(await sim.wait(fixture.kv.quota())).toMatchObject({ quotaBytes: 512e6 });
-  });
-
   it("cannot pass off a user entry as the chunk of a store service", async () => {
     const { sim, program: service } = await SimulatedKvFixture.start();
     const attacker = await sim.connect({ key: toClientKey(sim.scenario.cluster.key) });
-    const [store] = await sim.wait(sim.admin.stateMachines());
-    const chunk = encodePrefixed({ id: store!.id, senderId: 1, version: 1, counter: 0 }, PUT);
+    const chunk = encodeChunk({ attemptId: 1, counter: 0, content: PUT });
     await sim.wait(send(attacker.client, appendRequest("client", chunk)));
     const error = await sim.failure(send(service.client, appendRequest("chunk", chunk)));
     expect(error.summary).toContain("already used for a different entry");
@@ -171,8 +122,7 @@ describe("a client key", () => {
     const service = fixture.services.get(sim.scenario.follower().id)!;
     await sim.runFor(5_000);
     await etcd.put(service, "lock", "held");
-    const { header, payload } = lastRecord(sim);
-    const prefix = readPrefix(payload, 0, payload.length)!;
+    const { header } = lastRecord(sim);
     // The service can read the log, but its large request does not reach the leader yet.
     const { network } = sim.scenario.cluster;
     network.interceptor = (from, _to, { length }) =>
@@ -181,10 +131,9 @@ describe("a client key", () => {
     const request = { ...txnRequest([op.put("lock", "x".repeat(1_000))]), compare: [isFree] };
     const acquired = outcomeOf(service.api.txn(request, DEFAULT_CALL));
     const alwaysSucceeds = encodeCommand({ type: "txn", request: txnRequest([]) });
-    const forged = encodePrefixed(prefix, contentOf(alwaysSucceeds));
     const { clientId, firstSequence } = header;
     await sim.wait(
-      send(attacker.client, appendRequest("command", forged, clientId, firstSequence + 1)),
+      send(attacker.client, appendRequest("command", alwaysSucceeds, clientId, firstSequence + 1)),
     );
     await sim.runFor(100);
     network.interceptor = null;
@@ -241,20 +190,20 @@ describe("a client key", () => {
     const fixture = await SimulatedKvFixture.withoutStore(invariants);
     await fixture.startServices();
     const { sim, etcd } = fixture;
-    const { id } = (await sim.wait(sim.admin.stateMachines()))[0]!;
+    await sim.wait(fixture.kv.put("a", "old"));
     const source = new StoreFixture();
     const value = "x".repeat(300);
     source.put("a", value);
     const parts = encodeSnapshot(source.store.contents());
     const data = Array.from(cutIntoChunks(parts, 100), (chunk) => chunk.slice());
     const bytes = data.reduce((sum, { length }) => sum + length, 0);
-    const fields = { id, attemptId: 7, lastIncludedIndex: etcd.lastIndex, bytes, version: 1 };
+    const fields = { attemptId: 7, lastIncludedIndex: etcd.lastIndex, bytes, revision: 2 };
     const [first, second, third, ...rest] = data.map((chunk, counter) =>
-      encodePrefixed({ id, senderId: 7, version: 1, counter }, chunk),
+      encodeChunk({ attemptId: 7, counter, content: chunk }),
     );
     for (const [at, chunk] of [first!, third!, second!, third!, ...rest].entries())
       await sim.wait(send(sim.admin, appendRequest("chunk", chunk, "c".repeat(32), at + 1)));
-    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    const record = encode(snapshotPayload, fields);
     await sim.wait(send(sim.admin, appendRequest("snapshot", record)));
     await fixture.startServices();
     expect((await sim.wait(fixture.kv.get("a")))?.value).toBe(value);

@@ -10,7 +10,7 @@ import type { DeferredResult } from "../../src/kv/store/deferred-result.ts";
 import { TURN_BYTES } from "../../src/kv/server/turn-budget.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/protocol/kv/messages.ts";
-import { ANY_STORE, type StoreQuery } from "../../src/protocol/kv/queries.ts";
+import { type StoreQuery } from "../../src/protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../src/protocol/kv/query-codec.ts";
 import { countExaminedKeys } from "../support/etcd/examined-keys.ts";
 import { createWatch } from "../support/etcd/fake-response-stream.ts";
@@ -120,7 +120,7 @@ describe("a command that is small but slow on every server", () => {
     await etcd.put(server, "large", "v".repeat(1e6));
     const hasSnapshot = async (): Promise<boolean> => {
       await sim.runFor(30_000);
-      return (await sim.wait(sim.admin.stateMachines()))[0]!.snapshot !== null;
+      return (await sim.wait(sim.admin.storeState())).snapshot !== null;
     };
     expect(await hasSnapshot()).toBe(false);
     for (let done = 0; done < count; done++) await sim.wait(api.txn(request, DEFAULT_CALL));
@@ -170,7 +170,7 @@ describe("the responses that have the same value", () => {
 describe("the queries of client.kv", () => {
   const repliesOf = (body: Uint8Array | null) => {
     const batch = decodeReplies(body!);
-    return typeof batch === "string" ? [] : batch.replies.filter((reply) => reply !== null);
+    return typeof batch === "string" ? [] : batch.filter((reply) => reply !== null);
   };
 
   /** Returns a function that passes queries to a server, without the pipe's limits and delays. */
@@ -187,7 +187,7 @@ describe("the queries of client.kv", () => {
     const { sim, server } = await startWithKeys();
     const filtered = op.range("k", "l", { minModRevision: 99 });
     const command = encodeCommand({ type: "txn", request: txnRequest(times(16, filtered)) });
-    const queries = times<StoreQuery>(20, { type: "txn", storeId: ANY_STORE, command });
+    const queries = times<StoreQuery>(20, { type: "txn", command });
     const examined = countExaminedKeys();
     const replies = repliesOf(await sim.wait(connectTo(server)(queries)));
     expect([replies.length, examined.count]).toEqual([10, 160 * KEYS]);
@@ -196,7 +196,7 @@ describe("the queries of client.kv", () => {
   it.each(["range", "watch"] as const)("of type %s take turns to reply", async (type) => {
     const etcd = await SimulatedEtcdFixture.start();
     const server = await etcd.startServer();
-    const target = { storeId: ANY_STORE, key: bytes("a"), rangeEnd: bytes("") };
+    const target = { key: bytes("a"), rangeEnd: bytes("") };
     const query: StoreQuery =
       type === "range"
         ? { type, ...target, revision: 0, limit: 1, keysOnly: false }

@@ -6,7 +6,7 @@ import { MAX_REQUEST_BYTES } from "../../src/protocol/kv/limits.ts";
 import { COMPARE_TARGET } from "../../src/protocol/kv/messages.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/kv/etcd/server/server.ts";
-import { encodePrefixed, stateMachineChange } from "../../src/protocol/state-machines.ts";
+import { encodeChunk, snapshotPayload } from "../../src/protocol/store-log.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import {
@@ -300,39 +300,40 @@ describe("the identity of a server", () => {
     expect(resumed.stream.responses[1]).toMatchObject({ compactRevision: header.revision });
   });
 
-  it("changes if the state machine is deleted, which stops the server and its streams", async () => {
+  it("stays if the store is emptied, which stops the server and its streams", async () => {
     const before = await statusOf(server);
     const { stream } = etcd.watch(server, createWatch("a"));
-    await wait(etcd.sim.admin.deleteStore());
-    await etcd.sim.until("the server stops", () => server.service.etcd === null);
-    expect(server.events.map(({ type }) => type)).toEqual(["serving", "stopped", "deleted"]);
+    await wait(etcd.sim.admin.kv.clear());
+    await etcd.sim.until("a new server runs", () => server.events.length === 4);
+    expect(server.events.map(({ type }) => type)).toEqual([
+      "serving",
+      "stopped",
+      "reloading",
+      "serving",
+    ]);
     expect(stream.outcome).toBe("etcdserver: server stopped");
     expect(await outcomeOf(statusOf(server))).toBe("14 etcdserver: server stopped");
     const after = await statusOf(await etcd.startServer());
-    expect(after.header.clusterId).not.toBe(before.header.clusterId);
+    expect(after.header.clusterId).toBe(before.header.clusterId);
   });
 });
 
 describe("a program that appends records of the store with the cluster key", () => {
-  const intrude = () => wait(connectProposer(etcd.sim.admin));
-
   async function problemOf({ service: { runner } }: Pick<SimulatedServer, "service">) {
     await etcd.sim.until("the service is down", () => runner.status().state === "down");
     return runner.status().problem;
   }
 
   it("stops the server with an unknown command", async () => {
-    await wait((await intrude()).propose(Uint8Array.of(63)));
+    await wait(connectProposer(etcd.sim.admin).propose(Uint8Array.of(63)));
     expect(await problemOf(server)).toContain("code 63 is unknown");
     expect(server.service.etcd).toBeNull();
   });
 
   it("keeps a server from starting if its snapshot is in the log", async () => {
-    const { id } = await intrude();
-    const data = Buffer.alloc(99, 99);
-    const fields = { id, attemptId: 1, lastIncludedIndex: etcd.lastIndex, bytes: 99, version: 1 };
-    const chunk = encodePrefixed({ id, senderId: 1, version: 1, counter: 0 }, data);
-    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    const fields = { attemptId: 1, lastIncludedIndex: etcd.lastIndex, bytes: 99, revision: 1 };
+    const chunk = encodeChunk({ attemptId: 1, counter: 0, content: Buffer.alloc(99, 99) });
+    const record = encode(snapshotPayload, fields);
     await wait(send(etcd.sim.admin, appendRequest("chunk", chunk, "c".repeat(32))));
     await wait(send(etcd.sim.admin, appendRequest("snapshot", record)));
     const started = await etcd.spawnService(server.machine);

@@ -30,7 +30,7 @@ describe("client.kv", () => {
     expect(await sim.wait(kv.delete({ prefix: "a/" }))).toEqual({ revision: 6, deleted: 2 });
     expect(await etcd.list(services.get(2)!)).toEqual(["a0=other"]);
     expect(await sim.wait(kv.defragment())).toBe(true);
-    expect((await sim.wait(sim.admin.stateMachines()))[0]!.snapshot).not.toBeNull();
+    expect((await sim.wait(sim.admin.storeState())).snapshot).not.toBeNull();
   });
 
   it("stores any bytes, and lists prefixes that end in 0xff", async () => {
@@ -283,13 +283,13 @@ describe("client.kv with the arguments of the command line", () => {
   });
 });
 
-describe("client.kv in a cluster without a store", () => {
+describe("client.kv with an unused store", () => {
   it("rejects a watch with a callback, although the caller never iterates", async () => {
     const { kv } = await SimulatedKvFixture.withoutStore();
     expect(() => kv.watch("a", (() => null) as never)).toThrow("options must be an object");
   });
 
-  it("gives the results of an empty store, and appends nothing", async () => {
+  it("reads the results of an empty store, and appends nothing", async () => {
     const fixture = await SimulatedKvFixture.withoutStore();
     const { sim, kv, etcd } = fixture;
     const targets = [{ value: "" }, { version: 0 }, { revision: 1 }, { createRevision: 0 }];
@@ -298,10 +298,9 @@ describe("client.kv in a cluster without a store", () => {
     );
     const callAll = () =>
       Promise.allSettled([
-        ...[kv.get("a"), kv.get("a", { revision: 2 }), kv.list(), kv.delete("a"), kv.compact(2)],
-        ...[kv.put("a", "1", { ifValue: "" }), kv.delete("a", { ifRevision: 1 })],
-        ...[kv.getLease("7"), kv.renewLease("7"), kv.put("a", "1", { lease: "7" })],
-        ...conditions.map((it) => kv.transaction({ conditions: [it], success: [{ delete: "a" }] })),
+        ...[kv.get("a"), kv.get("a", { revision: 2 }), kv.list()],
+        ...[kv.getLease("7"), kv.renewLease("7")],
+        ...conditions.map((it) => kv.transaction({ conditions: [it], success: [{ get: "a" }] })),
       ]);
     const { lastIndex } = etcd;
     await fixture.watch("a");
@@ -313,16 +312,16 @@ describe("client.kv in a cluster without a store", () => {
   });
 
   it("needs no round trip for each of many concurrent deletions", async () => {
-    const { sim, kv } = await SimulatedKvFixture.withoutStore();
+    const { sim, kv } = await SimulatedKvFixture.start();
     const deletions = numbered(1_000).map((key) => kv.delete(key, { timeoutMs: 100 }));
     expect((await sim.wait(Promise.all(deletions))).at(-1)).toEqual({ revision: 1, deleted: 0 });
   });
 
-  it("creates no store if the nodes have no services", async () => {
+  it("appends nothing if the nodes have no services", async () => {
     const sim = await JournalFixture.start();
     const error = await sim.failure(sim.admin.kv.put("a", "1"));
     expect(error).toMatchObject({ code: "STORE_UNAVAILABLE" });
-    expect(await sim.wait(sim.admin.stateMachines())).toEqual([]);
+    expect(await sim.wait(sim.admin.storeState())).toMatchObject({ firstCommandIndex: 0 });
   });
 
   it("reports the whole timeout of a first put that spends most of it on finding the store", async () => {
@@ -338,14 +337,13 @@ describe("client.kv in a cluster without a store", () => {
     expect((await sim.failure(put)).summary).toMatch(/(within|waited) 5\.0 s/);
   });
 
-  it("creates the store with the first put, which an earlier watch reports", async () => {
+  it("uses the store from the first put on, which an earlier watch reports", async () => {
     const fixture = await SimulatedKvFixture.withoutStore();
     const { sim, kv } = fixture;
     const watch = await fixture.watch("a");
     const puts = Promise.all([kv.put("a", "1"), kv.put("a", "2")]);
-    const impatient = await sim.failure(kv.put("a", "never", { timeoutMs: 1_000 }));
-    expect(impatient).toMatchObject({ code: "STORE_UNAVAILABLE", isRetryable: true });
-    expect(sim.scenario.machine(1).node!.hasStore()).toBe(true);
+    await sim.runFor(1_000);
+    expect(sim.scenario.machine(1).node!.isStoreUsed()).toBe(true);
     await fixture.startServices([sim.scenario.leader()!.id]);
     await sim.wait(puts);
     await sim.wait(kv.delete("a"));
@@ -366,10 +364,10 @@ describe("a store service", () => {
     expect(relayedBy).toContain(1);
     const write = toCommand({ type: "txn", request: toTxn({ success: [{ delete: "a" }] }) });
     for (const command of [write, write.subarray(0, 3)]) {
-      const body = encodeQueries([{ type: "txn", storeId: 0, command }]);
-      const batch = decodeReplies((await sim.wait(ask(body))).body!);
+      const body = encodeQueries([{ type: "txn", command }]);
+      const batch = decodeReplies((await sim.wait(ask(body))).body);
       if (typeof batch === "string") throw new Error(batch);
-      expect(batch.replies[0]).toMatchObject({ name: "invalidQuery" });
+      expect(batch[0]).toMatchObject({ name: "invalidQuery" });
     }
   });
 });

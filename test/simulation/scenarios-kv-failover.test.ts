@@ -168,23 +168,16 @@ describe("a watch of client.kv", () => {
     expect(await watch.receive(1)).toEqual(["4 a=1"]);
   });
 
-  it.each(["deleted", "created again"])(
-    "fails, as does one write, if the store is %s",
-    async (change) => {
-      const fixture = await SimulatedKvFixture.start();
-      const { sim, kv, program } = fixture;
-      await sim.wait(kv.put("a", "old"));
-      const watch = await fixture.watch("a");
-      program.simClient.process.pause();
-      await sim.wait(sim.admin.deleteStore());
-      if (change === "created again") await fixture.startServices();
-      program.simClient.process.resume();
-      expect((await sim.failure(watch.ended)).code).toBe("STORE_REPLACED");
-      expect((await sim.failure(kv.put("a", "lost"))).code).toBe("STORE_REPLACED");
-      await fixture.startServices();
-      expect(await sim.wait(kv.put("a", "new"))).toEqual({ revision: 2 });
-    },
-  );
+  it("fails if the store is emptied, even if its key has never existed", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv } = fixture;
+    await sim.wait(kv.put("a", "old"));
+    const watches = [await fixture.watch("a"), await fixture.watch("quiet")];
+    const revision = await sim.wait(sim.admin.kv.clear());
+    for (const { ended } of watches) expect((await sim.failure(ended)).code).toBe("COMPACTED");
+    expect(await sim.wait(kv.put("b", "new"))).toEqual({ revision: revision! + 1 });
+    expect(await sim.wait(kv.get("a"))).toBeNull();
+  });
 });
 
 describe("KvClient.keepAlive", () => {

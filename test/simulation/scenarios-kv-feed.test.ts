@@ -135,7 +135,7 @@ describe("a write through a follower's service", () => {
 });
 
 describe("the first put into a new cluster", () => {
-  it("appends two entries besides itself", async () => {
+  it("appends no entry besides itself", async () => {
     const { sim, kv, etcd } = await SimulatedKvFixture.withoutStore();
     const { lastIndex } = etcd;
     const put = kv.put("a", "1");
@@ -143,7 +143,7 @@ describe("the first put into a new cluster", () => {
     for (const machine of sim.scenario.cluster.machines.values()) await etcd.spawnService(machine);
     expect(await sim.wait(put)).toEqual({ revision: 2 });
     await sim.runFor(10_000);
-    expect(etcd.lastIndex - lastIndex).toBe(3);
+    expect(etcd.lastIndex - lastIndex).toBe(1);
   });
 });
 

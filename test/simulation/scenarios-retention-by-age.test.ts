@@ -86,8 +86,8 @@ describe("AgeLimitSearches (finds the oldest unexpired entry)", () => {
     const log = { commitIndex: 0, readRetained: () => null, isRetainedReadPending: () => false };
     const searches = new AgeLimitSearches(log);
     const ageMs = 1_000_000;
-    expect(searches.findExpired(10, ageMs, 0)?.afterUserEntries).toBe(10);
-    expect(searches.findExpired(20, ageMs, 10_000)?.afterUserEntries).toBe(10);
-    expect(searches.findExpired(30, ageMs, 10_001)?.afterUserEntries).toBe(30);
+    expect(searches.findExpired(10, ageMs, 0)).toBe(10);
+    expect(searches.findExpired(20, ageMs, 10_000)).toBe(10);
+    expect(searches.findExpired(30, ageMs, 10_001)).toBe(30);
   });
 });

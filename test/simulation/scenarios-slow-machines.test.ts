@@ -127,12 +127,12 @@ describe("a client of a cluster with slow disks", () => {
     return { fixture, client, wait, slowDown };
   }
 
-  it("deletes the store with syncs of 2 s", async () => {
+  it("empties the store with syncs of 2 s", async () => {
     const { client, wait, slowDown } = await setUp();
-    await wait(connectProposer(client));
+    await wait(connectProposer(client).propose(Uint8Array.of(1)));
     slowDown(2_000);
-    await wait(client.deleteStore());
-    expect(await wait(client.stateMachines())).toEqual([]);
+    await wait(client.kv.clear());
+    expect(await wait(client.storeState())).toHaveProperty("clear.index");
   });
 });
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
-import { stateMachineChange } from "../../src/protocol/state-machines.ts";
+import { snapshotPayload } from "../../src/protocol/store-log.ts";
 import { appendRequest, send } from "../support/etcd/raw-appends.ts";
 import { CleaningFixture, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";
 
@@ -18,14 +18,14 @@ async function startCluster(diskBytes = LARGE_DISK_BYTES) {
 const wait = <T>(promise: Promise<T>): Promise<T> => fixture.wait(promise);
 const setLimit = (bytes: number) => wait(fixture.client.setRetention({ bytes, ageMs: null }));
 const retention = () => wait(fixture.client.retention());
-const storeRow = async () => (await wait(fixture.client.stateMachines()))[0]!;
+const storeState = () => wait(fixture.client.storeState());
 
 describe("trimming a log with a store", () => {
   it("stops a policy and its dry run at the snapshot, and refuses a trim beyond it", async () => {
     const client = await startCluster();
     await fixture.write(10);
     await fixture.put(20);
-    const firstNeeded = (await storeRow()).snapshot!.lastIncludedIndex + 1;
+    const firstNeeded = (await storeState()).snapshot!.lastIncludedIndex + 1;
     await expect(wait(client.trim(firstNeeded + 1))).rejects.toMatchObject({
       code: "TRIM_BLOCKED",
       message: expect.stringMatching(/store needs the entries[^]*newer snapshot/),
@@ -38,7 +38,7 @@ describe("trimming a log with a store", () => {
     await fixture.runSeconds(70);
     expect((await wait(client.status())).reports.flatMap(({ warnings }) => warnings)).toEqual([]);
     expect((await retention()).firstIndex).toBe(firstNeeded);
-    await wait(client.deleteStore());
+    await wait(client.kv.clear());
     await fixture.runSeconds(2);
     expect((await retention()).firstIndex).toBeGreaterThan(firstNeeded + 15);
   });
@@ -50,9 +50,9 @@ describe("trimming a log with a store", () => {
     await wait(client.setRetention({ bytes: null, ageMs: 5_000 }));
     await fixture.runSeconds(30);
     expect((await retention()).firstIndex).toBeGreaterThan(lastCommand);
-    const { snapshot } = await storeRow();
+    const { snapshot } = await storeState();
     await fixture.runSeconds(30);
-    expect((await storeRow()).snapshot).toEqual(snapshot);
+    expect((await storeState()).snapshot).toEqual(snapshot);
     expect(await fixture.readCount()).toBe(fixture.count);
   });
 });
@@ -63,13 +63,15 @@ describe("a snapshot record", () => {
     ["later entries", 1_000],
   ])("has no effect if it claims to include %s", async (_, distance) => {
     const client = await startCluster();
-    const { id } = await storeRow();
+    const { firstCommandIndex } = await storeState();
     const lastIncludedIndex = fixture.log.lastIndex + distance;
-    const fields = { id, attemptId: 1, lastIncludedIndex, bytes: 0, version: 1 };
-    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    const fields = { attemptId: 1, lastIncludedIndex, bytes: 0, revision: 1 };
+    const record = encode(snapshotPayload, fields);
     await wait(send(client, appendRequest("snapshot", record)));
-    expect((await storeRow()).snapshot).toBeNull();
-    await expect(wait(client.trim(id + 2))).rejects.toMatchObject({ code: "TRIM_BLOCKED" });
+    expect((await storeState()).snapshot).toBeNull();
+    await expect(wait(client.trim(firstCommandIndex + 1))).rejects.toMatchObject({
+      code: "TRIM_BLOCKED",
+    });
   });
 
   it("is rejected if it is malformed, so that it cannot stop the nodes", async () => {
@@ -86,16 +88,15 @@ describe("a snapshot record", () => {
     await startCluster();
     const { scenario } = fixture;
     await fixture.put(5);
-    const { id } = await storeRow();
     const leader = scenario.leader()!;
     const { log } = scenario.replica(leader.id);
     const operator = await scenario.connectClient(leader.host);
-    await wait(operator.stateMachines());
+    await wait(operator.storeState());
     const lastIncludedIndex = log.lastIndex;
     const others = scenario.cluster.others(leader);
     scenario.cluster.partition([leader], others);
-    const fields = { id, attemptId: 1, lastIncludedIndex, bytes: 0, version: 1 };
-    const record = encode(stateMachineChange, { type: "snapshot", ...fields });
+    const fields = { attemptId: 1, lastIncludedIndex, bytes: 0, revision: 1 };
+    const record = encode(snapshotPayload, fields);
     send(operator, appendRequest("snapshot", record)).catch(() => {});
     await scenario.runUntil("the snapshot record", () => log.lastIndex > lastIncludedIndex);
     // The isolated leader accepts a trim that relies on the uncommitted snapshot record.
@@ -106,7 +107,7 @@ describe("a snapshot record", () => {
     scenario.cluster.partition([leader], others, "heal");
     await scenario.runUntil("the truncation", () => log.state.summary.trim.index === 0);
     for (const replica of scenario.replicas()) {
-      expect(replica.log.state.summary.stateMachines.rows).toMatchObject([{ snapshot: null }]);
+      expect(replica.log.state.summary.store.snapshot).toBeNull();
       expect(replica.log.firstReadableIndex).toBe(1);
     }
   });

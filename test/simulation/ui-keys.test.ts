@@ -71,11 +71,11 @@ describe("the reads of the Keys view", () => {
     expect(await pages("x")).toEqual([[]]);
   });
 
-  it("creates no store", async () => {
+  it("reads an unused store", async () => {
     const { read, serve } = await start({ hasStore: false });
     await read(KEY_A);
     await serve({ type: "history", key: KEY_A.selected, revision: 0 });
-    expect((await read({})).list).toMatchObject({ storeId: 0, rows: [] });
+    expect((await read({})).list).toMatchObject({ revision: 1, rows: [] });
   });
 
   it("ends a page early if its keys are long", async () => {
@@ -146,8 +146,6 @@ describe("the writes of the Keys view", () => {
     await expectConflict(first, "lease expired");
     await put(["a"]);
     await expectConflict(first, "created again");
-    const latest = await read(KEY_A);
-    await expectConflict({ ...latest, list: { ...latest.list, storeId: 1 } }, "whole store");
   });
 
   it("changes nothing if another write overtakes its transaction", async () => {
@@ -163,15 +161,14 @@ describe("the writes of the Keys view", () => {
     }
   });
 
-  it("writes to a store that was created again, but only if the user has seen it", async () => {
-    const { fixture, sim, put, read, write } = await start();
+  it("writes to a store that was emptied, but only if the user has seen it", async () => {
+    const { sim, put, read, write } = await start();
     await put(["a"]);
     const old = await read(KEY_A);
-    await sim.wait(sim.admin.deleteStore());
-    await fixture.startServices();
+    const revision = await sim.wait(sim.admin.kv.clear());
     expect(await write(await read(KEY_A), "new")).toEqual({
       outcome: "done",
-      result: old.current!.revision,
+      result: revision! + 1,
     });
     expect(await write(old, "mine")).toEqual(CONFLICT);
   });
@@ -188,7 +185,7 @@ describe("the writes of the Keys view", () => {
   });
 
   it("rejects a request that has no condition or has invalid bytes", () => {
-    const valid = { type: "write", key: "YQ==", value: "", storeId: 3, revision: 0 };
+    const valid = { type: "write", key: "YQ==", value: "", revision: 0 };
     expect(parseKeysRequest(valid)).toEqual(valid);
     const defects = [
       { revision: undefined },

@@ -316,7 +316,7 @@ export const FLAGS = {
     "Continue even if this machine's clock seems wrong. Revisions and fencing tokens may then repeat",
   ),
   "ignore-incomplete": booleanFlag(
-    "Restore even if the backup lacks its newest files, or a part of the key-value store or of a state machine",
+    "Restore even if the backup lacks its newest files, or a part of the key-value store",
   ),
   "save-old": valueFlag(
     "DIR",

@@ -21,7 +21,7 @@ import {
  * and asks for confirmation, unless `isConfirmed` is set.
  *
  * @param deletesMoreLater - Whether a policy will delete user entries from `firstIndex` on as soon
- *   as a state machine releases them. That also needs confirmation.
+ *   as the key-value store releases them. That also needs confirmation.
  * @returns False if the user has declined.
  */
 export async function confirmTrim(
@@ -40,7 +40,7 @@ export async function confirmTrim(
   if (deletesNow) await announceDeletion(client, oldest, firstIndex, context);
   if (deletesMoreLater)
     context.terminal.printMessage(
-      "The entries that exceed the new limits but are needed by the key-value store or a state machine will be permanently deleted as soon as it releases them, which can be within seconds.",
+      "The entries that exceed the new limits but are needed by the key-value store will be permanently deleted as soon as it releases them, which can be within seconds.",
     );
   return confirmAction("Continue?", "Nothing was changed.", context);
 }

@@ -19,8 +19,9 @@ import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from
 import { randomId, systemEntropy } from "../../os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
+import { isStoreUsed } from "../../protocol/store-log.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
-import { incompleteRows } from "../../storage/offline/inspect.ts";
+import { isIncomplete } from "../../storage/offline/inspect.ts";
 import { ConcurrentBackupError } from "../../storage/offline/pending-segment.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
@@ -31,10 +32,9 @@ import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import {
   formatComplete,
   formatIncompleteSummary,
-  incompleteBackupAdvice,
+  INCOMPLETE_BACKUP_ADVICE,
   runningClusterAdvice,
-  storedJson,
-} from "../output/stored-state-machines.ts";
+} from "../output/store-in-log.ts";
 import { formatRange } from "../output/retained-log.ts";
 
 const NEW_DIRECTORY_ADVICE =
@@ -50,10 +50,10 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 export const backupCommand: RaftCommand = {
   name: "backup",
   notes: [
-    "The first backup to DIR copies the entire log, including the key-value store and all state machines. Each later one adds the new entries, also if the cluster has deleted old commands in between. An interrupted backup continues at the next run.",
+    "The first backup to DIR copies the entire log, including the key-value store. Each later one adds the new entries, also if the cluster has deleted old commands in between. An interrupted backup continues at the next run.",
     "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store if that is more. Copy DIR only while no backup is running.",
-    "The command exits with code 7 if the backup lacks a part of the key-value store or of a state machine. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
-    "To drop old user entries, delete the oldest files in DIR. The store and each state machine need the files from their latest snapshot on, so move old files elsewhere and run `raft verify DIR` first.",
+    "The command exits with code 7 if the backup lacks a part of the key-value store. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
+    "To drop old user entries, delete the oldest files in DIR. The store needs the files from its latest snapshot on, so move old files elsewhere and run `raft verify DIR` first.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
@@ -78,10 +78,10 @@ export const backupCommand: RaftCommand = {
         "Amount that this run copied, including internal entries such as no-ops; 0 if there was nothing new",
       ],
       ["tookMs", "Duration of this run in milliseconds"],
-      ["store", "The key-value store, or null if the cluster has none"],
+      ["store", "The key-value store, or null if it has never been used"],
       [
         "incomplete",
-        "True if the backup cannot bring back the store or that state machine. The object then also has the field error",
+        "True if the backup cannot bring back the store. The object then also has the field error",
       ],
     ],
   },
@@ -100,12 +100,11 @@ export const backupCommand: RaftCommand = {
       const isJson = args.isEnabled("json");
       if (!isJson && !args.isEnabled("quiet"))
         await context.terminal.writeOutput(`${formatResult(result)}\n`);
-      const incomplete = incompleteRows(result.stored);
-      if (incomplete.length > 0) {
+      if (isIncomplete(result.stored)) {
         const message = lines(
           formatIncompleteSummary(result.stored, "this backup"),
-          incompleteBackupAdvice(incomplete),
-          runningClusterAdvice(incomplete, commandClient.suggestions),
+          INCOMPLETE_BACKUP_ADVICE,
+          runningClusterAdvice(commandClient.suggestions),
         );
         throw new CommandError(message, EXIT.corrupt, json);
       }
@@ -154,7 +153,7 @@ function resultJson(cluster: string, directory: string, result: BackupResult) {
     addedEntries,
     addedBytes,
     tookMs,
-    ...storedJson(stored),
+    store: isStoreUsed(stored.store) ? { incomplete: isIncomplete(stored) } : null,
   };
 }
 

@@ -43,7 +43,7 @@ export const kvCommand: RaftCommand = {
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
-    "`kv clear` permanently deletes the store with all keys and leases, after confirmation. It needs the cluster key, and works even if the store has stopped or the disks are full.",
+    "`kv clear` permanently deletes all keys, leases and history, after confirmation. Revisions continue at a higher number. It needs the cluster key, and works even if the store has stopped or the disks are full.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
@@ -103,8 +103,8 @@ export const kvCommand: RaftCommand = {
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
       ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
       ["import", "Prints {keys, leases, dataBytes, revision, oldestRevision}"],
-      ["defrag", "Prints {snapshot}, which is false if the cluster has no store yet"],
-      ["clear", "Prints {cleared}, which is false if the cluster has no store yet"],
+      ["defrag", "Prints {snapshot}, which is false if the store has never been used"],
+      ["clear", "Prints {revision} of the empty store, which is null if it has never been used"],
       [
         "code",
         "In an error: its name, such as KEY_NOT_FOUND or COMPACTED; see `raft help kv failures`",

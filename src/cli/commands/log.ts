@@ -4,8 +4,8 @@ import { printableJson, shellQuote } from "../../base/text.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
-import { type NameSource, StateMachineNames } from "../../client/kv/names.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
+import { isStoreUsed } from "../../protocol/store-log.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
@@ -43,7 +43,7 @@ export const logCommand: RaftCommand = {
       ["base64", 'Replaces the field "entry" if the entry is not valid UTF-8'],
       [
         "kind",
-        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, revocation, copy and cleaning. State machines add the kinds create, command, chunk, snapshot, upgrade and delete",
+        "Only with --all. The value is entry if a client appended the entry. Internal entries have the kinds noop, configuration, trim, retention, format, backup, revocation, copy and cleaning. The key-value store adds the kinds command, chunk, snapshot and clear",
       ],
       ["members", "For the kind configuration: the members of the cluster"],
       ["firstEntry", "For the kind trim: the first index that is kept"],
@@ -55,10 +55,9 @@ export const logCommand: RaftCommand = {
         "revocation",
         "For the kind revocation: the certificate, or the index of the revocation that is undone",
       ],
-      [
-        "stateMachine",
-        "For the kinds of state machines: an object with the id, the name (null if unknown) and, where they apply, the command as text for people (null if unreadable), the new version, the size in bytes, and the snapshotIndex up to which a snapshot reaches",
-      ],
+      ["command", "For the kind command: its text for people, or null if it is unreadable"],
+      ["snapshotIndex", "For the kind snapshot: the last index that it includes"],
+      ["revision", "For the kind clear: the revision at which the empty store continues"],
     ],
   },
   examples: [
@@ -75,11 +74,12 @@ export const logCommand: RaftCommand = {
     args.throwIfInvalid();
     if (offlineDirectory !== null) {
       const pages = readOfflineLog(offlineDirectory, options, context);
-      const source = offlineNameSource(offlineDirectory, context);
+      const isUsed = async () =>
+        isStoreUsed(openOfflineLog(offlineDirectory, context).log.storeState());
       const format = (command: string): string =>
         `${context.executable} ${command} --offline ${shellQuote(offlineDirectory)}`;
-      const shown = withEmptyLogHint(pages, source, format, args, context);
-      return printEntries(shown, source, args, context);
+      const shown = withEmptyLogHint(pages, isUsed, format, args, context);
+      return printEntries(shown, args, context);
     }
     const show = (commandClient: CommandClient): Promise<ExitCode> => {
       const { client, timeoutMs } = commandClient;
@@ -93,10 +93,10 @@ export const logCommand: RaftCommand = {
         onUnavailable,
       };
       const pages = client.pages({ ...followOptions, follow: args.isEnabled("follow") });
-      const source = clusterNameSource(client, followOptions);
+      const isUsed = () => isStoreUsedIn(client, timeoutMs);
       const format = (command: string): string => commandClient.suggestions.command(command);
-      const shown = withEmptyLogHint(pages, source, format, args, context);
-      return printEntries(shown, source, args, context);
+      const shown = withEmptyLogHint(pages, isUsed, format, args, context);
+      return printEntries(shown, args, context);
     };
     return withClient(args, context, show, { targetNodeId: options.node ?? null });
   },
@@ -124,44 +124,22 @@ function readOptions(args: ArgumentReader): LogSelection {
   return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
-/**
- * Returns the means to look up the names of the state machines whose entries `raft log` prints. The
- * lookup needs a leader only if the read of the log does, so `--stale` works without one.
- */
-function clusterNameSource(
-  client: RaftClient,
-  { node, stale, timeoutMs, signal }: FollowOptions,
-): NameSource {
-  return {
-    readEntry: (index) =>
-      client.pages({ from: index, to: index, all: true, node, stale, timeoutMs, signal }),
-    readTable: async () => {
-      const { reports } = await client.status({ timeoutMs });
-      return reports.flatMap(({ stateMachines }) => stateMachines ?? []);
-    },
-  };
-}
-
-function offlineNameSource(path: string, context: CommandContext): NameSource {
-  return {
-    readEntry: (index) => readOfflineLog(path, { from: index, to: index, all: true }, context),
-    readTable: async () => openOfflineLog(path, context).log.stateMachines(),
-  };
+/** Asks the nodes whether the store has been used. That needs no leader, so `--stale` works. */
+async function isStoreUsedIn(client: RaftClient, timeoutMs: number): Promise<boolean> {
+  const { reports } = await client.status({ timeoutMs });
+  return reports.some(({ storeState }) => storeState !== undefined && isStoreUsed(storeState));
 }
 
 /** Prints the entries of all pages to standard output as text, JSON or raw bytes. */
 async function printEntries(
   pages: AsyncIterable<LogPage>,
-  nameSource: NameSource,
   args: ArgumentReader,
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
   const isRaw = args.isEnabled("raw");
-  const names = new StateMachineNames(nameSource);
   const formatEntry = args.isEnabled("json")
-    ? (entry: LogEntry) =>
-        printableJson(entryJson(entry, args.isEnabled("all"), names.nameOf(entry)))
-    : (entry: LogEntry) => formatEntryLine(entry, names.nameOf(entry));
+    ? (entry: LogEntry) => printableJson(entryJson(entry, args.isEnabled("all")))
+    : formatEntryLine;
   // Collect many lines in one string, so that they are encoded and written together.
   let text = "";
   const write = async (lines: string | Uint8Array = text): Promise<void> => {
@@ -175,7 +153,6 @@ async function printEntries(
     for await (const page of pages) {
       if (isRaw) await write(page.lines());
       const entries = isRaw ? [] : page.entries();
-      await names.load(entries);
       for (const entry of entries) {
         text += `${formatEntry(entry)}\n`;
         if (text.length >= WRITE_BATCH_BYTES) await write();

@@ -38,7 +38,7 @@ import type {
   Survivor,
 } from "../../recovery/types.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
-import { incompleteRows, type StoredStateMachines } from "../../storage/offline/inspect.ts";
+import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
@@ -65,14 +65,12 @@ import { formatMissingCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
-  deleteAdvice,
+  clearAdvice,
   formatComplete,
-  formatConsequence,
-  formatIncomplete,
-  formatSnapshotSteps,
-  formatStateMachineNames,
+  formatIncompleteSummary,
+  SNAPSHOT_STEP,
   successorAdvice,
-} from "../output/stored-state-machines.ts";
+} from "../output/store-in-log.ts";
 
 const SPLIT_BRAIN_WARNING =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
@@ -186,10 +184,15 @@ function createHost(
           labeled("warning", `${formatCorruptFiles(node, corruption)}\n${consequences}`),
         );
       }
-      const warnings = formatIncomplete(stored, `the log of node ${node.id}`, (rows) => [
-        "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` checks whether a backup or a stopped node is complete.",
-        successorAdvice(rows, suggestions),
-      ]);
+      const warnings: string[] = [];
+      if (stored !== null && isIncomplete(stored)) {
+        const text = joinLines(
+          formatIncompleteSummary(stored, `the log of node ${node.id}`),
+          "To keep the state, restore a backup instead, or recover from another node, even one with an older log. `raft verify` checks whether a backup or a stopped node is complete.",
+          successorAdvice(suggestions),
+        );
+        warnings.push(labeled("warning", text));
+      }
       for (const warning of warnings) terminal.printMessage(warning);
       if (missingCopiesBefore !== null)
         terminal.printMessage(labeled("warning", formatMissingCopies(missingCopiesBefore)));
@@ -403,29 +406,25 @@ function corruptLogError(
 /** Explains what the recovered cluster loses with the corrupt entries, and how to remove them. */
 function formatDiscardAdvice(
   { id }: LocalNode,
-  stored: StoredStateMachines | null,
+  stored: StoreInLog | null,
   { intactFrom, nextFileFrom }: LogCorruption,
   suggestions: CommandSuggestions,
 ): string {
-  const lost = incompleteRows(
-    stored && { ...stored, firstIndex: Math.max(stored.firstIndex, intactFrom) },
-  );
-  const blocking = incompleteRows(stored && { ...stored, firstIndex: nextFileFrom }).filter(
-    (row) => !lost.includes(row),
-  );
+  const isIncompleteFrom = (index: number): boolean =>
+    stored !== null && isIncomplete({ ...stored, firstIndex: Math.max(stored.firstIndex, index) });
+  const isLost = isIncompleteFrom(intactFrom);
   return joinLines(
     "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so copy their data directories before you wipe those nodes.",
     advice(
       `No node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${id}, delete all entries before index ${nextFileFrom}, including the intact ones:`,
       suggestions.command(`trim --before ${nextFileFrom}`),
     ),
-    lost.length > 0 &&
-      deleteAdvice(
-        `Without the corrupt entries, the log is incomplete for ${formatStateMachineNames(lost)}, so ${formatConsequence(lost)}. The trim is refused until you delete what is incomplete.`,
-        lost,
+    isLost &&
+      clearAdvice(
+        "Without the corrupt entries, the log is incomplete for the key-value store, so no node can load the store. The trim is refused until you empty the store.",
         suggestions,
       ),
-    blocking.length > 0 && `The trim is refused until you ${formatSnapshotSteps(blocking)}.`,
+    !isLost && isIncompleteFrom(nextFileFrom) && `The trim is refused until you ${SNAPSHOT_STEP}.`,
   );
 }
 

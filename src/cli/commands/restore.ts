@@ -33,7 +33,7 @@ import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
 import { readIndexGaps, readManifest, requiresKey } from "../../storage/offline/manifest.ts";
-import { hasNoNodeData, inspectStateMachines } from "../../storage/offline/real-directory.ts";
+import { hasNoNodeData, inspectStore } from "../../storage/offline/real-directory.ts";
 import { findMissingCopies, isRestorable } from "../../storage/offline/inspect.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
@@ -68,7 +68,7 @@ import {
   formatUnfinishedRun,
 } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
-import { formatComplete } from "../output/stored-state-machines.ts";
+import { formatComplete } from "../output/store-in-log.ts";
 
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {
@@ -77,7 +77,7 @@ export const restoreCommand: RaftCommand = {
     "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations restore-a-backup`.",
     "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, and a program that records its progress in the store resumes from an older point. The request IDs in backup files that you have deleted are lost too.",
-    "The key-value store and all state machines return to their state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
+    "The key-value store returns to its state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
     "The revoked certificates are those at the end of DIR, also with --to. A certificate that was revoked after that works again, until you repeat `raft key revoke`.",
     "To let old locks expire, `raft lock` and `withLock` wait until the new cluster is one TTL old. Two programs could still hold the same lock if the original cluster is running, if the old holder used a longer --ttl, or if the new holder is an etcd client. In those cases, stop the old holder first.",
     "Indexes, fencing tokens and revisions jump to numbers that come from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
@@ -201,7 +201,7 @@ async function restoreCluster(
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${formatAccess(identity, { keyPath, target })}`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
-    ...formatComplete(inspectStateMachines(directory)),
+    ...formatComplete(inspectStore(directory)),
     ...formatLostRevocations(identity.requiresKey, from),
     ...formatEtcdUrls(etcdUrls),
     advice(
@@ -371,7 +371,7 @@ function formatRestorable(log: OfflineLog, directory: string): string {
     const isUsable = isRestorable({
       firstIndex,
       lastIndex,
-      stateMachines: stretch.stateMachines(),
+      store: stretch.storeState(),
     });
     // A log with a single stretch can still be restored with --ignore-incomplete.
     if (isUsable || (firstIndex <= lastIndex && firstIndex === log.firstRetainedIndex))

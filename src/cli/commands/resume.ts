@@ -149,7 +149,7 @@ function checkSuccessorsAreGone(
     const id = shortId(clusterIdOf(bootstrapRecord));
     const lines = [
       `cannot resume: the new cluster that replaced this one (ID ${id}) still has data in ${node.directory} and could be started again`,
-      "To keep its state machines or its key-value store, first copy that directory to another place.",
+      "To keep its key-value store, first copy that directory to another place.",
       advice(
         "To save the new cluster's entries to a file and delete its data:",
         `${suggestions.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,

@@ -10,7 +10,7 @@ import { ignoreRaftError } from "../../client/errors.ts";
 import type { RetentionInfo } from "../../client/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { formatRetentionAge, labeled, formatSize } from "../../diagnostics/format.ts";
-import { formatRetainer, type RetainingStateMachine } from "../../diagnostics/request-failures.ts";
+import { formatStoreRetention, type StoreRetention } from "../../diagnostics/request-failures.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
@@ -72,7 +72,7 @@ export const retentionCommand: RaftCommand = {
           context.terminal.printMessage(
             labeled(
               "note",
-              `the log cannot be trimmed to the new limits yet\n${formatRetainer(postponed.stateMachine)}`,
+              `the log cannot be trimmed to the new limits yet\n${formatStoreRetention(postponed.store)}`,
             ),
           );
         const deletesMoreLater = postponed?.hasUserEntries ?? false;
@@ -114,24 +114,24 @@ async function readDefaultLimit(client: Pick<RaftClient, "retention">): Promise<
 }
 
 /**
- * Returns the state machine that keeps a new policy from trimming beyond `firstIndex` for now, and
- * whether the entries that it retains include user entries. Returns null if there is none.
+ * Returns what the store retains if that keeps a new policy from trimming beyond `firstIndex` for
+ * now, and whether those entries include user entries. Otherwise returns null.
  */
 async function findPostponed(
   client: Pick<RaftClient, "log">,
-  { oldestStateMachine: stateMachine }: RetentionInfo,
+  { store }: RetentionInfo,
   { bytes, ageMs }: RetentionPolicy,
   firstIndex: LogIndex,
   wallMs: WallMs,
 ): Promise<{
-  readonly stateMachine: RetainingStateMachine;
+  readonly store: StoreRetention;
   readonly hasUserEntries: boolean;
 } | null> {
-  if (stateMachine === null) return null;
+  if (store === null) return null;
   const oldest = await readFirstEntryFrom(client, firstIndex);
   const isTooOld = oldest !== null && ageMs !== null && (oldest.timeMs ?? 0) + ageMs < wallMs;
-  const isTooLarge = bytes !== null && stateMachine.retainedBytes > bytes;
-  return isTooOld || isTooLarge ? { stateMachine, hasUserEntries: oldest !== null } : null;
+  const isTooLarge = bytes !== null && store.retainedBytes > bytes;
+  return isTooOld || isTooLarge ? { store, hasUserEntries: oldest !== null } : null;
 }
 
 /**

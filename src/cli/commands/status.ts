@@ -39,7 +39,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], stateMachines: [{name, id, version, snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, lastBackup: {timeMs, ageMs, inherited}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, storeLog: {snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}, lastBackup: {timeMs, ageMs, inherited}}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -59,7 +59,10 @@ export const statusCommand: RaftCommand = {
         "scrubbedMs",
         "Time at which the node last finished checking its log for corruption, as Unix time in milliseconds",
       ],
-      ["stateMachines", "The key-value store, if it exists, with its latest snapshot"],
+      [
+        "storeLog",
+        "Latest snapshot of the key-value store, and the size of the log that cannot be trimmed until there is a newer one; null if the store has never been used",
+      ],
       ["state", "A service is starting, loading, waiting (for a quorum), serving or down"],
       ["warnings", "Problems in spite of which the service serves its clients"],
       [

@@ -11,7 +11,6 @@ import { advice, labeled } from "../../diagnostics/format.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CorruptionError, type Disk } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
-import { RESERVED_NAME } from "../../protocol/state-machines.ts";
 import { checkCompleteness, type Completeness } from "../../recovery/completeness.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
@@ -30,7 +29,6 @@ import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
 import { formatStoreSummary, formatVerifyDefect } from "../output/log-defects.ts";
-import { formatComplete } from "../output/stored-state-machines.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
 
 /** The result for one directory. */
@@ -48,7 +46,7 @@ export const verifyCommand: RaftCommand = {
   name: "verify",
   notes: [
     "Verifies the checksums of files on this machine, and changes nothing. For a backup or a stopped node, it also loads the key-value store into memory as a node would, and prints its keys, size and revision.",
-    "It exits with code 7 if a file is corrupt, if the store cannot be loaded, or if the log lacks a part of the store or of a state machine. It also does so for a backup whose first run has not finished, that lacks its newest files, or that ends during a `raft kv import`.",
+    "It exits with code 7 if a file is corrupt, if the store cannot be loaded, or if the log lacks a part of the store. It also does so for a backup whose first run has not finished, that lacks its newest files, or that ends during a `raft kv import`.",
     "For a running node, it skips the file to which the node is writing, and does not load the store. It exits with code 8 if that leaves nothing to check.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
@@ -182,12 +180,7 @@ function formatVerification(
   { executable, machine }: CommandContext,
 ): string {
   const lines = [formatDirectoryReport(node, report, executable, formatDataDirFlag(node, machine))];
-  if (contents !== null) {
-    const { store, stored } = contents;
-    if (store !== null) lines.push(formatStoreSummary(store));
-    const stateMachines = stored.stateMachines.filter(({ name }) => name !== RESERVED_NAME);
-    lines.push(...formatComplete({ ...stored, stateMachines }));
-  }
+  if (contents?.store) lines.push(formatStoreSummary(contents.store));
   return [...lines, ...problems.map((problem) => labeled("error", problem))].join("\n");
 }
 

@@ -13,7 +13,8 @@ import { absolutePath } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../os/file-system.ts";
-import { wipeDirectory, inspectStateMachines } from "../../storage/offline/real-directory.ts";
+import { isStoreUsed } from "../../protocol/store-log.ts";
+import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
@@ -33,7 +34,6 @@ import {
 } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
 import { saveOldData } from "../host/old-data.ts";
-import { formatStateMachineNames } from "../output/stored-state-machines.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
@@ -192,8 +192,8 @@ function describeNode(node: LocalNode): readonly string[] {
   const { identity, entries, lastUsedMs } = data;
   const createdMs = identity?.createdAtMs ?? null;
   lines.push(`  Log:       ${entries === null ? "unreadable" : formatEntryCount(entries)}`);
-  const rows = inspectStateMachines(node.directory)?.stateMachines ?? [];
-  if (rows.length > 0) lines.push(`  Contains:  ${formatStateMachineNames(rows)}`);
+  const stored = inspectStore(node.directory);
+  if (stored !== null && isStoreUsed(stored.store)) lines.push("  Contains:  the key-value store");
   if (identity !== null)
     lines.push(
       `  Cluster:   ${createdMs === null ? "never bootstrapped" : `created ${formatDayAndTime(createdMs)}`}`,

@@ -8,11 +8,7 @@ import { confirmAction } from "../confirmation.ts";
 import { EXIT, type ExitCode } from "../exit-codes.ts";
 import type { KvRequest } from "./request.ts";
 
-/** What the user must do after the deletion of the key-value store. */
-const RESTART_ETCD_CLIENTS =
-  "Restart all etcd clients once there is a new store, because their watches would miss its changes.";
-
-/** Deletes the key-value store, after confirmation. */
+/** Empties the key-value store, after confirmation. */
 export async function clearStore(
   { isConfirmed, format }: KvRequest,
   { client, cluster }: CommandClient,
@@ -22,19 +18,18 @@ export async function clearStore(
   if (!isConfirmed) {
     terminal.printMessage(
       lines(
-        `This will permanently delete the key-value store of cluster "${cluster}", including all keys and leases.`,
-        "The next 'raft kv put', or the next node that starts with --etcd, creates an empty store.",
-        RESTART_ETCD_CLIENTS,
+        `This will permanently delete all keys, leases and history in the key-value store of cluster "${cluster}".`,
+        "Its watches will end with an error, its locks will be lost, and its quota will be the default again.",
       ),
     );
     if (!(await confirmAction("Continue?", "Nothing was changed.", context)))
       return EXIT.notApplied;
   }
-  const cleared = await client.deleteStore();
-  const text = cleared
-    ? "Deleted the key-value store."
-    : "Deleted nothing, because the cluster has no store yet.";
-  await terminal.writeOutput(`${format === "json" ? printableJson({ cleared }) : text}\n`);
-  if (cleared && isConfirmed && format !== "json") terminal.printMessage(RESTART_ETCD_CLIENTS);
+  const revision = await client.kv.clear({ signal: context.signal });
+  const text =
+    revision === null
+      ? "Deleted nothing, because the store has never been used."
+      : `Emptied the key-value store. It continues at revision ${revision}.`;
+  await terminal.writeOutput(`${format === "json" ? printableJson({ revision }) : text}\n`);
   return EXIT.success;
 }

@@ -58,6 +58,8 @@ function formatRemedy(
       "Nothing was changed. Delete keys, or choose a larger quota. To see the size of the store:",
       suggestions.command("kv quota"),
     );
+  if (action === "clear" && code === "OUTCOME_UNKNOWN")
+    return advice("The store may have been emptied. To check:", suggestions.command("kv quota"));
   const command = suggestions.command(isPrefix ? "kv list" : "kv get");
   const read = `${command}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
   if (code === "OUTCOME_UNKNOWN" && action !== "defrag")
@@ -65,7 +67,7 @@ function formatRemedy(
       "The change may have been applied, or may still be applied later. To check:",
       read,
     );
-  if (action === "watch" && ["COMPACTED", "STORE_REPLACED", "CLUSTER_REPLACED"].includes(code))
+  if (action === "watch" && ["COMPACTED", "CLUSTER_REPLACED"].includes(code))
     return advice("Read the current keys, then start a new watch:", read);
   if (code === "COMPACTED" || code === "FUTURE_REVISION")
     return lines(

@@ -2,7 +2,6 @@
 
 import { formatList } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
-import type { LogIndex } from "../../base/types.ts";
 import { toEntry, toRange } from "../../client/kv/conversions.ts";
 import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
@@ -10,11 +9,10 @@ import { CorruptionError } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { EMPTY_RANGE } from "../../protocol/kv/commands.ts";
 import type { RangeRequest, RangeResponse, Revision } from "../../protocol/kv/messages.ts";
-import { incompleteReasonOf, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { incompleteReasonOf } from "../../protocol/store-log.ts";
 import { findUnfinishedRun } from "../../recovery/completeness.ts";
 import {
   type Deletion,
-  emptyStore,
   findDeletion,
   loadStore,
   type LogSteps,
@@ -75,13 +73,8 @@ export async function getKeysOffline(
 /** Returns the unbroken logs that may hold earlier revisions, newest first. */
 function historyOf({ log }: OfflineSource): readonly OfflineLog[] {
   const logs: OfflineLog[] = [];
-  let storeId: LogIndex | undefined;
-  for (let stretch: OfflineLog | null = log; stretch !== null; stretch = stretch.earlier()) {
-    // The revisions of a store that was deleted are unrelated to those of its successor.
-    const id = stretch.stateMachines().find(({ name }) => name === RESERVED_NAME)?.id;
-    storeId ??= id;
-    if (id === storeId) logs.push(stretch);
-  }
+  for (let stretch: OfflineLog | null = log; stretch !== null; stretch = stretch.earlier())
+    logs.push(stretch);
   return logs;
 }
 
@@ -107,18 +100,9 @@ function* readLatest(
         EXIT.corrupt,
       );
     checkComplete(source);
-    if (last !== undefined)
-      throw new CommandError(
-        advice(
-          `the key-value store in ${directory} has been deleted\nTo read it as it was before that:`,
-          command(last.to),
-        ),
-        EXIT.rejected,
-        { code: "STORE_REPLACED", heldRevisions: held },
-      );
   }
   // Only a read at a revision can fail.
-  return (store ?? emptyStore()).range(range) as RangeResponse;
+  return store!.range(range) as RangeResponse;
 }
 
 /** Evaluates a range at its revision, or explains which revisions the source holds. */
@@ -131,15 +115,11 @@ function* readEarlier(source: OfflineSource, range: RangeRequest): LogSteps<Rang
   const isFuture = range.revision > (held.at(-1)?.to ?? 0);
   const names = held.map(({ from, to }) => (from === to ? `${from}` : `${from} to ${to}`));
   const isSingle = held.length === 1 && held[0]!.from === held[0]!.to;
-  const contents =
-    held.length === 0
-      ? "has no key-value store"
-      : `holds only ${isSingle ? "revision" : "revisions"} ${formatList(names)}`;
+  const contents = `holds only ${isSingle ? "revision" : "revisions"} ${formatList(names)}`;
   throw new CommandError(
     lines(
       `cannot read at revision ${range.revision}: ${directory} ${contents}`,
-      held.length > 0 &&
-        `Choose a revision that it holds, or read ${isFuture ? "a newer" : "an older"} backup.`,
+      `Choose a revision that it holds, or read ${isFuture ? "a newer" : "an older"} backup.`,
     ),
     EXIT.rejected,
     { code: isFuture ? "FUTURE_REVISION" : "COMPACTED", heldRevisions: held },
@@ -187,10 +167,9 @@ function* findAtEnd(log: OfflineLog, range: RangeRequest): LogSteps<Revision | n
   return kvs.length === 0 ? null : store.revision;
 }
 
-/** Throws an error with exit code 7 if the log has a store, but lacks a part of it. */
+/** Throws an error with exit code 7 if the log lacks a part of the store. */
 function checkComplete({ log, directory }: OfflineSource): void {
-  const row = log.stateMachines().find(({ name }) => name === RESERVED_NAME);
-  const reason = row === undefined ? null : incompleteReasonOf(row, log.firstIndex);
+  const reason = incompleteReasonOf(log.storeState(), log.firstIndex);
   if (reason === null) return;
   throw new CommandError(
     `the key-value store is incomplete in ${directory}: ${reason}\nIf you deleted the oldest backup files, put them back. Otherwise, read another backup or another node's data.`,

@@ -119,7 +119,7 @@ export async function defragment(
   const snapshot = await kv.defragment({ timeoutMs });
   const text = snapshot
     ? "Wrote a snapshot of the store. The log before it can now be trimmed."
-    : "Wrote no snapshot, because the cluster has no store yet.";
+    : "Wrote no snapshot, because the store has never been used.";
   return print(request, text, { snapshot }, context);
 }
 

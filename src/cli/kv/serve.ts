@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { advice } from "../../diagnostics/format.ts";
 import type { PortSharing } from "../../kv/etcd/port.ts";
 import type { StoreEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
@@ -126,8 +125,6 @@ class EventReporter {
         const message = `leaving the etcd port to the other nodes, because this node ${reason}`;
         return this.#log({ event: "kv.port_released", message });
       }
-      case "deleted":
-        return this.#handleDeletion();
       case "stopped":
       case "exclusion":
         return;
@@ -139,7 +136,7 @@ class EventReporter {
         const reason =
           event.cause === "trimmed"
             ? "it has fallen so far behind that the log was trimmed"
-            : "the store was deleted and created again";
+            : "the store was emptied";
         const message = `the store service has closed its connections and loads the store again, because ${reason}`;
         return this.#log({ event: "kv.replica_stopped", message, fields: { cause: event.cause } });
       }
@@ -180,14 +177,5 @@ class EventReporter {
         message:
           "every user of this machine can read and write the key-value store without the cluster key\nA loopback port has no authentication. The cluster key protects only the traffic between machines.",
       });
-  }
-
-  #handleDeletion(): void {
-    const { suggestions } = this.#target;
-    const message = advice(
-      "the etcd port refuses all requests, because the store was deleted\nTo create a new, empty store, write a key:",
-      suggestions.command("kv put KEY VALUE"),
-    );
-    this.#log({ event: "kv.deleted", message });
   }
 }

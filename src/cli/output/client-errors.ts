@@ -5,7 +5,7 @@ import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.t
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { lines } from "../../diagnostics/format.ts";
 import {
-  deleteStateMachineAdvice,
+  clearStoreAdvice,
   diskFullAdvice,
   memberExistsAdvice,
   trimmedReadAdvice,
@@ -41,7 +41,7 @@ function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): s
   if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, suggestions);
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
   if (error.code === "TRIM_BLOCKED")
-    return deleteStateMachineAdvice(error.details.stateMachine, suggestions) || null;
+    return clearStoreAdvice(error.details.store, suggestions) || null;
   const diskFull = diskFullOf(error);
   if (diskFull === null) return null;
   // Indent the advice to match the message's paragraph about full disks. An `OUTCOME_UNKNOWN`

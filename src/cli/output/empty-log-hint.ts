@@ -1,10 +1,8 @@
 /** Tells a user of the key-value store why `raft log` prints nothing. */
 
 import { ignoreRaftError } from "../../client/errors.ts";
-import type { NameSource } from "../../client/kv/names.ts";
 import type { LogPage } from "../../client/types.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { RESERVED_NAME } from "../../protocol/state-machines.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 
@@ -12,14 +10,14 @@ import type { CommandContext } from "../command.ts";
 const FOLLOW_DELAY_MS = 1_000;
 
 /**
- * Passes the pages on. If they have no entry although the cluster has a store, prints a hint to
+ * Passes the pages on. If they have no entry although the store has been used, prints a hint to
  * standard error. Output that is meant for a program gets no hint.
  *
  * @param formatCommand - Completes a command with the options that select the same log.
  */
 export async function* withEmptyLogHint(
   pages: AsyncIterable<LogPage>,
-  { readTable }: NameSource,
+  isStoreUsed: () => Promise<boolean>,
   formatCommand: (command: string) => string,
   args: ArgumentReader,
   { terminal, clock }: CommandContext,
@@ -28,8 +26,8 @@ export async function* withEmptyLogHint(
   const isRange = args.isSpecified("from") || args.isSpecified("to") || args.text("tail") === "0";
   let isDue = isForPerson && !isRange && !args.isEnabled("all");
   const maybePrintHint = async (): Promise<void> => {
-    const rows = isDue ? await readTable().catch(ignoreRaftError) : null;
-    if (!isDue || !rows?.some(({ name }) => name === RESERVED_NAME)) return;
+    const isUsed = isDue && (await isStoreUsed().catch(ignoreRaftError));
+    if (!isDue || isUsed !== true) return;
     terminal.printMessage(
       advice(
         "No entries to show. This command omits the writes to the key-value store.\nTo list the keys, or to see those writes:",

@@ -9,7 +9,7 @@ import { formatCount, formatEntryCount, formatRetentionPolicy } from "../../diag
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { formatCommand } from "../../protocol/command-text/command.ts";
 import { formatToVersion } from "../../protocol/format.ts";
-import { PREFIX_BYTES, readPrefix, RESERVED_NAME } from "../../protocol/state-machines.ts";
+import { decodeChunk } from "../../protocol/store-log.ts";
 import { formatRevocationChange } from "./revocations.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
@@ -61,16 +61,12 @@ export function formatAppendSummary(
   return `Appended ${formatEntryCount(entries)} at ${span} in ${formatLatency(tookMs)}.${between}`;
 }
 
-/**
- * Formats one line of `raft log`: the index and the entry, with control characters escaped.
- *
- * @param name - The name of the entry's state machine, or null to show its ID.
- */
-export function formatEntryLine(entry: LogEntry, name: string | null = null): string {
-  return `${entry.index}  ${formatEntryBody(entry, name)}`;
+/** Formats one line of `raft log`: the index and the entry, with control characters escaped. */
+export function formatEntryLine(entry: LogEntry): string {
+  return `${entry.index}  ${formatEntryBody(entry)}`;
 }
 
-function formatEntryBody(entry: LogEntry, name: string | null): string {
+function formatEntryBody(entry: LogEntry): string {
   switch (entry.kind) {
     case "noop":
       return `(no-op: a new leader started term ${entry.term})`;
@@ -90,14 +86,14 @@ function formatEntryBody(entry: LogEntry, name: string | null): string {
       return `(backup: complete up to index ${entry.backedUpTo})`;
     case "revocation":
       return `(${formatRevocationChange(entry.revocationChange)})`;
-    case "create":
-    case "snapshot":
-    case "upgrade":
-    case "delete":
-      return `(${formatStateMachineChange(entry, name)})`;
     case "command":
+      return `(${formatCommand(entry.bytes) ?? `key-value store: unreadable command, ${formatCount(entry.bytes.length, "byte")}`})`;
     case "chunk":
-      return `(${formatStateMachinePayload(entry, name)})`;
+      return `(key-value store: ${formatChunk(entry.bytes)})`;
+    case "snapshot":
+      return `(key-value store: snapshot up to index ${entry.snapshot?.lastIncludedIndex}, ${formatCount(entry.snapshot?.bytes ?? 0, "byte")})`;
+    case "clear":
+      return `(key-value store emptied, now at revision ${entry.clear?.revision})`;
     case "entry":
       return formatBytes(entry.bytes);
   }
@@ -114,32 +110,8 @@ function formatMembers(entry: LogEntry): string {
   return members.map(({ id, role }) => `node ${id} ${role}`).join(", ");
 }
 
-function formatStateMachineChange(
-  { index, stateMachineChange: change }: LogEntry,
-  name: string | null,
-): string {
-  if (change === undefined) return "state machine change";
-  if (change.type === "create" && change.name === RESERVED_NAME) return "key-value store created";
-  if (change.type === "create")
-    return `state machine ${index} created with the name "${change.name}"`;
-  const subject = formatStateMachine(change.id, name);
-  if (change.type === "delete") return `${subject} deleted`;
-  if (change.type === "upgrade") return `${subject} upgraded to version ${change.version}`;
-  return `${subject}: snapshot up to index ${change.lastIncludedIndex}, ${formatCount(change.bytes, "byte")}`;
-}
-
-function formatStateMachinePayload({ kind, bytes }: LogEntry, name: string | null): string {
-  const prefix = readPrefix(bytes, 0, bytes.length);
-  if (prefix === null) return `malformed ${kind}, which replicas ignore`;
-  const subject = formatStateMachine(prefix.id, name);
-  const size = formatCount(bytes.length - PREFIX_BYTES, "byte");
-  if (kind === "chunk") return `${subject}: snapshot chunk ${prefix.counter + 1}, ${size}`;
-  const command = formatCommand(bytes, name);
-  if (command === null) return `${subject}: unreadable command, ${size}`;
-  return name === RESERVED_NAME ? command : `${subject}: ${command}`;
-}
-
-function formatStateMachine(id: number, name: string | null): string {
-  if (name === RESERVED_NAME) return "key-value store";
-  return `state machine ${name === null ? id : `"${name}"`}`;
+function formatChunk(payload: Uint8Array): string {
+  const chunk = decodeChunk(payload);
+  if (chunk === null) return "malformed chunk, which is ignored";
+  return `snapshot chunk ${chunk.counter + 1}, ${formatCount(chunk.content.length, "byte")}`;
 }

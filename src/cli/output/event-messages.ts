@@ -29,7 +29,6 @@ import {
 } from "../../diagnostics/format.ts";
 import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
-import { formatStateMachine } from "../../protocol/state-machines.ts";
 import type { AdminRequest } from "../../protocol/permissions.ts";
 import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
@@ -611,11 +610,8 @@ function describeAction(action: AdminRequest, previousPolicy?: RetentionPolicy):
         before,
       });
     }
-    case "deleteStateMachine": {
-      const { name, id } = action;
-      const rest = formatStateMachine(name);
-      return text("state_machine.deleted", "delete", "deleted", rest, { name, stateMachineId: id });
-    }
+    case "clearStore":
+      return text("kv.cleared", "empty", "emptied", "the key-value store", {});
     case "changeRevocations": {
       const { change } = action;
       if (change.type === "undo") {

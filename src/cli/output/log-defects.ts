@@ -4,14 +4,13 @@ import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount, formatSize, lines } from "../../diagnostics/format.ts";
 import type { LogDefect, StoreSummary, UnfinishedRun } from "../../recovery/completeness.ts";
-import { incompleteRows } from "../../storage/offline/inspect.ts";
 import { MANIFEST_FILE } from "../../storage/offline/manifest.ts";
 import {
   formatIncompleteSummary,
-  incompleteBackupAdvice,
+  INCOMPLETE_BACKUP_ADVICE,
   runningClusterAdvice,
   successorAdvice,
-} from "./stored-state-machines.ts";
+} from "./store-in-log.ts";
 
 /** Formats the sentence that gives the keys, the size and the revision of a store. */
 export function formatStoreSummary({ keys, dataBytes, revision }: StoreSummary): string {
@@ -31,15 +30,13 @@ export function formatVerifyDefect(
       return `${summary}\nIf this directory is a copy, copy the remaining files. Otherwise, run the backup again.`;
     case "interrupted":
       return `${summary}\nRun the backup again. Until then, 'raft restore' with --to ${defect.restoreIndex} brings back the state of the previous run.`;
-    case "incomplete": {
-      const rows = incompleteRows(defect.stored);
-      if (isBackup) return lines(summary, incompleteBackupAdvice(rows));
+    case "incomplete":
+      if (isBackup) return lines(summary, INCOMPLETE_BACKUP_ADVICE);
       return lines(
         summary,
         "If the node was still catching up when it stopped, start it, and it receives the rest from the leader. Until then, use another node for a recovery.",
-        runningClusterAdvice(rows, suggestions),
+        runningClusterAdvice(suggestions),
       );
-    }
     case "unusable store":
       return `${summary}\nIf a running node still serves the store, run 'raft kv defrag' on its machine${isBackup ? ", and then run the backup again" : ""}. Otherwise, 'raft restore' with --to ${defect.error.restoreIndex} stops before that entry.`;
     case "unfinished import":
@@ -55,7 +52,7 @@ export function formatRestoreDefect(
 ): string {
   return lines(
     formatSummary(defect, directory),
-    defect.type === "incomplete" && successorAdvice(incompleteRows(defect.stored), suggestions),
+    defect.type === "incomplete" && successorAdvice(suggestions),
     defect.type === "unusable store" &&
       `In the new cluster, no node can load the store. To stop before that entry, use --to ${defect.error.restoreIndex}.`,
   );

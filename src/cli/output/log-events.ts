@@ -99,7 +99,7 @@ export const EVENT_LEVELS = {
   "retention.clock_skew": "warn",
   "log.trimmed": "info",
   "log.cleaned": "info",
-  "state_machine.deleted": "info",
+  "kv.cleared": "info",
   "log.read_trimmed": "warn",
 
   "storage.recovery": "warn",
@@ -138,7 +138,6 @@ export const EVENT_LEVELS = {
   "kv.snapshot_failed": "warn",
   "kv.limit_exceeded": "warn",
   "kv.request_failed": "error",
-  "kv.deleted": "warn",
   "kv.failed": "error",
   "kv.restarting": "warn",
 

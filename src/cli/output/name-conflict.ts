@@ -145,9 +145,9 @@ function formatRemoval(
     `To keep cluster ${keptId} and permanently delete ${removed.length === 1 ? "cluster" : "clusters"} ${removedIds}:`,
   ];
   const removedReports = removed.flatMap(({ reports }) => reports);
-  if (removedReports.some(({ stateMachines = [] }) => stateMachines.length > 0))
+  if (removedReports.some(({ disk }) => disk.store !== undefined))
     lines.push(
-      "  The saved files omit state machines and the key-value store. To keep them, copy each data directory before you delete it.",
+      "  The saved files omit the key-value store. To keep it, copy each data directory before you delete it.",
     );
   const step = (node: PeerName, action: string, ...commands: string[]): void =>
     void lines.push(

@@ -1,10 +1,8 @@
 /** Describes the retained part of the log for `raft trim` and `raft retention`. */
 
-import { capitalize } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { RetentionInfo, LogEntry } from "../../client/types.ts";
 import { formatDay, formatSize } from "../../diagnostics/format.ts";
-import { formatStateMachine } from "../../protocol/state-machines.ts";
 import type { JsonHelp } from "../command.ts";
 
 /** The help paragraph about what happens to trimmed entries. */
@@ -45,7 +43,7 @@ export type DatedEntry = Pick<LogEntry, "index"> & { readonly timeMs: number | n
  * @param oldest - The first client entry in the log, or null if there is none.
  */
 export function formatRetained(
-  { firstIndex, cleanedBefore, lastIndex, gaps, bytes, oldestStateMachine }: RetainedLog,
+  { firstIndex, cleanedBefore, lastIndex, gaps, bytes, store }: RetainedLog,
   oldest: DatedEntry | null,
 ): string {
   const trimmed = formatTrimmed(firstIndex);
@@ -61,15 +59,15 @@ export function formatRetained(
   const cleaned =
     cleanedBefore > firstIndex ? `\nBefore index ${cleanedBefore}, it has only user entries.` : "";
   const needed =
-    oldestStateMachine === null
+    store === null
       ? ""
-      : `\n${capitalize(formatStateMachine(oldestStateMachine.name))} needs the entries from index ${oldestStateMachine.firstIndex} on.`;
+      : `\nThe key-value store needs the entries from index ${store.firstIndex} on.`;
   return `${trimmed}The log covers ${range}${size}. ${formatOldest(oldest)}${cleaned}${skipped.join("")}${needed}`;
 }
 
 function formatOldest(oldest: DatedEntry | null): string {
   if (oldest === null)
-    return "It contains only internal entries, such as no-ops or the commands of the key-value store and of state machines.";
+    return "It contains only internal entries, such as no-ops or the commands of the key-value store.";
   return oldest.timeMs === null
     ? "The oldest entry is corrupt."
     : `The oldest entry was written on ${formatDay(oldest.timeMs)}.`;

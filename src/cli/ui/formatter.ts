@@ -24,7 +24,6 @@ export function formatPageCommands(suggestions: CommandSuggestions): LiveUpdate[
     ui: suggestions.command("ui"),
     send: suggestions.command("send hello"),
     lock: suggestions.command("lock a", " -- sleep 60"),
-    stateMachineHelp: `${suggestions.executable} help state-machines`,
   };
 }
 

@@ -50,7 +50,7 @@ const SERVICES = {
 /** One service that `raft up` runs beside its nodes. */
 export interface ServiceSettings {
   readonly kind: ServiceReport["kind"];
-  /** The URL that the user has chosen. A store service without one runs only if a store exists. */
+  /** The URL that the user has chosen. A store service without one waits for the first write. */
   readonly address: string | null;
   /** The arguments of the command. */
   readonly args: readonly string[];
@@ -97,7 +97,7 @@ export class Services implements NodeServices {
         kind,
         address,
         spawn: () => spawnService(service, inherited, node, this.#context),
-        isNeeded: isOnDemand(service) ? () => node?.hasStore() === true : undefined,
+        isNeeded: isOnDemand(service) ? () => node?.isStoreUsed() === true : undefined,
         clusterKey: () => (inherited.keys.key === null ? "" : formatKeyFile(inherited.keys.key)),
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
         revocations: (known) => node && node.revocations(known),
@@ -120,7 +120,7 @@ export class Services implements NodeServices {
     for (const host of this.#hosts.values()) host.handleKeyChange();
   }
 
-  handleStoreChange(): void {
+  handleStoreUsed(): void {
     this.#hosts.get("store")?.checkDemand();
   }
 

@@ -23,12 +23,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from "../../protocol/kv/messages.ts";
-import {
-  ANY_STORE,
-  EMPTY_REVISION,
-  type StoreQuery,
-  type StoreReply,
-} from "../../protocol/kv/queries.ts";
+import type { StoreQuery, StoreReply } from "../../protocol/kv/queries.ts";
 import { validateTxn } from "../../protocol/kv/validation.ts";
 import { RaftError } from "../errors.ts";
 import {
@@ -130,11 +125,11 @@ export function toRangeQuery(
   limit: number,
   keysOnly = false,
 ): StoreQuery<"range"> {
-  return { type: "range", storeId: ANY_STORE, key, rangeEnd, revision, limit, keysOnly };
+  return { type: "range", key, rangeEnd, revision, limit, keysOnly };
 }
 
 /** The query for the quota and the size of the store. */
-export const QUOTA_QUERY: StoreQuery<"quota"> = { type: "quota", storeId: ANY_STORE };
+export const QUOTA_QUERY: StoreQuery<"quota"> = { type: "quota" };
 
 /** Encodes a command, and throws `TOO_LARGE` if it exceeds the limit of a request. */
 export function toCommand(command: StoreCommand): Uint8Array {
@@ -349,15 +344,18 @@ export function toTransactionResult(reply: StoreReply<"result">): KvTransactionR
   return { revision: reply.revision, succeeded: reply.succeeded, results };
 }
 
-/** Returns the result of a transaction without puts in a cluster that has no store. */
-export function resultWithoutStore({ compare, success, failure }: TxnRequest): KvTransactionResult {
+/** Returns the result of a transaction without writes in an unused store at `revision`. */
+export function resultInUnusedStore(
+  { compare, success, failure }: TxnRequest,
+  revision: number,
+): KvTransactionResult {
   const succeeded = compare.every(({ target, result, version, createRevision, modRevision }) => {
-    // Without a store, every key is missing. A condition on its value is then false. Its version
+    // Every key is missing. A condition on its value is then false. Its version
     // and revisions count as 0, which is never greater than the constant in a condition.
     if (target === COMPARE_TARGET.value || result === COMPARE_RESULT.greater) return false;
     const isEqual = version + createRevision + modRevision === 0;
     return result === COMPARE_RESULT.equal ? isEqual : !isEqual;
   });
   const results = (succeeded ? success : failure).map(() => ({ count: 0, entries: [] }));
-  return { revision: EMPTY_REVISION, succeeded, results };
+  return { revision, succeeded, results };
 }

@@ -19,7 +19,6 @@ const REFUSALS: ReadonlySet<RaftErrorCode> = new Set([
   "FUTURE_REVISION",
   "LEASE_NOT_FOUND",
   "STORE_FULL",
-  "STORE_REPLACED",
   "TOO_LARGE",
 ]);
 
@@ -39,8 +38,6 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
       return futureRevisionError(revision);
     case "leaseNotFound":
       return leaseNotFoundError();
-    case "storeReplaced":
-      return storeReplacedError();
     case "tooManyOperations":
       return transactionTooLargeError();
     case "noSpace":
@@ -159,18 +156,6 @@ export function leaseLostError(id: string, cause: RaftError): RaftError {
   const summary = `lease ${id} may have expired, because no renewal was confirmed within its TTL`;
   const advice = "Stop relying on its keys. If a later renewal succeeds, the lease has survived.";
   return new RaftError("LEASE_LOST", summary, { hint: asParagraph(cause.summary), advice, cause });
-}
-
-/** Returns the error for a call that belongs to a store that has been deleted. */
-export function storeReplacedError(): RaftError {
-  return new RaftError(
-    "STORE_REPLACED",
-    "the key-value store has been deleted since this client began to use it",
-    {
-      advice:
-        "Its keys, leases and revisions are gone, and this call has not changed any new store. Read the current keys, and then retry.",
-    },
-  );
 }
 
 /** Returns the error for a request of `bytes` bytes that exceeds the limit. */

@@ -37,13 +37,13 @@ export function fence(request: TxnRequest, lock: HeldLock | undefined): TxnReque
  *
  * @throws {RaftError} `LEASE_LOST` if the lock was not held.
  */
-export function unfence<Reply extends StoreReply<"result"> | null>(
-  reply: Reply,
+export function unfence(
+  reply: StoreReply<"result">,
   { success, failure }: TxnRequest,
   lock: HeldLock | undefined,
-): Reply {
+): StoreReply<"result"> {
   if (lock === undefined) return reply;
-  if (reply === null || reply.succeeded) throw lockLostError(lock);
+  if (reply.succeeded) throw lockLostError(lock);
   const succeeded = reply.operations.length === success.length;
   const operations = succeeded ? reply.operations : reply.operations.slice(0, failure.length);
   return { ...reply, succeeded, operations };

@@ -1,8 +1,6 @@
 /** Sends queries to the store service of any node. Queries that begin together share a request. */
 
-import type { LogIndex } from "../../base/types.ts";
 import {
-  ANY_STORE,
   BATCH_BYTES,
   isLeaderQuery,
   isLinearizableRead,
@@ -14,7 +12,7 @@ import { decodeReplies, encodeQueries } from "../../protocol/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
 import type { CallTraits } from "../call.ts";
 import type { RpcClient } from "../rpc.ts";
-import { invalidReplyError, replyError, storeReplacedError } from "./errors.ts";
+import { invalidReplyError, replyError } from "./errors.ts";
 import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
 
 /** The traits of a request that waits for changes. Any node with a store service can serve it. */
@@ -29,16 +27,10 @@ const POLL_TRAITS: CallTraits = {
  */
 const QUERY_TRAITS: CallTraits = { ...POLL_TRAITS, prefersLeader: true };
 
-/** A reply, and the ID of the store that it is from. */
-export interface Served<Type = string> {
-  readonly reply: StoreReply<Type>;
-  readonly storeId: LogIndex;
-}
-
 interface PendingQuery extends PendingCall {
   readonly query: StoreQuery;
   readonly replyType: StoreReply["type"];
-  readonly resolve: (served: Served | null) => void;
+  readonly resolve: (reply: StoreReply) => void;
   /** Tells the request that carries the query that its caller no longer waits. */
   abandon: (() => void) | null;
 }
@@ -59,7 +51,7 @@ export class QueryBatcher {
   }
 
   /**
-   * Returns the reply to a query. Returns null if it accepts any store and the cluster has none.
+   * Returns the reply to a query. Its type is "unused" if the store has never been used.
    *
    * @param waitMs - The time for which a service may hold the query. Such a query is sent alone.
    * @throws {RaftError} The error that the reply names, or the reason why there is no reply.
@@ -69,8 +61,8 @@ export class QueryBatcher {
     replyType: Type,
     limits: CallLimits,
     waitMs = 0,
-  ): Promise<Served<Type> | null> {
-    return new Promise<Served | null>((resolve, rejectPromise) => {
+  ): Promise<StoreReply<Type | "unused">> {
+    return new Promise<StoreReply>((resolve, rejectPromise) => {
       const reject = (error: unknown): void => {
         call.abandon?.();
         rejectPromise(error);
@@ -84,7 +76,7 @@ export class QueryBatcher {
       const count = this.#nextBatch.push(call);
       if (count === MAX_BATCH_QUERIES || this.#nextBatchBytes >= BATCH_BYTES) this.#flush();
       else if (count === 1) this.#rpc.clock.defer(() => this.#flush());
-    }) as Promise<Served<Type> | null>;
+    }) as Promise<StoreReply<Type | "unused">>;
   }
 
   #flush(): void {
@@ -118,8 +110,7 @@ export class QueryBatcher {
       const traits = waitMs > 0 ? POLL_TRAITS : QUERY_TRAITS;
       const target = needsLeader ? "leader" : "any";
       const { body } = await this.#rpc.request(request, target, deadlineMs, { traits, signal });
-      if (body === null) this.#handleMissingStore(batch);
-      else this.#handleReplies(batch, body);
+      this.#handleReplies(batch, body);
       void this.#request(batch, waitMs);
     } catch (error) {
       // Leave a timeout to the calls' own timer, whose error explains it in terms of the store.
@@ -128,24 +119,16 @@ export class QueryBatcher {
     }
   }
 
-  #handleMissingStore(batch: readonly PendingQuery[]): void {
-    for (const call of batch) {
-      if (!this.#pending.delete(call)) continue;
-      if (call.query.storeId === ANY_STORE) call.resolve(null);
-      else call.reject(storeReplacedError());
-    }
-  }
-
   #handleReplies(batch: readonly PendingQuery[], body: Uint8Array): void {
-    const response = decodeReplies(body);
-    if (typeof response === "string") throw invalidReplyError(response);
+    const replies = decodeReplies(body);
+    if (typeof replies === "string") throw invalidReplyError(replies);
     let position = 0;
     for (const call of batch) {
-      const reply = response.replies[position++] ?? null;
+      const reply = replies[position++] ?? null;
       if (reply === null || !this.#pending.delete(call)) continue;
       if (reply.type === "error") call.reject(replyError(reply));
-      else if (reply.type !== call.replyType) call.reject(invalidReplyError("unexpected type"));
-      else call.resolve({ reply, storeId: response.storeId });
+      else if (reply.type === call.replyType || reply.type === "unused") call.resolve(reply);
+      else call.reject(invalidReplyError("unexpected type"));
     }
   }
 }

@@ -13,14 +13,9 @@ import {
 import type { ImportRequest } from "../../protocol/kv/import.ts";
 import { NO_BYTES } from "../../protocol/kv/keys.ts";
 import type { KeyRange } from "../../protocol/kv/messages.ts";
-import {
-  ANY_STORE,
-  EMPTY_REVISION,
-  type StoreQuery,
-  type StoreReply,
-  WATCH_POLL_MS,
-} from "../../protocol/kv/queries.ts";
+import { type StoreQuery, type StoreReply, WATCH_POLL_MS } from "../../protocol/kv/queries.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
+import { isStoreUsed } from "../../protocol/store-log.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";
@@ -31,7 +26,7 @@ import {
   LEASE_OPTION,
   LOCK,
   QUOTA_QUERY,
-  resultWithoutStore,
+  resultInUnusedStore,
   REVISION_QUERY,
   toCommand,
   toCondition,
@@ -59,7 +54,7 @@ import {
 } from "./errors.ts";
 import { fence, unfence } from "./fencing.ts";
 import type { CallLimits } from "./pending-calls.ts";
-import { QueryBatcher, type Served } from "./query-batcher.ts";
+import { QueryBatcher } from "./query-batcher.ts";
 import type {
   KvCallOptions,
   KvClient,
@@ -86,7 +81,7 @@ import type {
 } from "./types.ts";
 import { isComplete, StoreWriter } from "./writer.ts";
 
-/** The pause before a watch or a renewal tries again, and between a watch's checks for a store. */
+/** The pause before a watch or a renewal tries again, and between the polls of an unused store. */
 const RETRY_DELAY_MS = 200;
 /** The shortest timeout of a poll, in which it can move from a frozen service to a working one. */
 const MIN_POLL_TIMEOUT_MS = 3 * WATCH_POLL_MS;
@@ -95,9 +90,8 @@ const RENEWALS_PER_TTL = 3;
 export const DEFRAGMENT_TIMEOUT_MS = 60_000;
 /** The time that one service gets for a snapshot before the client also asks the next. */
 const SNAPSHOT_WAIT_MS = 10_000;
-
-const CREATING = { createsStore: true };
-const NOT_CREATING = { createsStore: false };
+/** The time for which `clear` tries to read the revision of a store that may be stuck. */
+const CLEAR_READ_MS = 2_000;
 
 const REVISION = integerBetween(1);
 /** A shorter TTL is rejected instead of raised, because the caller probably means seconds. */
@@ -151,7 +145,7 @@ export class StoreClient implements KvClient {
   async get(key: KvData, options: KvGetOptions = {}): Promise<KvEntry | null> {
     const limits = this.#begin(options, GET_RULES);
     const query = toRangeQuery(toKeyRange(key), options.revision ?? 0, 1);
-    const [kv] = (await this.#readPage(query, limits)).reply.kvs;
+    const [kv] = (await this.#readPage(query, limits)).kvs;
     return kv === undefined ? null : toEntry(kv);
   }
 
@@ -159,14 +153,14 @@ export class StoreClient implements KvClient {
     const limits = this.#begin(options, LIST_RULES);
     const { limit = Number.MAX_SAFE_INTEGER, keysOnly } = options;
     const query = toRangeQuery(toListRange(keys), options.revision ?? 0, limit, keysOnly);
-    const { reply, storeId } = await this.#readPage(query, limits);
+    const reply = await this.#readPage(query, limits);
     const { revision, count } = reply;
     const entries = reply.kvs.map(toEntry);
     while (entries.length < Math.min(count, limit)) {
       const key = Buffer.concat([entries.at(-1)!.keyBytes, Uint8Array.of(0)]);
-      const next = { ...query, storeId, revision, key, limit: limit - entries.length };
+      const next = { ...query, revision, key, limit: limit - entries.length };
       const page = await this.#readPage(next, this.#begin(options, LIST_RULES));
-      entries.push(...page.reply.kvs.map(toEntry));
+      entries.push(...page.kvs.map(toEntry));
     }
     return { revision, entries, count };
   }
@@ -181,9 +175,8 @@ export class StoreClient implements KvClient {
     const startsLater = from !== undefined && Buffer.compare(from, range.key) > 0;
     const { key } = startsLater ? toKeyRange(from) : range;
     const query = toRangeQuery({ ...range, key }, revision, limit, keysOnly);
-    const { reply, storeId } = await this.#readPage(query, limits);
+    const reply = await this.#readPage(query, limits);
     return {
-      storeId,
       revision: reply.revision,
       entries: reply.kvs.map(toEntry),
       count: reply.count,
@@ -215,7 +208,7 @@ export class StoreClient implements KvClient {
     // Encode the put first, so that an invalid one grants no lease.
     const sendPut = this.#preparePut(key, value, lease, options);
     const grant = toCommand({ type: "grant", id, ttl: Math.ceil(ttlMs / 1_000) });
-    const grantFailure = this.#writer.write(grant, "lease", limits, CREATING).then(
+    const grantFailure = this.#writer.write(grant, "lease", limits).then(
       () => null,
       (error: unknown) => error,
     );
@@ -232,7 +225,7 @@ export class StoreClient implements KvClient {
         ["CONDITION_FAILED", "STORE_FULL", "LEASE_LOST"].includes(error.code)
       ) {
         const revoke = toCommand({ type: "revoke", id });
-        await this.#writer.write(revoke, "result", limits, NOT_CREATING).catch(ignoreRaftError);
+        await this.#writer.write(revoke, "result", limits).catch(ignoreRaftError);
       }
       throw error;
     }
@@ -254,16 +247,8 @@ export class StoreClient implements KvClient {
         ? { type: "put", request }
         : { type: "txn", request: fence(txn, lock) },
     );
-    // A put with an existing lease, or one that needs an existing key, fails without a store.
-    const needsKey = condition !== null && options.ifAbsent !== true;
-    const createsStore = options.ttlMs !== undefined || (lease === null && !needsKey);
     return async (limits) => {
-      const reply = unfence(
-        await this.#writer.write(command, "result", limits, { createsStore }),
-        txn,
-        lock,
-      );
-      if (reply === null) throw needsKey ? conditionFailedError(null) : leaseNotFoundError();
+      const reply = unfence(await this.#writer.write(command, "result", limits), txn, lock);
       if (condition !== null) checkSucceeded(reply);
       return { revision: reply.revision };
     };
@@ -280,15 +265,11 @@ export class StoreClient implements KvClient {
         ? { type: "deleteRange", request }
         : { type: "txn", request: fence(txn, lock) },
     );
-    const reply = unfence(
-      await this.#writer.write(command, "result", limits, NOT_CREATING),
-      txn,
-      lock,
-    );
+    const reply = unfence(await this.#writer.write(command, "result", limits), txn, lock);
     if (condition !== null) checkSucceeded(reply);
     return {
-      revision: reply?.revision ?? EMPTY_REVISION,
-      deleted: reply?.operations[0]?.count ?? 0,
+      revision: reply.revision,
+      deleted: reply.operations[0]?.count ?? 0,
     };
   }
 
@@ -301,20 +282,15 @@ export class StoreClient implements KvClient {
     const request = toTxn(transaction);
     const command = toCommand({ type: "txn", request: fence(request, lock) });
     if (isReadOnlyTxn(request) && lock === undefined) {
-      const query = { type: "txn", storeId: ANY_STORE, command } as const;
-      const served = await this.#reads.send(query, "result", limits);
-      if (served === null) return resultWithoutStore(request);
+      const query = { type: "txn", command } as const;
+      const reply = await this.#reads.send(query, "result", limits);
+      if (reply.type === "unused") return resultInUnusedStore(request, reply.revision);
       // If the result did not fit into one response, continue below and append the transaction to
       // the log like a write, because only the result of a write can be fetched in pages.
-      if (isComplete(served.reply)) return toTransactionResult(served.reply);
+      if (isComplete(reply)) return toTransactionResult(reply);
     }
-    const createsStore = [...request.success, ...request.failure].some((op) => op.requestPut);
-    const reply = unfence(
-      await this.#writer.write(command, "result", limits, { createsStore }),
-      request,
-      lock,
-    );
-    return reply === null ? resultWithoutStore(request) : toTransactionResult(reply);
+    const reply = await this.#writer.write(command, "result", limits);
+    return toTransactionResult(unfence(reply, request, lock));
   }
 
   watch(keys: KvSelector, options: KvWatchOptions = {}): AsyncGenerator<KvEvent, void> {
@@ -329,17 +305,17 @@ export class StoreClient implements KvClient {
     const { signal } = options;
     try {
       // The read is linearizable, so that a lagging service reports no change from the past.
-      const { storeId, reply: current } = await this.#readPage(REVISION_QUERY, limits);
-      let position = { storeId, from: options.from ?? current.revision + 1, skip: 0 };
+      const current = await this.#readPage(REVISION_QUERY, limits);
+      let position = { from: options.from ?? current.revision + 1, skip: 0 };
       options.onStart?.(position.from);
       for (;;) {
-        const served = await this.#poll({ type: "watch", ...range, ...position }, options);
-        if (served === null) {
+        const reply = await this.#poll({ type: "watch", ...range, ...position }, options);
+        if (reply.type === "unused") {
           await this.#pause(RETRY_DELAY_MS, signal);
           continue;
         }
-        const { kvs, from, skip } = served.reply;
-        position = { storeId: served.storeId, from, skip };
+        const { kvs, from, skip } = reply;
+        position = { from, skip };
         for (const kv of kvs) if (signal?.aborted !== true) yield toEvent(kv);
       }
     } catch (error) {
@@ -352,7 +328,7 @@ export class StoreClient implements KvClient {
     const limits = this.#begin(options, LEASE_RULES);
     const noGrace = options.gracePeriod === false;
     const command = toCommand({ type: "grant", id: 0n, ttl: Math.ceil(ttlMs / 1_000), noGrace });
-    return toLease(await this.#writer.write(command, "lease", limits, CREATING));
+    return toLease(await this.#writer.write(command, "lease", limits));
   }
 
   async renewLease(id: string, options: KvCallOptions = {}): Promise<KvLease> {
@@ -394,8 +370,7 @@ export class StoreClient implements KvClient {
 
   async revokeLease(id: string, options: KvCallOptions = {}): Promise<KvWriteResult> {
     const command = toCommand({ type: "revoke", id: toLeaseId(id) });
-    const reply = await this.#writer.write(command, "result", this.#begin(options), NOT_CREATING);
-    if (reply === null) throw leaseNotFoundError();
+    const reply = await this.#writer.write(command, "result", this.#begin(options));
     return { revision: reply.revision };
   }
 
@@ -405,33 +380,32 @@ export class StoreClient implements KvClient {
     return { ...toLease(reply), remainingMs: reply.remainingMs };
   }
 
-  /** Reads or renews a lease in the leader's service. Returns null if the cluster has no store. */
+  /** Reads or renews a lease in the leader's service. Returns null if the store is unused. */
   async #queryLease(type: "lease" | "renew", id: bigint, limits: CallLimits) {
-    const query = { type, storeId: ANY_STORE, id, isForwarded: false, owner: "" };
-    return (await this.#leaseQueries.send(query, "lease", limits))?.reply ?? null;
+    const query = { type, id, isForwarded: false, owner: "" };
+    const reply = await this.#leaseQueries.send(query, "lease", limits);
+    return reply.type === "unused" ? null : reply;
   }
 
   async compact(revision: number, options: KvCallOptions = {}): Promise<void> {
     checkArgument("revision", revision, REVISION);
     const command = toCommand({ type: "compact", revision });
-    const reply = await this.#writer.write(command, "result", this.#begin(options), NOT_CREATING);
-    if (reply === null && revision > EMPTY_REVISION) throw futureRevisionError(EMPTY_REVISION);
+    await this.#writer.write(command, "result", this.#begin(options));
   }
 
   async defragment(options: KvCallOptions = {}): Promise<boolean> {
     const limits = this.#begin(options, CALL_RULES, DEFRAGMENT_TIMEOUT_MS);
     // The read quickly finds a service that works, and the next query goes to the same one.
-    const { storeId } = await this.#readPage(REVISION_QUERY, limits);
-    if (storeId === ANY_STORE) return false;
-    await this.#reads.send({ type: "snapshot", storeId }, "result", limits, SNAPSHOT_WAIT_MS);
+    if ((await this.#reads.send(REVISION_QUERY, "range", limits)).type === "unused") return false;
+    await this.#reads.send({ type: "snapshot" }, "result", limits, SNAPSHOT_WAIT_MS);
     return true;
   }
 
   async quota(options: KvCallOptions = {}): Promise<KvQuota> {
-    const served = await this.#reads.send(QUOTA_QUERY, "quota", this.#begin(options));
-    if (served === null)
+    const reply = await this.#reads.send(QUOTA_QUERY, "quota", this.#begin(options));
+    if (reply.type === "unused")
       return { quotaBytes: SIZE_LIMITS.defaultQuotaBytes, dataBytes: 0, historyBytes: 0 };
-    const { quotaBytes, dataBytes, historyBytes } = served.reply;
+    const { quotaBytes, dataBytes, historyBytes } = reply;
     return { quotaBytes, dataBytes, historyBytes };
   }
 
@@ -439,10 +413,23 @@ export class StoreClient implements KvClient {
     checkArgument("quotaBytes", quotaBytes, integerBetween(MIN_QUOTA_BYTES, MAX_QUOTA_BYTES));
     const command = toCommand({ type: "setQuota", quotaBytes });
     try {
-      await this.#writer.write(command, "result", this.#begin(options), CREATING);
+      await this.#writer.write(command, "result", this.#begin(options));
     } catch (error) {
       throw isRaftError(error, "STORE_FULL") ? quotaTooSmallError(quotaBytes) : error;
     }
+  }
+
+  async clear(options: KvCallOptions = {}): Promise<number | null> {
+    const limits = this.#begin(options);
+    const { signal } = limits;
+    const before = await this.#rpc.request({ type: "storeState" }, "leader", limits, { signal });
+    if (!isStoreUsed(before.store)) return null;
+    const readLimits = this.#begin({ timeoutMs: CLEAR_READ_MS, signal });
+    const page = await this.#readPage(REVISION_QUERY, readLimits).catch(ignoreRaftError);
+    const known = { knownIndex: before.index, knownRevision: page?.revision ?? 0 };
+    const request = { type: "clearStore", ...known } as const;
+    const { store } = await this.#rpc.request(request, "leader", this.#begin(options), { signal });
+    return store.clear!.revision;
   }
 
   async importStep(
@@ -451,7 +438,7 @@ export class StoreClient implements KvClient {
   ): Promise<StoreReply<"result">> {
     // A chunk with the largest value exceeds the limit of a request, but not that of an entry.
     const command = encodeCommand({ type: "import", request });
-    return (await this.#writer.write(command, "result", this.#begin(options), CREATING))!;
+    return this.#writer.write(command, "result", this.#begin(options));
   }
 
   /** Checks the options of a call, and starts its timeout. */
@@ -462,22 +449,19 @@ export class StoreClient implements KvClient {
     return { startedMs, deadlineMs: startedMs + timeoutMs, signal };
   }
 
-  /** Reads one page. A missing store reads as an empty one with the ID `ANY_STORE`. */
-  async #readPage(query: StoreQuery<"range">, limits: CallLimits): Promise<Served<"range">> {
-    const served = await this.#reads.send(query, "range", limits);
-    if (served !== null) return served;
-    if (query.revision > EMPTY_REVISION) throw futureRevisionError(EMPTY_REVISION);
-    return {
-      storeId: ANY_STORE,
-      reply: { type: "range", revision: EMPTY_REVISION, count: 0, kvs: [] },
-    };
+  /** Reads one page. */
+  async #readPage(query: StoreQuery<"range">, limits: CallLimits): Promise<StoreReply<"range">> {
+    const reply = await this.#reads.send(query, "range", limits);
+    if (reply.type === "range") return reply;
+    if (query.revision > reply.revision) throw futureRevisionError(reply.revision);
+    return { type: "range", revision: reply.revision, count: 0, kvs: [] };
   }
 
-  /** Repeats one poll of a watch until a node serves it. Returns null if there is no store yet. */
+  /** Repeats one poll of a watch until a node serves it. */
   async #poll(
     query: StoreQuery<"watch">,
     options: KvWatchOptions,
-  ): Promise<Served<"events"> | null> {
+  ): Promise<StoreReply<"events" | "unused">> {
     const { signal, onUnavailable } = options;
     const timeoutMs = Math.max(MIN_POLL_TIMEOUT_MS, options.timeoutMs ?? this.#timeoutMs);
     for (let hasFailed = false; ; hasFailed = true) {
@@ -506,10 +490,10 @@ export class StoreClient implements KvClient {
   }
 }
 
-/** Throws `CONDITION_FAILED` unless a conditional write has succeeded. Null stands for no store. */
-function checkSucceeded(reply: StoreReply<"result"> | null): void {
-  if (reply?.succeeded === true) return;
-  const current = reply?.kvs[0];
+/** Throws `CONDITION_FAILED` unless a conditional write has succeeded. */
+function checkSucceeded(reply: StoreReply<"result">): void {
+  if (reply.succeeded) return;
+  const current = reply.kvs[0];
   throw conditionFailedError(current === undefined ? null : toEntry(current));
 }
 

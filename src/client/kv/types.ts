@@ -219,8 +219,8 @@ export interface KvWatchOptions {
 }
 
 /**
- * The cluster's key-value store. It has the same keys as `raft kv` and the etcd API. The first put
- * or lease creates the store, and until then it reads as empty at revision 1.
+ * The cluster's key-value store. It has the same keys as `raft kv` and the etcd API. The first
+ * write starts the store service on every node. Until then, the store reads as empty.
  *
  * Every call is linearizable, and concurrent calls share requests. The client retries after packet
  * loss or a failover, and a write is still applied only once.
@@ -232,8 +232,8 @@ export interface KvWatchOptions {
  * A write that fails with `OUTCOME_UNKNOWN` is applied at most once, possibly after later writes.
  * After any other error it has had no effect.
  *
- * In addition to the errors of `RaftClient`, any call can fail with `STORE_UNAVAILABLE`,
- * `STORE_REPLACED` or `TOO_LARGE`.
+ * In addition to the errors of `RaftClient`, any call can fail with `STORE_UNAVAILABLE` or
+ * `TOO_LARGE`.
  *
  * @example
  * await client.kv.put("color", "blue");
@@ -273,7 +273,7 @@ export interface KvClient {
   listPage(
     prefix: KvData,
     options: KvListOptions & { readonly from?: Uint8Array },
-  ): Promise<KvList & { readonly storeId: number }>;
+  ): Promise<KvList>;
 
   /**
    * Writes one key. The key and the value together must be smaller than 1.5 MiB.
@@ -318,7 +318,7 @@ export interface KvClient {
    * when the iteration does. It then waits through outages, and resumes on any node.
    *
    * @throws {RaftError} As `get` does if the watch cannot start. Later only if it cannot continue
-   *   without missing a change: `COMPACTED`, `STORE_REPLACED`, `CLUSTER_REPLACED` or `CLOSED`.
+   *   without missing a change: `COMPACTED`, `CLUSTER_REPLACED` or `CLOSED`.
    *   `INVALID_ARGUMENT` is thrown by the call itself, before the iteration.
    *
    * @example
@@ -403,7 +403,7 @@ export interface KvClient {
    * Writes a snapshot of the store now, so that the log before it can be trimmed. The store also
    * does this by itself. The default timeout is one minute, and a retry is always safe.
    *
-   * @returns False if the cluster has no store.
+   * @returns False if the store has never been used.
    * @throws {RaftError} `DISK_FULL`, or `PERMISSION_DENIED` with a client key.
    *
    * @example
@@ -412,7 +412,7 @@ export interface KvClient {
   defragment(options?: KvCallOptions): Promise<boolean>;
 
   /**
-   * Returns the quota and the size of the store, or the default quota if there is no store yet.
+   * Returns the quota and the size of the store.
    *
    * @example
    * const { dataBytes, quotaBytes } = await client.kv.quota();
@@ -421,7 +421,7 @@ export interface KvClient {
   quota(options?: KvCallOptions): Promise<KvQuota>;
 
   /**
-   * Changes the quota on all nodes, and creates the store if necessary. Every node holds the whole
+   * Changes the quota on all nodes. Every node holds the whole
    * store in memory; `raft help etcd the-quota` says how much memory a quota needs.
    *
    * @param quotaBytes - From 8 MB to 2 GiB.
@@ -434,7 +434,16 @@ export interface KvClient {
   setQuota(quotaBytes: number, options?: KvCallOptions): Promise<void>;
 
   /**
-   * Applies one step of `raft kv import`, and creates the store if necessary.
+   * Deletes all keys, leases and history for `raft kv clear`, even if no node can load the store.
+   *
+   * @returns The revision of the empty store, or null if the store has never been used.
+   * @throws {RaftError} `PERMISSION_DENIED` without the cluster key, or `OUTCOME_UNKNOWN`.
+   * @internal
+   */
+  clear(options?: KvCallOptions): Promise<number | null>;
+
+  /**
+   * Applies one step of `raft kv import`.
    *
    * @throws {RaftError} `PERMISSION_DENIED` without the cluster key.
    * @internal

@@ -39,7 +39,7 @@ export interface StoreLoadingDiagnostic {
   readonly peer: PeerName;
 }
 
-/** Reports that the key-value store exists, but that no reachable member has loaded it. */
+/** Reports that the key-value store is in use, but that no reachable member has loaded it. */
 export interface StoreUnavailableDiagnostic {
   readonly type: "store unavailable";
   readonly cause: "loading" | "down";

@@ -1,7 +1,6 @@
 /** Diagnostics for corrupt data, full disks and the trimming of the log. */
 
 import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
-import { formatStateMachine } from "../../protocol/state-machines.ts";
 import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
 import {
   advice,
@@ -15,12 +14,12 @@ import {
 import type { MessageTable } from "../message-context.ts";
 import { rebuildAdvice, retentionAdvice, trimCorruptionAdvice } from "../remedies.ts";
 import {
-  deleteStateMachineAdvice,
+  clearStoreAdvice,
   diskFullAdvice,
   type DiskFullDiagnostic,
   formatDiskFull,
-  formatRetainer,
-  type RetainingStateMachine,
+  formatStoreRetention,
+  type StoreRetention,
   formatTrimmedRead,
   trimmedReadAdvice,
 } from "../request-failures.ts";
@@ -53,10 +52,10 @@ export interface RetentionDelayedDiagnostic {
   readonly policy: RetentionPolicy;
 }
 
-/** Reports a state machine that keeps the log above its limits because it gets no new snapshot. */
+/** Reports a store that keeps the log above its limits because it gets no new snapshot. */
 export interface RetentionBlockedDiagnostic {
   readonly type: "retention blocked";
-  readonly stateMachine: RetainingStateMachine;
+  readonly store: StoreRetention;
 }
 
 /** Reports the corrupt or unreadable entries that the local node has found since it started. */
@@ -144,11 +143,11 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     );
   },
 
-  "retention blocked": ({ stateMachine }, { suggestions }) =>
+  "retention blocked": ({ store }, { suggestions }) =>
     lines(
-      `${formatStateMachine(stateMachine.name)} keeps the log from being trimmed to its limits`,
-      formatRetainer(stateMachine),
-      deleteStateMachineAdvice(stateMachine, suggestions),
+      `the key-value store keeps the log from being trimmed to its limits`,
+      formatStoreRetention(store),
+      clearStoreAdvice(store, suggestions),
     ),
 
   "corrupt entries": ({ repaired, remaining, intactFrom }, { suggestions, machine }) => {

@@ -105,7 +105,7 @@ export const SUCCESSOR_MESSAGES: MessageTable<SuccessorDiagnostic> = {
         ...stopCommands(location),
         `${logCommand} --json > ${oldId}-${id}.jsonl`,
       ),
-      "That file omits state machines and the key-value store. To keep them, add --save-old DIR to the wipe command below.",
+      "That file omits the key-value store. To keep it, add --save-old DIR to the wipe command below.",
       entries !== 0 &&
         advice(
           `To read the entries that cluster ${newId} ${entries === null ? "may lack" : "lacks"}:`,

@@ -22,12 +22,12 @@ interface PendingQuery {
 /** The queries that wait for the leader. The leader's own service takes the same path. */
 export class LeaderQueries {
   readonly #clock: Clock;
-  readonly #replica: Pick<StoreReplica, "id" | "node" | "askLeader">;
+  readonly #replica: Pick<StoreReplica, "node" | "askLeader">;
   readonly #timer: CallTimer;
   readonly #pending = new Set<PendingQuery>();
   #nextBatch: PendingQuery[] = [];
 
-  constructor(clock: Clock, replica: Pick<StoreReplica, "id" | "node" | "askLeader">) {
+  constructor(clock: Clock, replica: Pick<StoreReplica, "node" | "askLeader">) {
     this.#clock = clock;
     this.#replica = replica;
     this.#timer = new CallTimer(clock, (nowMs) => this.#expire(nowMs));
@@ -47,7 +47,7 @@ export class LeaderQueries {
     timeoutMs: number,
   ): Promise<StoreReply<"lease">> {
     return new Promise((resolve, reject) => {
-      const query = { type, id, storeId: this.#replica.id, isForwarded: true, owner };
+      const query = { type, id, isForwarded: true, owner };
       const call = { query, deadlineMs: this.#clock.monotonicMs() + timeoutMs, resolve, reject };
       this.#pending.add(call);
       this.#timer.fireBy(call.deadlineMs);
@@ -85,9 +85,8 @@ export class LeaderQueries {
           this.#pending.delete(call)
         )
           call.reject(etcdError(reply.name));
-        // The only other error says that the store has been replaced.
-        else if (reply?.type === "error")
-          this.#fail(call, reply.name === "renewalDiskFull" ? "disk full" : "stopped");
+        // The only other error is "renewalDiskFull".
+        else if (reply?.type === "error") this.#fail(call, "disk full");
       }
     } catch (error) {
       if (!(error instanceof ReplicaError)) throw error;

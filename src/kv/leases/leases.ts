@@ -44,8 +44,8 @@ export class StoreLeases {
   #isClosed = false;
 
   /**
-   * @param replica - A replica that is loaded, and whose store has the cluster's ID.
-   * @param firstTerm - The term in which this replica has given a new store its first ID, or null.
+   * @param replica - A replica that is loaded.
+   * @param firstTerm - The term of the store's first command if this is the node's first replica.
    *   No lessor has existed before that, so a lessor of this term inherits no lease.
    */
   constructor(clock: Clock, replica: StoreReplica, firstTerm: Term | null) {

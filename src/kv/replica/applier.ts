@@ -8,13 +8,13 @@
  *     load the snapshot's chunks,            finish the store, apply the
  *     and set commands aside                 commands set aside, and continue
  *
- * E is the index of the snapshot record. protocol/state-machines.ts explains S and E.
+ * E is the index of the snapshot record. protocol/store-log.ts explains S and E.
  */
 
 import { assert, InvariantError } from "../../base/assert.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
-import { readControlCommand } from "../../protocol/control-command.ts";
+import { NO_COMMAND, readControlCommand } from "../../protocol/control-command.ts";
 import { decodeCommand } from "../../protocol/kv/commands.ts";
 import type { SizeLimits } from "../../protocol/kv/limits.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
@@ -24,16 +24,17 @@ import {
   RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
+  type RecordKind,
 } from "../../protocol/record.ts";
 import {
-  applyStateMachineChange,
-  byteArrayStart,
+  applyStoreRecord,
+  decodeChunk,
   lastIncludedIndexOf,
   loadedIndexOf,
-  PREFIX_BYTES,
-  readPrefix,
-  type StateMachineRow,
-} from "../../protocol/state-machines.ts";
+  startRevisionOf,
+  type StoreState,
+} from "../../protocol/store-log.ts";
+import { successorRevision } from "../../protocol/successor.ts";
 import { DEFAULT_LAYOUT } from "../store/layout.ts";
 import { StoreLoader } from "../store/snapshot.ts";
 import { type AppliedResult, Store, type StoreChange } from "../store/store.ts";
@@ -66,8 +67,8 @@ interface Loading {
 
 /** Holds the store of one service, and advances it record by record. */
 export class StoreApplier {
-  /** The store's row in the table of state machines, with the latest snapshot that it has seen. */
-  row: StateMachineRow;
+  /** Where in the log the store begins, with the latest snapshot that the applier has seen. */
+  start: StoreState;
   /** The index of the last entry that has been applied, or that the node has left out. */
   appliedIndex: LogIndex;
   /** The term of that entry, or 0 before the first. */
@@ -81,15 +82,17 @@ export class StoreApplier {
   /** The index of the last command that has been applied. It can be below `appliedIndex`. */
   #lastCommandIndex: LogIndex = 0;
 
-  constructor(row: StateMachineRow, limits: SizeLimits, listener: ApplyListener) {
-    this.row = row;
-    this.appliedIndex = lastIncludedIndexOf(row);
+  constructor(start: StoreState, limits: SizeLimits, listener: ApplyListener) {
+    this.start = start;
+    this.appliedIndex = lastIncludedIndexOf(start);
     this.#listener = listener;
-    const progress = { nextChunk: 0, bytes: 0, earlyChunks: new Map(), deferred: [] };
-    this.#state =
-      row.snapshot === null
-        ? new Store(limits, DEFAULT_LAYOUT)
-        : { loader: new StoreLoader(limits, DEFAULT_LAYOUT), ...progress };
+    if (start.snapshot === null) {
+      this.#state = new Store(limits, DEFAULT_LAYOUT);
+      this.#state.startAt(startRevisionOf(start), start.clear?.timeMs ?? null);
+    } else {
+      const progress = { nextChunk: 0, bytes: 0, earlyChunks: new Map(), deferred: [] };
+      this.#state = { loader: new StoreLoader(limits, DEFAULT_LAYOUT), ...progress };
+    }
   }
 
   /** The store after `appliedIndex`. It is available once that index has reached E. */
@@ -114,7 +117,7 @@ export class StoreApplier {
         offset += header.bytes;
       }
     }
-    if (!(this.#state instanceof Store) && lastIndex >= loadedIndexOf(this.row))
+    if (!(this.#state instanceof Store) && lastIndex >= loadedIndexOf(this.start))
       throw this.#snapshotError("the log lacks that record");
     this.appliedIndex = lastIndex;
     this.appliedTerm = Math.max(this.appliedTerm, lastTerm);
@@ -123,33 +126,44 @@ export class StoreApplier {
   #handleRecord(header: RecordHeader, record: Uint8Array): void {
     const state = this.#state;
     if (state instanceof Store) {
-      if (header.kind === RECORD_KIND.command) this.#applyCommands(state, header, record);
+      if (isInputKind(header.kind)) this.#applyRecord(state, header, record);
       else if (header.kind === RECORD_KIND.snapshot) this.#handleSnapshotRecord(header, record);
-    } else if (header.kind === RECORD_KIND.command)
+    } else if (isInputKind(header.kind))
       state.deferred.push({ header, record: new Uint8Array(record) });
     else if (header.kind === RECORD_KIND.chunk) this.#loadChunks(state, record);
-    else if (header.firstIndex === loadedIndexOf(this.row)) this.#finishLoading(state);
+    else if (header.firstIndex === loadedIndexOf(this.start)) this.#finishLoading(state);
+  }
+
+  #applyRecord(store: Store, header: RecordHeader, record: Uint8Array): void {
+    if (header.kind === RECORD_KIND.command) return this.#applyCommands(store, header, record);
+    const { firstIndex: index, timeMs } = header;
+    const { onRecord, onApplied, onCompacting } = this.#listener;
+    onRecord(header, record);
+    const command = readControlCommand(header.kind, record, 0);
+    assert(typeof command !== "string", "the log has a successor record that cannot be decoded");
+    const input = { type: "restore", revision: successorRevision(command.jump!) } as const;
+    const { change, result } = store.apply(input, { index, timeMs }, onCompacting);
+    onApplied(change, index, result);
   }
 
   #applyCommands(store: Store, header: RecordHeader, record: Uint8Array): void {
+    this.start = applyStoreRecord(this.start, header, NO_COMMAND);
     const { firstIndex, timeMs } = header;
     const { onRecord, onApplied, onCompacting } = this.#listener;
     const onResult = onRecord(header, record);
     // A snapshot may end inside a record.
-    const firstNew = lastIncludedIndexOf(this.row) + 1;
+    const firstNew = lastIncludedIndexOf(this.start) + 1;
     let next = firstIndex;
     this.appliedTerm = Math.max(this.appliedTerm, header.term);
     this.commandBytes += header.bytes;
     forEachPayload(record, 0, (from, to) => {
       const index = next++;
-      if (index < firstNew || readPrefix(record, from, to)?.id !== this.row.id) return;
+      if (index < firstNew) return;
       assert(index > this.#lastCommandIndex, "a command was applied twice, or out of order");
       this.#lastCommandIndex = index;
       let applied: ReturnType<Store["apply"]>;
       try {
-        const start = byteArrayStart(record, from + PREFIX_BYTES, to);
-        if (start === null) throw new TypeError("it is not a byte array");
-        const command = decodeCommand(record.subarray(start, to));
+        const command = decodeCommand(record.subarray(from, to));
         applied = store.apply(command, { index, timeMs }, onCompacting);
       } catch (error) {
         // Any other error may be the fault of the command's bytes.
@@ -164,15 +178,13 @@ export class StoreApplier {
     });
   }
 
-  /** Updates `row` by the same rules by which the nodes update their tables. */
-  #handleSnapshotRecord({ firstIndex, timeMs }: RecordHeader, record: Uint8Array): void {
+  /** Updates `start` by the same rules by which the nodes update their states. */
+  #handleSnapshotRecord(header: RecordHeader, record: Uint8Array): void {
     const command = readControlCommand(RECORD_KIND.snapshot, record, 0);
-    const change = typeof command === "string" ? undefined : command.stateMachineChange;
-    if (change === undefined) return;
-    const table = { rows: [this.row], lastDeleteIndex: 0 };
-    const [row] = applyStateMachineChange(table, change, firstIndex, timeMs).rows;
-    if (row === this.row) return;
-    this.row = row!;
+    if (typeof command === "string") return;
+    const start = applyStoreRecord(this.start, header, command);
+    if (start === this.start) return;
+    this.start = start;
     this.commandBytes = 0;
     this.otherBytes = 0;
   }
@@ -181,10 +193,10 @@ export class StoreApplier {
   #loadChunks(loading: Loading, record: Uint8Array): void {
     const { loader, earlyChunks } = loading;
     forEachPayload(record, 0, (from, to) => {
-      const prefix = readPrefix(record, from, to);
-      if (prefix?.id !== this.row.id || prefix.senderId !== this.row.snapshot!.attemptId) return;
-      const { counter } = prefix;
-      let chunk: Uint8Array | undefined = record.subarray(from + PREFIX_BYTES, to);
+      const decoded = decodeChunk(record.subarray(from, to));
+      if (decoded?.attemptId !== this.start.snapshot!.attemptId) return;
+      const { counter } = decoded;
+      let chunk: Uint8Array | undefined = decoded.content;
       if (counter > loading.nextChunk) earlyChunks.set(counter, new Uint8Array(chunk));
       if (counter !== loading.nextChunk) return;
       for (; chunk !== undefined; chunk = earlyChunks.get(loading.nextChunk)) {
@@ -200,7 +212,7 @@ export class StoreApplier {
   }
 
   #finishLoading({ loader, bytes, deferred }: Loading): void {
-    const expectedBytes = this.row.snapshot!.bytes;
+    const expectedBytes = this.start.snapshot!.bytes;
     if (bytes !== expectedBytes)
       throw this.#snapshotError(`the log has ${bytes} of the snapshot's ${expectedBytes} bytes`);
     try {
@@ -211,13 +223,18 @@ export class StoreApplier {
     // Release each record once it is applied, because together they can be as large as the store.
     deferred.reverse();
     for (let next = deferred.pop(); next !== undefined; next = deferred.pop())
-      this.#applyCommands(this.#state, next.header, next.record);
+      this.#applyRecord(this.#state, next.header, next.record);
     this.commandBytes = 0;
     this.otherBytes = 0;
   }
 
   #snapshotError(reason: string): UnusableEntryError {
-    const index = loadedIndexOf(this.row);
+    const index = loadedIndexOf(this.start);
     return new UnusableEntryError("load the snapshot", index, index, reason);
   }
+}
+
+/** Reports whether a kind of record changes the store. A successor record skips revisions. */
+function isInputKind(kind: RecordKind): boolean {
+  return kind === RECORD_KIND.command || kind === RECORD_KIND.successor;
 }

@@ -8,12 +8,11 @@
 
 import { assert } from "../../base/assert.ts";
 import { MAX_BATCH_BYTES } from "../../base/limits.ts";
-import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
+import type { MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
 import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
 import { PAYLOADS_OFFSET, type RecordHeader } from "../../protocol/record.ts";
 import type { Rejection, Response } from "../../protocol/responses.ts";
-import { encodeStorePayload } from "../../protocol/state-machines.ts";
 import type { AppliedResult } from "../store/store.ts";
 import type { ResultHandler } from "./applier.ts";
 import { codeOf, ReplicaError, type ReplicaErrorCode } from "./errors.ts";
@@ -48,7 +47,6 @@ interface Batch {
 
 /** The pending proposals of one replica. */
 export class StoreProposals {
-  readonly #storeId: LogIndex;
   readonly #link: NodeLink;
   readonly #sessions: SessionPool;
   readonly #timer: CallTimer;
@@ -65,8 +63,7 @@ export class StoreProposals {
   #retries = 0;
   #rejection: Rejection | null = null;
 
-  constructor(storeId: LogIndex, link: NodeLink, sessions: SessionPool) {
-    this.#storeId = storeId;
+  constructor(link: NodeLink, sessions: SessionPool) {
     this.#link = link;
     this.#sessions = sessions;
     this.#timer = new CallTimer(link.clock, (nowMs) => this.#expire(nowMs));
@@ -126,7 +123,7 @@ export class StoreProposals {
   #createProposal(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): Proposal {
     const deadlineMs = this.#link.clock.monotonicMs() + timeoutMs;
     this.#timer.fireBy(deadlineMs);
-    return { payload: encodeStorePayload(this.#storeId, command), deadlineMs, handlers };
+    return { payload: command, deadlineMs, handlers };
   }
 
   #flush(): void {
@@ -141,7 +138,7 @@ export class StoreProposals {
   /** Sends the commands that may use the headroom, which a put in their batch would prevent. */
   #sendShrinking(): void {
     if (this.#inFlight >= MAX_BATCHES_IN_FLIGHT) return;
-    const all = this.#queue.filter(({ payload }) => isShrinkingPayload(this.#storeId, payload));
+    const all = this.#queue.filter(({ payload }) => isShrinkingPayload(payload));
     if (all.length === 0) return;
     const batch = new Set(all.slice(0, batchLength(all)));
     this.#queue = this.#queue.filter((proposal) => !batch.has(proposal));

@@ -16,7 +16,7 @@ import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import type { StoreQuery, StoreReply } from "../../protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../protocol/kv/query-codec.ts";
 import type { SnapshotLimits } from "../../protocol/snapshots.ts";
-import type { StateMachineRow } from "../../protocol/state-machines.ts";
+import { type StoreState } from "../../protocol/store-log.ts";
 import type { AppliedResult, Store } from "../store/store.ts";
 import { type ApplyListener, StoreApplier } from "./applier.ts";
 import { ignoreReplicaError, ReplicaError } from "./errors.ts";
@@ -48,8 +48,6 @@ interface PendingRead {
  * waits for the cluster fails with a `ReplicaError`.
  */
 export class StoreReplica {
-  /** The ID of the store. If the store is deleted and created again, it gets a new ID. */
-  readonly id: LogIndex;
   readonly #link: NodeLink;
   readonly #applier: StoreApplier;
   readonly #proposals: StoreProposals;
@@ -63,17 +61,16 @@ export class StoreReplica {
   #isStopped = false;
 
   /** Creates a replica that has not applied anything yet. */
-  constructor(row: StateMachineRow, options: StoreReplicaOptions) {
+  constructor(start: StoreState, options: StoreReplicaOptions) {
     const { link, entropy, onApplied, onCompacting } = options;
-    this.id = row.id;
     this.#link = link;
     this.#lastContactMs = link.clock.monotonicMs();
     this.#readTimer = new CallTimer(link.clock, (nowMs) => this.#expireReads(nowMs));
     const sessions = new SessionPool(entropy, () => this.appliedIndex);
-    const proposals = new StoreProposals(row.id, link, sessions);
+    const proposals = new StoreProposals(link, sessions);
     const onRecord = proposals.handleRecord.bind(proposals);
     this.#proposals = proposals;
-    this.#applier = new StoreApplier(row, options.limits, { onRecord, onApplied, onCompacting });
+    this.#applier = new StoreApplier(start, options.limits, { onRecord, onApplied, onCompacting });
     this.#snapshots = new StoreSnapshots({
       applier: this.#applier,
       link,
@@ -197,10 +194,8 @@ export class StoreReplica {
     const body = encodeQueries(queries);
     const request = { type: "store", waitMs: 0, body, consistency: "leader" } as const;
     const response = await this.#link.call(request, { deadlineMs, term: null });
-    const batch = response.type === "store" && response.body && decodeReplies(response.body);
-    // The leader has no store, so the node is about to stop this replica.
-    if (!batch || typeof batch === "string") throw new ReplicaError("stopped");
-    return batch.replies;
+    const replies = response.type === "store" ? decodeReplies(response.body) : [];
+    return typeof replies === "string" ? [] : replies;
   }
 
   /** See {@link StoreSnapshots.write}. */

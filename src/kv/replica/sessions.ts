@@ -13,7 +13,7 @@ import type { Request } from "../../protocol/requests.ts";
 import type { Rejection } from "../../protocol/responses.ts";
 
 /** A request that appends one record of the store. */
-export type SessionAppend = Extract<Request, { type: "stateMachineAppend" }>;
+export type SessionAppend = Extract<Request, { type: "serviceAppend" }>;
 
 type Session = Pick<SessionAppend, "clientId" | "firstSequence" | "sessionStartIndex">;
 
@@ -34,7 +34,7 @@ export class SessionPool {
   createRequest(kind: SessionAppend["kind"], entries: readonly Uint8Array[]): SessionAppend {
     const session = this.#idle.pop();
     return {
-      type: "stateMachineAppend",
+      type: "serviceAppend",
       clientId: session?.clientId ?? randomId(this.#entropy),
       firstSequence: session?.firstSequence ?? 1,
       count: entries.length,

@@ -1,6 +1,6 @@
 /**
  * Decides when a service writes a snapshot, and appends it to the log (thesis §5.4.1).
- * README.md explains the records and their rules.
+ * protocol/store-log.ts defines the records, and README.md states the rules.
  *
  * Only the leader's service begins a snapshot by itself, so that each is written once. An attempt
  * continues if that node loses its leadership, and the next leader's service waits while it sees
@@ -21,11 +21,11 @@ import {
   type SnapshotLimits,
 } from "../../protocol/snapshots.ts";
 import {
-  encodePrefixed,
-  encodeStorePayload,
+  encodeChunk,
+  isStoreUsed,
   lastIncludedIndexOf,
-  stateMachineChange,
-} from "../../protocol/state-machines.ts";
+  snapshotPayload,
+} from "../../protocol/store-log.ts";
 import { encodeSnapshot } from "../store/snapshot.ts";
 import type { StoreApplier } from "./applier.ts";
 import { codeOf, ReplicaError } from "./errors.ts";
@@ -72,7 +72,7 @@ export class StoreSnapshots {
 
   /** Notes that some service is writing a snapshot. Call it before applying the same records. */
   handleChunk(): void {
-    this.#lastActivityIndex = lastIncludedIndexOf(this.#deps.applier.row);
+    this.#lastActivityIndex = lastIncludedIndexOf(this.#deps.applier.start);
     this.#lastActivityMs = this.#deps.link.clock.monotonicMs();
   }
 
@@ -84,7 +84,7 @@ export class StoreSnapshots {
     // Fast writes fill a small disk in less than the quiet time, so a needed snapshot waits only
     // for an attempt that has failed or may still be running.
     const isUrgent =
-      link.node.isSnapshotNeeded && lastIncludedIndexOf(applier.row) > this.#lastActivityIndex;
+      link.node.isSnapshotNeeded && lastIncludedIndexOf(applier.start) > this.#lastActivityIndex;
     if (!isUrgent && link.clock.monotonicMs() - this.#lastActivityMs < limits.quietMs) return;
     this.write().catch((error: unknown) => {
       if (!(error instanceof ReplicaError)) throw error;
@@ -103,7 +103,7 @@ export class StoreSnapshots {
     if (this.#nextWrite !== null) return this.#nextWrite;
     const write = Promise.resolve(this.#lastWrite).then(() => {
       this.#nextWrite = null;
-      this.#lastActivityIndex = lastIncludedIndexOf(this.#deps.applier.row);
+      this.#lastActivityIndex = lastIncludedIndexOf(this.#deps.applier.start);
       return this.#write();
     });
     const ended: Promise<void> = Promise.allSettled([write]).then(() => {
@@ -115,8 +115,8 @@ export class StoreSnapshots {
   }
 
   #hasOutgrownSnapshot(): boolean {
-    const { row, store, commandBytes, otherBytes } = this.#deps.applier;
-    const snapshotBytes = row.snapshot?.bytes ?? 0;
+    const { start, store, commandBytes, otherBytes } = this.#deps.applier;
+    const snapshotBytes = start.snapshot?.bytes ?? 0;
     // The node skips the other records quickly, so they do not count toward the time of a start.
     return hasOutgrownSnapshot(this.#deps.limits, {
       snapshotBytes,
@@ -152,13 +152,13 @@ export class StoreSnapshots {
     await catchUp(REQUEST_TIMEOUT_MS);
     // A replica that has stopped may have a half-updated store.
     throwIfStopped();
-    const { row, store } = applier;
+    const { store } = applier;
     const excessBytes = this.#excessHistoryBytes();
     if (excessBytes === 0) return;
     this.#throwIfTooLarge(store.totalBytes - excessBytes);
     const revision = store.revisionThatFrees(excessBytes);
     const command = encodeCommand({ type: "compact", revision });
-    await this.#append("command", encodeStorePayload(row.id, command));
+    await this.#append("command", command);
     await catchUp(REQUEST_TIMEOUT_MS);
   }
 
@@ -170,23 +170,23 @@ export class StoreSnapshots {
     const { applier, entropy, limits, catchUp, throwIfStopped } = this.#deps;
     await this.#prepare();
     throwIfStopped();
-    const { row, appliedIndex: lastIncludedIndex, store } = applier;
-    if (lastIncludedIndex <= lastIncludedIndexOf(row)) return;
+    const { start, appliedIndex: lastIncludedIndex, store } = applier;
+    if (!isStoreUsed(start) || lastIncludedIndex <= lastIncludedIndexOf(start)) return;
     this.#throwIfTooLarge(store.totalBytes);
-    const { id, version } = row;
+    const { revision } = store;
     const attemptId = randomSenderId(entropy);
     let bytes = 0;
     let counter = 0;
     const unsent: Uint8Array[] = [];
     const sendChunks = () => Promise.all(unsent.splice(0).map((it) => this.#append("chunk", it)));
-    for (const chunk of cutIntoChunks(encodeSnapshot(store.contents()), limits.chunkBytes)) {
-      unsent.push(encodePrefixed({ id, senderId: attemptId, version, counter: counter++ }, chunk));
-      bytes += chunk.length;
+    for (const content of cutIntoChunks(encodeSnapshot(store.contents()), limits.chunkBytes)) {
+      unsent.push(encodeChunk({ attemptId, counter: counter++, content }));
+      bytes += content.length;
       if (unsent.length === CHUNKS_IN_FLIGHT) await sendChunks();
     }
     await sendChunks();
-    const change = { type: "snapshot", id, attemptId, lastIncludedIndex, bytes, version } as const;
-    await this.#append("snapshot", encode(stateMachineChange, change));
+    const declaration = { lastIncludedIndex, attemptId, bytes, revision };
+    await this.#append("snapshot", encode(snapshotPayload, declaration));
     await catchUp(REQUEST_TIMEOUT_MS);
   }
 

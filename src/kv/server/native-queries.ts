@@ -12,7 +12,6 @@ import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type { KeyValue, TxnRequest } from "../../protocol/kv/messages.ts";
 import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import {
-  ANY_STORE,
   BATCH_BYTES,
   isLeaderQuery,
   isLinearizableRead,
@@ -87,19 +86,15 @@ export class NativeQueries {
     if (!isCurrent && queries.some(isLinearizableRead)) return null;
     const record = this.#startTiming(queries);
     try {
-      const own = queries.filter((query) => this.#isForThisStore(query));
-      const evaluate = await this.#prepare(own, leaderTerm);
-      const { budget, replica } = this.#deps;
+      const evaluate = await this.#prepare(queries, leaderTerm);
+      const { budget } = this.#deps;
       // A poll has paid for its page when it read it.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
       if (!isPoll) while (budget.nextTurn !== null) await budget.nextTurn;
-      const storeId = replica.id;
-      const replies = encodeReplies(storeId, queries, (query) => {
+      const replies = encodeReplies(queries, (query) => {
         // The client sends the remaining queries of the batch again.
         if (!isPoll && budget.nextTurn !== null) return null;
-        // If the client knows a newer store, this server has yet to notice the deletion of its own.
-        if (query.storeId > storeId) return null;
-        const reply = this.#isForThisStore(query) ? evaluate(query) : this.#error("storeReplaced");
+        const reply = evaluate(query);
         this.#deps.onProgress?.();
         record(query, failureOf(reply));
         return reply;
@@ -118,11 +113,11 @@ export class NativeQueries {
    * the replica has applied. The client sends a query for each result that the body lacks.
    */
   encodeResults(index: LogIndex, count: number): Uint8Array | null {
-    const { replica, meter, results, budget } = this.#deps;
+    const { meter, results, budget } = this.#deps;
     const record = meter.start("native", METHOD_LABELS.result);
     const onEvaluate = (keys: number): void => budget.spend(keys);
     const indexes = Array.from({ length: count }, (_, offset) => index + offset);
-    const body = encodeReplies(replica.id, indexes, (next) => {
+    const body = encodeReplies(indexes, (next) => {
       const isReady = budget.nextTurn === null && results.largeResult(next) === null;
       // The client's query follows soon. Begin now, because a compaction could precede it.
       if (results.largeResult(next) !== null) void this.#evaluateLargeResult(next);
@@ -149,10 +144,6 @@ export class NativeQueries {
       if (isLeaderQuery(query) && query.isForwarded) return;
       if (query.type !== "result" || query.skip === 0) recorders.get(query.type)?.(failure);
     };
-  }
-
-  #isForThisStore({ storeId }: StoreQuery): boolean {
-    return storeId === ANY_STORE || storeId === this.#deps.replica.id;
   }
 
   /** Does all the waiting for a batch, and returns the function that replies to its queries. */
@@ -284,9 +275,7 @@ export class NativeQueries {
     return result.type === "lease" ? result : { ...result, kvs: pageOf(result.kvs, skip) };
   }
 
-  #error(
-    name: EtcdErrorName | "storeReplaced" | "diskFull" | "renewalDiskFull" | "invalidQuery",
-  ): StoreReply {
+  #error(name: EtcdErrorName | "diskFull" | "renewalDiskFull" | "invalidQuery"): StoreReply {
     const { revision, compactRevision } = this.#deps.store;
     return { type: "error", name, revision, oldestRevision: Math.max(0, compactRevision) };
   }
@@ -310,7 +299,6 @@ function pageOf(kvs: readonly KeyValue[], start: number): readonly KeyValue[] {
 function failureOf(reply: StoreReply | null): GrpcStatus | null {
   if (reply === null) return GRPC_STATUS.unavailable;
   if (reply.type !== "error") return null;
-  if (reply.name === "storeReplaced") return GRPC_STATUS.failedPrecondition;
   if (reply.name === "diskFull" || reply.name === "renewalDiskFull")
     return GRPC_STATUS.resourceExhausted;
   if (reply.name === "invalidQuery") return GRPC_STATUS.invalidArgument;

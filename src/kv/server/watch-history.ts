@@ -8,5 +8,5 @@ export const CATCH_UP_STEP_EVENTS = 10_000;
 /** The part of the store that watches read. */
 export type WatchHistory = Pick<
   Store,
-  "revision" | "compactRevision" | "eventsFrom" | "compactedEvents" | "eventsAt" | "hasImported"
+  "revision" | "compactRevision" | "eventsFrom" | "compactedEvents" | "eventsAt"
 >;

@@ -8,9 +8,7 @@ import type { Clock } from "../../os/clock.ts";
 import { type KeyInterval, rangeContains, toInterval } from "../../protocol/kv/keys.ts";
 import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 import {
-  ANY_STORE,
   BATCH_BYTES,
-  EMPTY_REVISION,
   type StoreQuery,
   type StoreReply,
   WATCH_POLL_MS,
@@ -55,7 +53,7 @@ export class WatchPolls {
   async poll(query: StoreQuery<"watch">): Promise<StoreReply<"events"> | "compacted"> {
     while (this.#budget.nextTurn !== null) await this.#budget.nextTurn;
     const history = this.#history;
-    const page = this.#read(query, this.#startOf(query));
+    const page = this.#read(query, query.from);
     if (page === "compacted" || page.kvs.length > 0 || page.from <= history.revision) return page;
     return new Promise((resolve) => {
       const finish = (revision: Revision): void => {
@@ -89,21 +87,6 @@ export class WatchPolls {
   /** Makes every poll read the revisions that an import has added after `previous`. */
   handleImport(previous: Revision): void {
     for (const poll of this.#index.all()) poll.finish(previous + 1);
-  }
-
-  /**
-   * Returns the revision from which to serve a watch, which is normally `from`.
-   *
-   * The exception is a watch that started before the store existed. In a restored cluster, a new
-   * store starts at a high revision, and all lower ones count as compacted. The watch has missed
-   * nothing, so it skips them instead of failing. This does not apply after an import.
-   */
-  #startOf({ storeId, from }: StoreQuery<"watch">): Revision {
-    if (storeId !== ANY_STORE || from > EMPTY_REVISION + 1 || this.#history.hasImported)
-      return from;
-    const { compactRevision } = this.#history;
-    const [oldest] = this.#history.eventsFrom(compactRevision);
-    return oldest?.kv.modRevision === compactRevision ? from : Math.max(from, compactRevision);
   }
 
   /** Reads a page from revision `start` on. It may end inside a revision, which can be huge. */

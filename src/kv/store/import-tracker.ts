@@ -19,8 +19,8 @@ export interface ImportTrackerState {
   /** The ID of the last import that was committed, or null. */
   readonly committedId: number | null;
   /**
-   * The most by which an import has put the store's revision ahead of `revisionFromClock`. It is 0
-   * unless the imported revision had at least 14 digits, or the clock was wrong.
+   * The most by which an import or a clear has put the revision ahead of `revisionFromClock`. It is
+   * 0 unless an imported revision had at least 14 digits, or the clock was wrong.
    */
   readonly revisionOffset: number;
 }
@@ -96,8 +96,13 @@ export class ImportTracker {
     if (step !== IMPORT_STEP.commit) return step === IMPORT_STEP.cancel;
     if (sequence !== chunkCount || staged.dataBytes > freeBytes) return false;
     this.#committedId = id;
-    this.#revisionOffset = Math.max(this.#revisionOffset, revision - revisionFromClock(timeMs));
+    this.handleJump(revision, timeMs);
     return staged;
+  }
+
+  /** Notes that the store has jumped to `revision` at the time `timeMs`. */
+  handleJump(revision: number, timeMs: WallMs): void {
+    this.#revisionOffset = Math.max(this.#revisionOffset, revision - revisionFromClock(timeMs));
   }
 
   /**

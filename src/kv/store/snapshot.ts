@@ -56,7 +56,6 @@ const memberId: Schema<bigint> = {
 const storeMetadata: Schema<StoreMetadata> = struct({
   revision: integer(EMPTY_REVISION, Number.MAX_SAFE_INTEGER),
   compactRevision,
-  clusterId: nullable(anyText),
   deletedRanges: struct({
     since: compactRevision,
     ranges: list(struct({ start: anyText, end: anyText, revision: uint }), MAX_DELETED_RANGES),

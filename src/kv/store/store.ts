@@ -65,7 +65,6 @@ const CONDITION_BYTES_PER_KEY = 4;
 export interface StoreMetadata {
   readonly revision: Revision;
   readonly compactRevision: Revision;
-  readonly clusterId: string | null;
   readonly deletedRanges: DeletedRangesContents;
   readonly members: readonly StoreMember[];
   readonly quotaBytes: number;
@@ -94,6 +93,12 @@ export interface CommandOrigin {
   /** The leader's time when it appended the command. It can decrease. */
   readonly timeMs: WallMs;
 }
+
+/**
+ * A command, or the start of a restored or recovered cluster, which no client can propose. The
+ * `revision` of the latter is the result of `successorRevision`.
+ */
+export type StoreInput = StoreCommand | { readonly type: "restore"; readonly revision: Revision };
 
 type LeaseTerms = Omit<StoreLease, "renewalIndex">;
 
@@ -132,7 +137,6 @@ export class Store {
   readonly #leases = new LeaseRegistry();
   readonly #history: HistoryRetention;
   #members: readonly StoreMember[];
-  #clusterId: string | null;
   #quotaBytes: number;
   /** The revision that the writes of the current command get. */
   #writeRevision: Revision = 0;
@@ -151,10 +155,20 @@ export class Store {
     if (metadata) this.#keys.deletedRanges = new DeletedRanges(metadata.deletedRanges);
     this.#imports = loaded?.imports ?? new ImportTracker(layout);
     this.#members = metadata?.members ?? [];
-    this.#clusterId = metadata?.clusterId ?? null;
     this.#quotaBytes = metadata?.quotaBytes ?? limits.defaultQuotaBytes;
     this.#history = new HistoryRetention(limits, metadata?.history);
     for (const { age, ...lease } of loaded?.leases ?? []) this.#leases.set(lease, age);
+  }
+
+  /**
+   * Moves a new store to `revision`. Clients may know the lower revisions with other contents, so
+   * all of them count as compacted.
+   *
+   * @param timeMs - The time of the clear record, or null if the revision came from a restore.
+   */
+  startAt(revision: Revision, timeMs: WallMs | null): void {
+    if (revision > this.revision) this.#keys.compact(revision);
+    if (timeMs !== null) this.#imports.handleJump(revision, timeMs);
   }
 
   /** The current revision. */
@@ -167,11 +181,6 @@ export class Store {
     return this.#keys.compactRevision;
   }
 
-  /** The ID from the latest `setClusterId` command, or null before the first. */
-  get clusterId(): string | null {
-    return this.#clusterId;
-  }
-
   /** etcd's member list: the servers that have an etcd port, sorted by member ID. */
   get members(): readonly StoreMember[] {
     return this.#members;
@@ -180,11 +189,6 @@ export class Store {
   /** The size of the data, the history and any import in progress, in bytes. */
   get totalBytes(): number {
     return this.dataBytes + this.historyBytes + this.#imports.stagedBytes;
-  }
-
-  /** True if an import has been committed. */
-  get hasImported(): boolean {
-    return this.#imports.state.committedId !== null;
   }
 
   /** True if an import has begun, and has been neither committed nor discarded. */
@@ -336,7 +340,6 @@ export class Store {
       ...this.#keys.contents(),
       leases: this.leases().map((lease) => ({ ...lease, age: this.leaseAge(lease.id) })),
       importBlocks: this.#imports.blocks(),
-      clusterId: this.#clusterId,
       deletedRanges: this.#keys.deletedRanges.contents(),
       members: this.#members,
       quotaBytes: this.quotaBytes,
@@ -353,7 +356,7 @@ export class Store {
    *   finish the deferred results of earlier commands.
    */
   apply(
-    command: StoreCommand,
+    command: StoreInput,
     context: CommandOrigin,
     onCompacting?: (revision: Revision) => void,
   ): { readonly result: AppliedResult; readonly change: StoreChange } {
@@ -366,7 +369,8 @@ export class Store {
     this.#removedLeaseId = null;
     this.#extraWorkBytes = 0;
     this.#onCompacting = onCompacting;
-    const result = this.permits(command) ? this.#execute(command, context) : "permissionDenied";
+    const isPermitted = command.type === "restore" || this.permits(command);
+    const result = isPermitted ? this.#execute(command, context) : "permissionDenied";
     assert(
       typeof result !== "string" || this.revision === revision,
       "a command that failed has written a revision",
@@ -383,7 +387,7 @@ export class Store {
     if (keys.revision !== revision) this.#imports.cancel();
     const events = keys.latestEventsAfter(revision);
     assert(
-      keys.revision === revision || events.length > 0 || command.type === "setClusterId",
+      keys.revision === revision || events.length > 0 || command.type === "restore",
       "a command has created a revision without events",
     );
     if (events.length > 0) this.#compactAfterWrite(revision, historyBytes, context);
@@ -414,7 +418,7 @@ export class Store {
     this.#keys.compact(revision);
   }
 
-  #execute(command: StoreCommand, context: CommandOrigin): AppliedResult {
+  #execute(command: StoreInput, context: CommandOrigin): AppliedResult {
     switch (command.type) {
       case "put": {
         const { request } = command;
@@ -460,14 +464,12 @@ export class Store {
       case "unregister":
         this.#members = this.#members.filter(({ index }) => index !== command.registrationIndex);
         return { header: this.#header() };
-      case "setClusterId":
+      case "restore":
         // The machines of the old cluster may be gone. The others register again.
-        if (this.#clusterId !== command.clusterId) this.#members = [];
+        this.#members = [];
         // The old cluster may have acknowledged renewals that this log lacks.
-        if (this.#clusterId !== command.clusterId) this.#leases.resetAges();
-        if (this.#clusterId !== null && this.#clusterId !== command.clusterId)
-          this.#skipLostRevisions(command.revision);
-        this.#clusterId = command.clusterId;
+        this.#leases.resetAges();
+        this.#skipLostRevisions(command.revision);
         return { header: this.#header() };
       case "setQuota":
         if (command.quotaBytes < this.dataBytes) return "noSpace";

@@ -9,7 +9,6 @@ import {
   RECORD_KIND,
   recordHeadersOf,
 } from "../../protocol/record.ts";
-import type { StateMachineRow } from "../../protocol/state-machines.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { type EntryLabel, MAX_LABEL_BYTES } from "../../trace/events.ts";
 
@@ -25,24 +24,20 @@ export function labelsFrom(
   for (let index = log.lastIndex; index >= firstIndex;) {
     const record = log.readCachedRecord(index);
     if (record === null) break;
-    records.push(labelsOfRecord(record.bytes, firstIndex, log.state.summary.stateMachines.rows));
+    records.push(labelsOfRecord(record.bytes, firstIndex));
     index = record.firstIndex - 1;
   }
   return records.reverse().flat();
 }
 
-function labelsOfRecord(
-  record: Uint8Array,
-  firstIndex: LogIndex,
-  rows: readonly StateMachineRow[],
-): EntryLabel[] {
+function labelsOfRecord(record: Uint8Array, firstIndex: LogIndex): EntryLabel[] {
   const header = recordHeadersOf(record)[0]!;
   const { term, kind } = header;
   const labels: EntryLabel[] = [];
   let index = header.firstIndex;
   forEachPayload(record, 0, (from, to) => {
     if (index >= firstIndex) {
-      const text = formatPayload(kind, record.subarray(from, to), rows);
+      const text = formatPayload(kind, record.subarray(from, to));
       labels.push({ index, term, kind: ENTRY_KINDS[kind], text });
     }
     index += 1;
@@ -52,11 +47,7 @@ function labelsOfRecord(
 
 const decoder = new TextDecoder();
 
-function formatPayload(
-  kind: number,
-  payload: Uint8Array,
-  rows: readonly StateMachineRow[],
-): string {
+function formatPayload(kind: number, payload: Uint8Array): string {
   if (kind === RECORD_KIND.client) return decoder.decode(beginningOf(payload, MAX_LABEL_BYTES));
-  return kind === RECORD_KIND.command ? formatCommandLabel(payload, rows) : "";
+  return kind === RECORD_KIND.command ? formatCommandLabel(payload) : "";
 }

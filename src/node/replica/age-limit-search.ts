@@ -1,7 +1,7 @@
 /**
  * Finds the first entry that is recent enough for the age limit of a retention policy.
  *
- * log-trimmer.ts decides on whole segments from their metadata. This search reads the records of a
+ * trim-points.ts decides on whole segments from their metadata. This search reads the records of a
  * segment that has both expired and recent entries.
  */
 
@@ -24,15 +24,7 @@ const COLLECT_TIMEOUT_MS = 60_000;
 
 type Log = Pick<LogStore, "readRetained" | "isRetainedReadPending" | "commitIndex">;
 
-/** The ends of the expired entries that a search has found. */
-export interface ExpiredEntries {
-  /** The index after the last expired user entry, or the start of the search if there is none. */
-  readonly afterUserEntries: LogIndex;
-  /** The same for the commands of state machines. */
-  readonly afterCommands: LogIndex;
-}
-
-interface Search extends LogSearch<ExpiredEntries> {
+interface Search extends LogSearch<LogIndex> {
   readonly startedMs: WallMs;
   /** Whether a caller has received the result. */
   isCollected: boolean;
@@ -51,13 +43,14 @@ export class AgeLimitSearches extends LogSearches<Search> {
   }
 
   /**
-   * Returns the entries that have expired under an age limit. Returns null while the search is in
-   * progress; call again later.
+   * Returns the index after the last user entry or command that has expired under an age limit, or
+   * the start of the search if there is none. Returns null while the search is in progress; call
+   * again later.
    *
    * @param from - The index at which a new search starts. It does not affect a reused result,
    *   because trims between two searches would add segments, whose expiry causes further trims.
    */
-  findExpired(from: LogIndex, ageMs: number, wallMs: WallMs): ExpiredEntries | null {
+  findExpired(from: LogIndex, ageMs: number, wallMs: WallMs): LogIndex | null {
     let search = this.find(ageMs);
     const elapsedMs = wallMs - (search?.startedMs ?? 0);
     const minLifetimeMs = search?.isCollected === true ? MIN_REUSE_MS : COLLECT_TIMEOUT_MS;
@@ -74,23 +67,22 @@ export class AgeLimitSearches extends LogSearches<Search> {
 }
 
 /**
- * Finds the last user entry and the last command among the leading committed records that were
- * written before `cutoffMs`. Stops at a record that cannot be read.
+ * Finds the last user entry or command among the leading committed records that were written
+ * before `cutoffMs`. Stops at a record that cannot be read.
  *
  * Expired internal entries alone cause no trim. The trim entry would itself expire and cause
  * another trim, and a reader that has seen every client entry would be told that it had missed
  * some.
  */
-function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<ExpiredEntries> {
+function* skipExpired(log: Log, from: LogIndex, cutoffMs: WallMs): Steps<LogIndex> {
   const { commitIndex } = log;
-  const found = { afterUserEntries: from, afterCommands: from };
+  let found = from;
   for (let next = from; next <= commitIndex;) {
     const page = log.readRetained(next, STEP_BYTES);
     if (page === null && !log.isRetainedReadPending(next)) break;
     for (const { kind, lastIndex, timeMs } of page === null ? [] : recordHeadersOf(page.bytes)) {
       if (lastIndex > commitIndex || timeMs >= cutoffMs) return found;
-      if (kind === RECORD_KIND.client) found.afterUserEntries = lastIndex + 1;
-      if (kind === RECORD_KIND.command) found.afterCommands = lastIndex + 1;
+      if (kind === RECORD_KIND.client || kind === RECORD_KIND.command) found = lastIndex + 1;
       next = lastIndex + 1;
     }
     yield;

@@ -303,8 +303,7 @@ export class AppendQueue {
     }
     if (sequence === "early") return "hold";
     if (!log.acceptsEntries || diskQuorum.isFull(true)) return rejection("disk full");
-    if (diskQuorum.isFull() && !mayUseHeadroom(request, log.state.summary.stateMachines))
-      return rejection("disk full");
+    if (diskQuorum.isFull() && !mayUseHeadroom(request)) return rejection("disk full");
     // Limit the unwritten records, because the followers can keep committing faster than the
     // leader's own disk writes.
     const isBusy =

@@ -5,7 +5,6 @@ import { decodeControlCommand, hasControlCommand } from "../../protocol/control-
 import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
 import { checkPayloads, firstPayloadOf, RECORD_KIND, payloadsIn } from "../../protocol/record.ts";
 import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
-import { RESERVED_NAME, type StateMachineTable } from "../../protocol/state-machines.ts";
 
 /** Returns the reason why the leader must not append a request, or null if the request is valid. */
 export function validateAppend(request: AppendRequest): string | null {
@@ -25,10 +24,8 @@ export function validateAppend(request: AppendRequest): string | null {
  * Reports whether a valid request helps to free disk space. That is true for a part of a snapshot,
  * and for commands that cannot make the key-value store larger.
  */
-export function mayUseHeadroom(request: AppendRequest, { rows }: StateMachineTable): boolean {
+export function mayUseHeadroom(request: AppendRequest): boolean {
   const kind = appendKindOf(request);
   if (kind !== "command") return kind !== "client";
-  const store = rows.find(({ name }) => name === RESERVED_NAME);
-  if (store === undefined) return false;
-  return payloadsIn(request.payloads).every((payload) => isShrinkingPayload(store.id, payload));
+  return payloadsIn(request.payloads).every(isShrinkingPayload);
 }

@@ -5,8 +5,8 @@
  * (see `diskReserveBytes`), when it connects and once a second after that. Unlike a count of free
  * bytes, this limit remains valid as the log grows, and it accounts for entries that a lagging
  * member has yet to receive. The leader rejects client appends when fewer than a quorum of voters
- * are below their limits. While a state machine exists, it rejects the entries that free no space
- * earlier (state-machine-space.ts).
+ * are below their limits. Once the store has been used, it rejects the entries that free no
+ * space earlier (store-space.ts).
  */
 
 import type { Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
@@ -14,7 +14,7 @@ import type { Core } from "../../raft/core.ts";
 import { majorityValue, votersOf } from "../../raft/membership.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { DataDirectory } from "../data-directory.ts";
-import { snapshotHeadroomBytes } from "./state-machine-space.ts";
+import { snapshotHeadroomBytes } from "./store-space.ts";
 
 /** The time without a disk space report after which a member is considered unresponsive. */
 export const REPORT_TIMEOUT_MS = 3_000;

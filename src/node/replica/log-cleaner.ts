@@ -1,7 +1,7 @@
 /**
  * Carries out a cleaning on the leader (protocol/cleaning.ts): it copies the user entries of the
  * old part of the log to the end, and then appends the cleaning record that deletes that part.
- * log-trimmer.ts decides when.
+ * cleaning-plan.ts decides when.
  *
  * The work runs in small steps between the appends of clients. It ends with the leader's term, and
  * the next leader starts again. The copies of an abandoned cleaning are deleted by a later one.
@@ -74,8 +74,7 @@ export class LogCleaner {
    * Starts to clean the log before an index, unless a cleaning is in progress, or its
    * record is not yet committed and durable. Until then, this node may not see the copies.
    *
-   * @param before - The first index of a committed record. No state machine may need an earlier
-   *   one.
+   * @param before - The first index of a committed record. The store must need no earlier one.
    * @param copyBytes - The estimated size of the user entries before that index.
    */
   maybeStart(before: LogIndex, copyBytes: number): void {

@@ -24,7 +24,7 @@ import {
   RECORD_KIND,
   type RecordKind,
 } from "../../protocol/record.ts";
-import type { RetentionRequest, StateMachineRequest } from "../../protocol/requests.ts";
+import type { RetentionRequest } from "../../protocol/requests.ts";
 import type { RevocationChange } from "../../protocol/revocations.ts";
 import type { LastBackup, NodeHealth } from "../../protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
@@ -65,8 +65,8 @@ import { proposeRevocationChange } from "./revocations.ts";
 import { LogTrimmer } from "./log-trimmer.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
-import { snapshotRoomBytes } from "./state-machine-space.ts";
-import { StateMachineManager } from "./state-machine-manager.ts";
+import { snapshotRoomBytes } from "./store-space.ts";
+import { type ClearRequest, proposeClear } from "./store-clearing.ts";
 import { assertStoredTermMatches } from "./term-check.ts";
 
 /** The sizes of a replica's in-memory structures. Simulations check that they stay bounded. */
@@ -138,7 +138,6 @@ export class Replica {
   readonly clusterClock: ClusterClock;
   readonly #trimmer: LogTrimmer;
   readonly #formatUpgrade: FormatUpgrade;
-  readonly #stateMachines: StateMachineManager;
   /**
    * The requests that wait for their internal entry to be committed. Only membership changes have a
    * `term`.
@@ -215,13 +214,6 @@ export class Replica {
     const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append, emit });
     this.#trimmer = trimmer;
     this.#formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
-    this.#stateMachines = new StateMachineManager({
-      core,
-      log,
-      reads,
-      trimmer,
-      append,
-    });
     this.#corruptionTracker = new CorruptionTracker({ core, store, peers, endpoint, directory });
     this.scrubber = new Scrubber(log, clock);
     this.#divergenceCheck = new DivergenceCheck(this.core, log);
@@ -306,15 +298,22 @@ export class Replica {
     else this.#respondWhenEffective(pending, respond);
   }
 
-  /** Handles a request to list or change the state machines. Call it only on the leader. */
-  handleStateMachineRequest(
-    request: StateMachineRequest,
-    respond: Respond,
-    nowMs: MonotonicMs,
-  ): void {
-    const manager = this.#stateMachines;
-    if (request.type === "listStateMachines") return manager.handleListRequest(respond, nowMs);
-    this.#respondWhenEffective(manager.handleChangeRequest(request), respond);
+  /** Responds with the committed state of the store, once a quorum has confirmed this leader. */
+  handleStoreStateRequest(respond: Respond, nowMs: MonotonicMs): void {
+    const onReadIndex: Respond = (response) => {
+      if (response.type !== "readIndex") return respond(response);
+      const index = this.core.commitIndex;
+      respond({ type: "storeState", store: this.log.state.summaryAt(index).store, index });
+    };
+    this.reads.handleRequest(null, onReadIndex, nowMs);
+  }
+
+  /** Handles a request to empty the store. Call this method only on the leader. */
+  handleClearRequest(request: ClearRequest, respond: Respond): void {
+    const append = this.proposeInternalEntry.bind(this);
+    const predecessor = this.#deps.directory.identity.bootstrapRecord?.predecessor ?? null;
+    const deps = { log: this.log, predecessor, append };
+    this.#respondWhenEffective(proposeClear(deps, request, this.clusterClock.timeMs()), respond);
   }
 
   /** Handles the report of a complete backup. Call this method only on the leader. */
@@ -562,7 +561,7 @@ export class Replica {
   }
 
   /** The size limits in effect, and the snapshot for which the leader waits. */
-  get retention(): Pick<LogTrimmer, "defaultLimitBytes" | "sizeLimitBytes" | "snapshotNeededId"> {
+  get retention(): Pick<LogTrimmer, "defaultLimitBytes" | "sizeLimitBytes" | "isSnapshotNeeded"> {
     return this.#trimmer;
   }
 

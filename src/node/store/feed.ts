@@ -7,24 +7,22 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { readControlCommand } from "../../protocol/control-command.ts";
 import { FEED_WINDOW_BYTES, type NodeMessage } from "../../protocol/kv/pipe-messages.ts";
 import {
   committedPrefix,
-  forEachPayload,
+  payloadsOf,
   RECORD_KIND,
   recordBytesAt,
   recordKindAt,
 } from "../../protocol/record.ts";
 import {
+  decodeChunk,
   incompleteReasonOf,
+  isStoreUsed,
   lastIncludedIndexOf,
   loadedIndexOf,
-  type PayloadPrefix,
-  readPrefix,
-  RESERVED_NAME,
-  type StateMachineRow,
-} from "../../protocol/state-machines.ts";
+  type StoreState,
+} from "../../protocol/store-log.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Respond } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
@@ -37,21 +35,26 @@ const READ_BYTES = FEED_WINDOW_BYTES / 2;
 const START_RETRY_MS = 50;
 /** The time after which a caller of `afterCommitted` stops waiting for the feed. */
 const MAX_WAIT_MS = 2_000;
+/** The kinds of record of which the service gets all. At a successor record, it skips revisions. */
+const FED_KINDS: readonly number[] = [
+  RECORD_KIND.command,
+  RECORD_KIND.snapshot,
+  RECORD_KIND.successor,
+];
 
 /** The parts of a replica that the feed reads. */
 export type FeedSource = Pick<Replica, "core" | "log" | "reads">;
 
-/** Returns the store's row in the table of state machines as far as it is committed, or null. */
-export function storeRowOf({ core, log }: Pick<Replica, "core" | "log">): StateMachineRow | null {
-  const { rows } = log.state.summaryAt(core.commitIndex).stateMachines;
-  return rows.find(({ name }) => name === RESERVED_NAME) ?? null;
+/** Returns the state of the store as far as it is committed. */
+export function committedStoreOf({ core, log }: Pick<Replica, "core" | "log">): StoreState {
+  return log.state.summaryAt(core.commitIndex).store;
 }
 
 /** The progress of the feed since it has sent `load`. */
 interface Position {
-  /** The store as it was then. Null if there was none. */
-  readonly row: StateMachineRow | null;
-  /** False if there is nothing to send, because the log lacks the store or its start. */
+  /** The store as it was then. */
+  readonly store: StoreState;
+  /** False if there is nothing to send, because the log lacks the start of the store. */
   readonly isUsable: boolean;
   /** The last index that the feed has sent or left out. */
   index: LogIndex;
@@ -86,7 +89,7 @@ export class StoreFeed {
    *
    * The service subscribes, the node asks for a read index and reaches it, and the feed sends
    * `load`. Without the read index, a node that has just restarted would load an old snapshot, or
-   * report that there is no store. A rejected read and `restart` lead back to "subscribed".
+   * serve an empty store. A rejected read and `restart` lead back to "subscribed".
    */
   #phase: "idle" | "subscribed" | "confirming" | "confirmed" | Position = "idle";
   #nextStartMs: MonotonicMs = 0;
@@ -136,16 +139,17 @@ export class StoreFeed {
   }
 
   /** Sends newly committed records. Call this method in every iteration of the event loop. */
-  tick(source: FeedSource, row: StateMachineRow | null, nowMs: MonotonicMs): void {
+  tick(source: FeedSource, store: StoreState, nowMs: MonotonicMs): void {
     const { core, log } = source;
-    if (typeof this.#phase !== "string" && isObsolete(this.#phase, row, log)) this.restart();
+    if (typeof this.#phase !== "string" && isObsolete(this.#phase, store, log)) this.restart();
     if (this.#phase === "subscribed" && nowMs >= this.#nextStartMs) this.#confirm(source, nowMs);
-    if (this.#phase === "confirmed" && log.isStateKnown) this.#start(row, log);
+    if (this.#phase === "confirmed" && log.isStateKnown) this.#start(store, source);
     const position = this.#phase;
     const isLoading = typeof position !== "string" && position.isUsable && !position.isLoaded;
     // A trim that overtook a loading service would make it start again, possibly forever. A full
     // disk needs the trim more.
-    log.pin(isLoading && log.acceptsEntries ? lastIncludedIndexOf(position.row!) + 1 : null);
+    const isPinned = isLoading && log.acceptsEntries && isStoreUsed(position.store);
+    log.pin(isPinned ? lastIncludedIndexOf(position.store) + 1 : null);
     if (typeof position === "string" || !position.isUsable) return;
     this.#advance(source, position);
     if (isLoading && position.index >= core.commitIndex) {
@@ -175,15 +179,18 @@ export class StoreFeed {
     reads.awaitCurrent(respond, nowMs);
   }
 
-  #start(row: StateMachineRow | null, { firstReadableIndex: firstIndex }: FeedSource["log"]): void {
-    const index = row === null ? 0 : lastIncludedIndexOf(row);
-    const isUsable = row !== null && incompleteReasonOf(row, firstIndex) === null;
+  #start(store: StoreState, { core, log }: FeedSource): void {
+    const { firstReadableIndex: firstIndex } = log;
+    const reportedIndex = lastIncludedIndexOf(store);
+    // No committed record belongs to an unused store.
+    const index = isStoreUsed(store) ? reportedIndex : core.commitIndex;
+    const isUsable = incompleteReasonOf(store, firstIndex) === null;
     // A node that is catching up can learn of a trim that is later than its read index. The
     // snapshot that allowed the trim is then still to come, and the store only seems incomplete.
     if (!isUsable && firstIndex > this.#confirmedFirstIndex) return this.restart();
     const progress = { otherBytes: 0, hasChunk: false, isLoaded: false, target: null, lagMs: 0 };
-    this.#phase = { row, isUsable, index, reportedIndex: index, ...progress };
-    this.#send({ type: "load", row, firstIndex });
+    this.#phase = { store, isUsable, index, reportedIndex, ...progress };
+    this.#send({ type: "load", store, firstIndex });
   }
 
   #advance({ core, log }: FeedSource, position: Position): void {
@@ -201,7 +208,7 @@ export class StoreFeed {
         "the feed has skipped or repeated a record",
       );
       examinedBytes += bytes.length;
-      const runs = selectRuns(bytes, position, read.firstIndex <= loadedIndexOf(position.row!));
+      const runs = selectRuns(bytes, position, read.firstIndex <= loadedIndexOf(position.store));
       position.index = lastIndex;
       if (runs.length > 0) this.#sendRecords(core, position, runs);
     }
@@ -239,13 +246,10 @@ function measureLag(position: Position, commitIndex: LogIndex, nowMs: MonotonicM
   position.target = index < commitIndex ? { index: commitIndex, sinceMs: nowMs } : null;
 }
 
-/** Reports whether the store has been created or deleted, or a trim has overtaken the feed. */
-function isObsolete(
-  position: Position,
-  row: StateMachineRow | null,
-  log: FeedSource["log"],
-): boolean {
-  return position.row?.id !== row?.id || (position.isUsable && position.index < log.baseIndex);
+/** Reports whether the store has been emptied, or a trim has overtaken the feed. */
+function isObsolete(position: Position, store: StoreState, log: FeedSource["log"]): boolean {
+  const isCleared = position.store.clear?.index !== store.clear?.index;
+  return isCleared || (position.isUsable && position.index < log.baseIndex);
 }
 
 /**
@@ -255,43 +259,22 @@ function isObsolete(
  * @param mayLoad - Whether the records may include chunks of the snapshot that the service loads.
  */
 function selectRuns(bytes: Uint8Array, position: Position, mayLoad: boolean): Uint8Array[] {
-  const { id, snapshot } = position.row!;
+  const { snapshot } = position.store;
   const runs: Uint8Array[] = [];
   let start = 0;
   for (let offset = 0, end = 0; offset < bytes.length; offset = end) {
     end = offset + recordBytesAt(bytes, offset);
     const kind = recordKindAt(bytes, offset);
     if (kind === RECORD_KIND.chunk) {
-      const isOfSnapshot = (prefix: PayloadPrefix) => prefix.senderId === snapshot?.attemptId;
-      if (mayLoad && hasPayload(bytes, offset, id, isOfSnapshot)) continue;
-      position.hasChunk ||= hasPayload(bytes, offset, id);
-    } else if (kind === RECORD_KIND.command && hasPayload(bytes, offset, id)) continue;
-    else if (kind === RECORD_KIND.snapshot && isSnapshotOf(bytes, offset, id)) continue;
+      const isOfSnapshot = (payload: Uint8Array): boolean =>
+        decodeChunk(payload)?.attemptId === snapshot?.attemptId;
+      if (mayLoad && payloadsOf(bytes, offset)?.some(isOfSnapshot) === true) continue;
+      position.hasChunk = true;
+    } else if (FED_KINDS.includes(kind)) continue;
     else if (kind !== RECORD_KIND.copy) position.otherBytes += end - offset;
     if (start < offset) runs.push(bytes.subarray(start, offset));
     start = end;
   }
   if (start < bytes.length) runs.push(bytes.subarray(start));
   return runs;
-}
-
-/** Reports whether a record has a payload of the state machine `id`. It may also have others. */
-function hasPayload(
-  bytes: Uint8Array,
-  offset: number,
-  id: LogIndex,
-  isWanted?: (prefix: PayloadPrefix) => boolean,
-): boolean {
-  let isFound = false;
-  forEachPayload(bytes, offset, (from, to) => {
-    const prefix = isFound ? null : readPrefix(bytes, from, to);
-    if (prefix?.id === id) isFound = isWanted?.(prefix) ?? true;
-  });
-  return isFound;
-}
-
-function isSnapshotOf(bytes: Uint8Array, offset: number, id: LogIndex): boolean {
-  const command = readControlCommand(RECORD_KIND.snapshot, bytes, offset);
-  const change = typeof command === "string" ? undefined : command.stateMachineChange;
-  return change?.type === "snapshot" && change.id === id;
 }

@@ -16,15 +16,14 @@ import {
   serviceMessages,
 } from "../../protocol/kv/pipe-messages.ts";
 import type { Request } from "../../protocol/requests.ts";
-import { MAX_STATE_MACHINES, type StateMachineRow } from "../../protocol/state-machines.ts";
-import { successorRevision } from "../../protocol/successor.ts";
+import { isStoreUsed, type StoreState, UNUSED_STORE } from "../../protocol/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Replica } from "../replica/replica.ts";
 import { rejection, type Respond } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import type { StoreConnection } from "../types.ts";
-import { StoreFeed, storeRowOf } from "./feed.ts";
+import { StoreFeed, committedStoreOf } from "./feed.ts";
 import { LeaseAvailability } from "./lease-availability.ts";
 
 /** The interval at which the node sends its state, which also tests that the service responds. */
@@ -53,12 +52,7 @@ export function limitFactorOf(leaderTerm: Term | null): number {
 }
 
 /** The types of request that a service may send. */
-const SERVICE_REQUESTS = [
-  "stateMachineAppend",
-  "createStateMachine",
-  "readIndex",
-  "store",
-] as const;
+const SERVICE_REQUESTS = ["serviceAppend", "readIndex", "store"] as const;
 /** A request of a store service. */
 export type ServiceRequest = Extract<Request, { type: (typeof SERVICE_REQUESTS)[number] }>;
 
@@ -69,13 +63,13 @@ export type ReplyHandler = (body: Uint8Array | null) => void;
 export interface StoreLinkDependencies {
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
-  readonly directory: Pick<DataDirectory, "clusterId" | "identity">;
+  readonly directory: Pick<DataDirectory, "clusterId">;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
   readonly replica: () => Replica | null;
   /** Serves a request of the service, or forwards it to the leader. */
   readonly route: (request: ServiceRequest, respond: Respond, nowMs: MonotonicMs) => void;
-  /** Called when the committed log has gained or lost the store. */
-  readonly onStoreChange: () => void;
+  /** Called when the committed log shows for the first time that the store is used. */
+  readonly onStoreUsed: () => void;
 }
 
 /** One process of the service. */
@@ -101,8 +95,10 @@ export class StoreLink {
   readonly leaseAvailability: LeaseAvailability;
   readonly #deps: StoreLinkDependencies;
   #service: Service | null = null;
-  /** The store's row as of the commit index at the last iteration. */
-  #row: StateMachineRow | null = null;
+  /** The state of the store as of the commit index at the last iteration. */
+  #store: StoreState = UNUSED_STORE;
+  /** True once any service of this node has been ready. */
+  #hasBeenReady = false;
   /** The time since which no service has been ready, or null while one is. */
   #unreadySinceMs: MonotonicMs | null = 0;
   #nextCallId = 0;
@@ -124,12 +120,12 @@ export class StoreLink {
     return Math.max(nowMs - silentSinceMs, feed.lagMs(nowMs)) < MAX_RESPONSIVE_PAUSE_MS;
   }
 
-  /** Reports whether the cluster has a store that this node could not serve for a while. */
+  /** Reports whether the store is in use, and this node could not serve it for a while. */
   isUnavailable(nowMs: MonotonicMs): boolean {
     // A service that is far behind the log responds, but serves no renewal or linearizable read.
     const lagMs = this.#service?.feed.lagMs(nowMs) ?? 0;
     const unreadyMs = nowMs - (this.#unreadySinceMs ?? nowMs);
-    return this.#row !== null && Math.max(lagMs, unreadyMs) >= MAX_SERVICE_PAUSE_MS;
+    return isStoreUsed(this.#store) && Math.max(lagMs, unreadyMs) >= MAX_SERVICE_PAUSE_MS;
   }
 
   /**
@@ -173,20 +169,22 @@ export class StoreLink {
 
   /** Sends the node's state and the new records. Call it in every iteration of the event loop. */
   tick(replica: Replica, nowMs: MonotonicMs): void {
-    const previous = this.#row;
-    const row = (this.#row = storeRowOf(replica));
-    if (row?.id !== previous?.id) {
+    const previous = this.#store;
+    const store = (this.#store = committedStoreOf(replica));
+    const isFirstUse = isStoreUsed(store) && !isStoreUsed(previous);
+    if ((isFirstUse && !this.isReady) || store.clear?.index !== previous.clear?.index) {
+      // The service has to start or load again, and the time for that begins now.
       this.#unreadySinceMs = null;
       this.#handleUnready(nowMs);
-      this.#deps.onStoreChange();
     }
+    if (isFirstUse) this.#deps.onStoreUsed();
     const service = this.#service;
     if (service === null) return;
     if (nowMs - service.silentSinceMs >= MAX_SERVICE_PAUSE_MS)
       this.#handleUnready(service.silentSinceMs);
     // The state goes first, so that the service knows the term in which it gets the next queries.
     this.#maybeSendState(service, replica, nowMs);
-    service.feed.tick(replica, row, nowMs);
+    service.feed.tick(replica, store, nowMs);
   }
 
   /** Tells the service why this node is not a member, or that it is one. Call periodically. */
@@ -242,6 +240,7 @@ export class StoreLink {
       case "status":
         service.silentSinceMs = Infinity;
         this.leaseAvailability.handleReport(message.leasesServedAtMs);
+        this.#hasBeenReady ||= message.isReady;
         if (message.isReady) this.#unreadySinceMs = null;
         else this.#handleUnready(nowMs);
         break;
@@ -295,7 +294,7 @@ export class StoreLink {
     const { term, leader: leaderId, role, configuration } = replica.core;
     const isLeader = role === "leader";
     const { state } = service;
-    const isSnapshotNeeded = isLeader && replica.retention.snapshotNeededId === this.#row?.id;
+    const isSnapshotNeeded = isLeader && replica.retention.isSnapshotNeeded;
     const hasChanged =
       state?.term !== term ||
       state.leaderId !== leaderId ||
@@ -303,13 +302,12 @@ export class StoreLink {
       state.isSnapshotNeeded !== isSnapshotNeeded ||
       service.configuration !== configuration;
     if (!hasChanged && (nowMs < service.nextStateMs || service.silentSinceMs < Infinity)) return;
-    const { clusterId, identity } = this.#deps.directory;
-    const predecessor = identity.bootstrapRecord?.predecessor ?? null;
+    const isFirst = isStoreUsed(this.#store) && !this.#hasBeenReady;
     service.feed.reportPosition(replica);
     service.state = {
       type: "state",
-      clusterId: clusterId!,
-      successorRevision: predecessor && successorRevision(predecessor),
+      clusterId: this.#deps.directory.clusterId!,
+      firstTerm: isFirst ? (replica.core.termAt(this.#store.firstCommandIndex) ?? null) : null,
       term,
       leaderId,
       isLeader,
@@ -317,7 +315,6 @@ export class StoreLink {
       isSnapshotNeeded,
       snapshotRoomBytes: replica.snapshotRoomBytes,
       isBehind: service.feed.lagMs(nowMs) >= MAX_SERVICE_PAUSE_MS,
-      isTableFull: replica.log.state.summary.stateMachines.rows.length >= MAX_STATE_MACHINES,
       isDiskFull: replica.isDiskFull,
       leasesServedAtMs: this.leaseAvailability.servedAtMs,
     };

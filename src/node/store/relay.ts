@@ -1,12 +1,15 @@
-/** Serves the reads and writes of `client.kv` through the service, without decoding them. */
+/** Serves the reads and writes of `client.kv` through the service. */
 
 import { assert } from "../../base/assert.ts";
 import type { MonotonicMs } from "../../base/types.ts";
+import { decodeQueries, encodeReplies } from "../../protocol/kv/query-codec.ts";
 import type { Request } from "../../protocol/requests.ts";
+import type { Response } from "../../protocol/responses.ts";
+import { isStoreUsed } from "../../protocol/store-log.ts";
 import type { Reader } from "../replica/read-queue.ts";
 import type { Replica } from "../replica/replica.ts";
 import { rejection, type Respond } from "../responses.ts";
-import { storeRowOf } from "./feed.ts";
+import { committedStoreOf } from "./feed.ts";
 import { limitFactorOf, MAX_PENDING_BYTES, type ReplyHandler, type StoreLink } from "./link.ts";
 
 const NO_SERVICES = "this node runs no store service";
@@ -58,13 +61,18 @@ export class StoreRelay {
     const onReply: ReplyHandler = (replies) =>
       respond(replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies });
     if (!this.#hasServices) return respond(rejection("busy", NO_SERVICES));
-    if (storeRowOf(replica) === null) {
-      // The client treats "no store" as an empty store. Before giving that response, catch up with
-      // the leader's commit index, because this node may not have seen the store's creation yet.
-      const confirm = () =>
-        storeRowOf(replica) === null
-          ? ({ type: "store", body: null } as const)
-          : rejection("busy", NOT_SERVING);
+    if (!isStoreUsed(committedStoreOf(replica))) {
+      // An unused store is empty, so the node replies without starting a service. It first catches
+      // up with the leader's commit index, because it may not have seen the first command yet.
+      const queries = decodeQueries(body);
+      if (typeof queries === "string") return onReply(null);
+      const slots = queries.map(() => null);
+      const confirm = (): Response => {
+        const store = committedStoreOf(replica);
+        const reply = { type: "unused", revision: store.firstRevision } as const;
+        const replies = isStoreUsed(store) ? null : encodeReplies(slots, () => reply);
+        return replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies };
+      };
       return reads.respondWhenCurrent(confirm, respond, nowMs, from);
     }
     if (consistency === "stale")

@@ -71,8 +71,6 @@ function formatDecoded(command: StoreCommand): string {
       return `register etcd server ${formatData(Buffer.from(command.member.name))}`;
     case "unregister":
       return `unregister the etcd server of index ${command.registrationIndex}`;
-    case "setClusterId":
-      return `set the store's cluster ID to ${formatData(Buffer.from(command.clusterId))}`;
     case "setQuota":
       return `set the store's quota to ${command.quotaBytes} bytes`;
   }

@@ -83,11 +83,6 @@ type StoreChangeRequest =
   | { readonly type: "register"; readonly member: MemberRegistration }
   /** Removes the server whose latest registration has this index, if there is one. */
   | { readonly type: "unregister"; readonly registrationIndex: LogIndex }
-  /**
-   * Stores the cluster ID. If it replaces another ID, the store also jumps to `revision`, which is
-   * the result of `successorRevision`, and discards the history.
-   */
-  | { readonly type: "setClusterId"; readonly clusterId: string; readonly revision: Revision }
   /** Changes the quota. Fails with "noSpace" if the store holds more than the new quota. */
   | { readonly type: "setQuota"; readonly quotaBytes: number };
 
@@ -105,7 +100,6 @@ export interface StoreResponses {
   readonly checkpoint: EmptyResponse;
   readonly register: EmptyResponse;
   readonly unregister: EmptyResponse;
-  readonly setClusterId: EmptyResponse;
   readonly setQuota: EmptyResponse;
 }
 
@@ -126,7 +120,6 @@ const CODE = {
   checkpoint: 9,
   register: 10,
   unregister: 11,
-  setClusterId: 12,
   setQuota: 13,
   import: 14,
 } as const;
@@ -289,10 +282,6 @@ export function encodeCommand(command: StoreCommand): Uint8Array {
     case "unregister":
       writer.integer(command.registrationIndex);
       break;
-    case "setClusterId":
-      writer.text(command.clusterId);
-      writer.integer(command.revision);
-      break;
     case "setQuota":
       writer.integer(command.quotaBytes);
       break;
@@ -379,8 +368,6 @@ function readArguments(code: number, reader: BinaryReader): StoreCommand {
       return { type: "register", member: readRegistration(reader) };
     case CODE.unregister:
       return { type: "unregister", registrationIndex: reader.integer() };
-    case CODE.setClusterId:
-      return { type: "setClusterId", clusterId: reader.text(), revision: reader.integer() };
     case CODE.setQuota:
       return { type: "setQuota", quotaBytes: reader.integer() };
     default:

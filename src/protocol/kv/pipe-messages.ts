@@ -22,7 +22,7 @@ import {
 import { MAX_FRAME_BYTES } from "../frames.ts";
 import { entryCount, MAX_STORE_BODY_BYTES, requests } from "../requests.ts";
 import { responses } from "../responses.ts";
-import { stateMachineRow } from "../state-machines.ts";
+import { storeState } from "../store-log.ts";
 import { messageText } from "../status-report.ts";
 
 /** The size of the records that a node may have sent to its service without an acknowledgment. */
@@ -40,8 +40,11 @@ export const nodeMessages = variants({
     0,
     {
       clusterId: id16,
-      /** The result of `successorRevision`, or null if the cluster has no predecessor. */
-      successorRevision: nullable(uint),
+      /**
+       * The term of the store's first command, if no service of this node has been ready yet, and
+       * otherwise null. If the node leads in that term, no service has ever renewed a lease.
+       */
+      firstTerm: nullable(uint),
       term: uint,
       /** The leader of `term`, or null if the node knows none. */
       leaderId: nullable(nodeId),
@@ -54,8 +57,6 @@ export const nodeMessages = variants({
       snapshotRoomBytes: nullable(uint),
       /** True if the service is so far behind the log that its linearizable reads fail. */
       isBehind: bool,
-      /** True if the table of state machines has no room for another one. */
-      isTableFull: bool,
       /** True if this node, or too many of the voters, have no disk space for more commands. */
       isDiskFull: bool,
       /** The last time at which any leader is known to have served the leases, or 0. */
@@ -64,11 +65,10 @@ export const nodeMessages = variants({
   ],
   /**
    * Starts the feed from the beginning, so the service must discard its store. The records after
-   * the last index that the snapshot in `row` includes follow. None follow if `row` is null because
-   * the cluster has no store, or if the log lacks some of them. `firstIndex` is the log's oldest
-   * readable index.
+   * the index S of `store` follow, unless the log lacks some of them. `firstIndex` is the log's
+   * oldest readable index.
    */
-  load: [1, { row: nullable(stateMachineRow), firstIndex: uint }],
+  load: [1, { store: storeState, firstIndex: uint }],
   /** The store's committed records up to `lastIndex`, after those that were already sent. */
   records: [
     2,

@@ -17,10 +17,8 @@ export const MAX_BATCH_QUERIES = 4_096;
 export const BATCH_BYTES = 256 << 10;
 /** The time for which a service holds a `watch` query that has no events. */
 export const WATCH_POLL_MS = 1_000;
-/** The revision of a store that has never been written to, or does not exist yet. */
+/** The revision of a store that has never been written to. */
 export const EMPTY_REVISION = 1;
-/** The store ID in a query that accepts any store. A real ID is that of the state machine. */
-export const ANY_STORE = 0;
 
 /** A position in the history: the revision `from`, after `skip` of its events of any keys. */
 interface WatchPosition {
@@ -55,10 +53,7 @@ type Query =
   | { type: "quota" };
 
 /** A query of the given type. */
-export type StoreQuery<Type = string> = Extract<
-  Readonly<Query & { storeId: LogIndex }>,
-  { type: Type }
->;
+export type StoreQuery<Type = string> = Extract<Readonly<Query>, { type: Type }>;
 
 /** Reports whether a query must see every command that was committed before it was sent. */
 export function isLinearizableRead({ type }: StoreQuery): boolean {
@@ -71,9 +66,7 @@ export function isLeaderQuery(query: StoreQuery): query is StoreQuery<"lease" | 
 }
 
 type Reply =
-  /**
-   * `name` is an `EtcdErrorName`, "storeReplaced", "diskFull", "renewalDiskFull" or "invalidQuery".
-   */
+  /** `name` is an `EtcdErrorName`, "diskFull", "renewalDiskFull" or "invalidQuery". */
   | { type: "error"; name: string; revision: Revision; oldestRevision: Revision }
   /** `count` is the number of keys in the whole range. */
   | { type: "range"; revision: Revision; count: number; kvs: readonly KeyValue[] }
@@ -89,7 +82,9 @@ type Reply =
   | { type: "lease"; id: LeaseId; ttl: number; remainingMs: number; revision: Revision }
   /** The changed keys, and the position of the next query. A deleted key has the version 0. */
   | ({ type: "events"; kvs: readonly KeyValue[] } & WatchPosition)
-  | { type: "quota"; quotaBytes: number; dataBytes: number; historyBytes: number };
+  | { type: "quota"; quotaBytes: number; dataBytes: number; historyBytes: number }
+  /** A node's own reply to any query while the store has never been used, and so is empty. */
+  | { type: "unused"; revision: Revision };
 
 /** A reply of the given type. */
 export type StoreReply<Type = string> = Extract<Readonly<Reply>, { type: Type }>;

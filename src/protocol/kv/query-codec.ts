@@ -4,7 +4,6 @@
  */
 
 import { printable } from "../../base/text.ts";
-import type { LogIndex } from "../../base/types.ts";
 import { BinaryReader, BinaryWriter } from "./binary.ts";
 import type { KeyValue } from "./messages.ts";
 import { BATCH_BYTES, MAX_BATCH_QUERIES, type StoreQuery, type StoreReply } from "./queries.ts";
@@ -19,14 +18,16 @@ const QUERY = {
   quota: 6,
   renew: 7,
 } as const;
-const REPLY = { error: 0, range: 1, result: 2, lease: 3, events: 4, quota: 5, none: 6 } as const;
-
-/** The content of a `store` response. */
-export interface ReplyBatch {
-  readonly storeId: LogIndex;
-  /** The replies in the order of the queries. A query without one must be sent again. */
-  readonly replies: readonly (StoreReply | null)[];
-}
+const REPLY = {
+  error: 0,
+  range: 1,
+  result: 2,
+  lease: 3,
+  events: 4,
+  quota: 5,
+  none: 6,
+  unused: 7,
+} as const;
 
 /** Encodes the body of a request, with at most `MAX_BATCH_QUERIES` queries. */
 export function encodeQueries(queries: readonly StoreQuery[]): Uint8Array {
@@ -46,12 +47,10 @@ export function decodeQueries(body: Uint8Array): StoreQuery[] | string {
  * @param replyTo - Called for each query in turn, until the body has reached `BATCH_BYTES`.
  */
 export function encodeReplies<Query>(
-  storeId: LogIndex,
   queries: readonly Query[],
   replyTo: (query: Query) => StoreReply | null,
 ): Uint8Array | null {
   const writer = new BinaryWriter();
-  writer.integer(storeId);
   let hasReply = false;
   for (const query of queries) {
     const reply = replyTo(query);
@@ -62,12 +61,12 @@ export function encodeReplies<Query>(
   return hasReply ? writer.take() : null;
 }
 
-/** Decodes the untrusted body of a response, or returns the reason why it is invalid. */
-export function decodeReplies(body: Uint8Array): ReplyBatch | string {
-  return tryRead(body, (reader) => ({
-    storeId: reader.unsigned(),
-    replies: readBatch(reader, readReply),
-  }));
+/**
+ * Decodes the untrusted body of a response, or returns the reason why it is invalid. The replies
+ * are in the order of the queries. A query without one must be sent again.
+ */
+export function decodeReplies(body: Uint8Array): (StoreReply | null)[] | string {
+  return tryRead(body, (reader) => readBatch(reader, readReply));
 }
 
 function tryRead<T>(body: Uint8Array, read: (reader: BinaryReader) => T): T | string {
@@ -89,7 +88,6 @@ function readBatch<Item>(reader: BinaryReader, readItem: (reader: BinaryReader) 
 
 function writeQuery(writer: BinaryWriter, query: StoreQuery): void {
   writer.integer(QUERY[query.type]);
-  writer.integer(query.storeId);
   switch (query.type) {
     case "range":
       writer.bytes(query.key);
@@ -125,12 +123,10 @@ function writeQuery(writer: BinaryWriter, query: StoreQuery): void {
 
 function readQuery(reader: BinaryReader): StoreQuery {
   const code = reader.integer();
-  const storeId = reader.unsigned();
   switch (code) {
     case QUERY.range:
       return {
         type: "range",
-        storeId,
         key: reader.bytes(),
         rangeEnd: reader.bytes(),
         revision: reader.unsigned(),
@@ -138,31 +134,29 @@ function readQuery(reader: BinaryReader): StoreQuery {
         keysOnly: reader.boolean(),
       };
     case QUERY.txn:
-      return { type: "txn", storeId, command: reader.bytes() };
+      return { type: "txn", command: reader.bytes() };
     case QUERY.lease:
     case QUERY.renew:
       return {
         type: code === QUERY.lease ? "lease" : "renew",
-        storeId,
         id: reader.leaseId(),
         isForwarded: reader.boolean(),
         owner: reader.text(),
       };
     case QUERY.result:
-      return { type: "result", storeId, index: reader.unsigned(), skip: reader.unsigned() };
+      return { type: "result", index: reader.unsigned(), skip: reader.unsigned() };
     case QUERY.watch:
       return {
         type: "watch",
-        storeId,
         key: reader.bytes(),
         rangeEnd: reader.bytes(),
         from: reader.unsigned(),
         skip: reader.unsigned(),
       };
     case QUERY.snapshot:
-      return { type: "snapshot", storeId };
+      return { type: "snapshot" };
     case QUERY.quota:
-      return { type: "quota", storeId };
+      return { type: "quota" };
     default:
       throw new RangeError(`the query code ${code} is unknown`);
   }
@@ -207,6 +201,9 @@ function writeReply(writer: BinaryWriter, reply: StoreReply | null): void {
       writer.integer(reply.quotaBytes);
       writer.integer(reply.dataBytes);
       writer.integer(reply.historyBytes);
+      break;
+    case "unused":
+      writer.integer(reply.revision);
       break;
   }
 }
@@ -260,6 +257,8 @@ function readReply(reader: BinaryReader): StoreReply | null {
         dataBytes: reader.unsigned(),
         historyBytes: reader.unsigned(),
       };
+    case REPLY.unused:
+      return { type: "unused", revision: reader.unsigned() };
     default:
       throw new RangeError(`the reply code ${code} is unknown`);
   }

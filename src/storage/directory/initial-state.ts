@@ -3,7 +3,7 @@
 import type { BootstrapRecord } from "../../base/types.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { NO_REVOCATIONS } from "../../protocol/revocations.ts";
-import { NO_STATE_MACHINES } from "../../protocol/state-machines.ts";
+import { UNUSED_STORE } from "../../protocol/store-log.ts";
 import type { Member } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { INITIAL_RETENTION, NO_CLEANING } from "../../state/retention.ts";
@@ -26,7 +26,7 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
       clientBytes: 0,
       newestTimeMs: 0,
       format: FIRST_FORMAT,
-      stateMachines: NO_STATE_MACHINES,
+      store: UNUSED_STORE,
       lastBackup: null,
       revocations: NO_REVOCATIONS,
     },

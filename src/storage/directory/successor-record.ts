@@ -5,14 +5,8 @@
 
 import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../os/disk.ts";
-import { encodeMembers } from "../../protocol/control-command.ts";
-import {
-  encodePayloads,
-  encodeRangePayload,
-  encodeRecord,
-  NO_CLIENT,
-  RECORD_KIND,
-} from "../../protocol/record.ts";
+import { encodeSuccessor } from "../../protocol/control-command.ts";
+import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
 import type { LogStore } from "../log/store.ts";
 import { initialStateOf } from "./initial-state.ts";
 
@@ -57,6 +51,6 @@ export function encodeSuccessorRecord(
     clientId: NO_CLIENT,
     firstSequence: 0,
   };
-  const payload = encodeRangePayload(predecessor.gapEnd, encodeMembers(members));
+  const payload = encodeSuccessor(predecessor, members);
   return encodeRecord(fields, encodePayloads([payload]), predecessor.checksum);
 }

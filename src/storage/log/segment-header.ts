@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes segment headers. ../FORMAT.md lists the offset of every field.
  *
- *     | fixed | terms | configurations | revocations | state machines | sessions | CRC |
- *     |<----------------------- brief header ------------------------>|
+ *     | fixed | terms | configurations | revocations | store | sessions | CRC |
+ *     |<------------------- brief header ------------------->|
  *
  * A header is also the Raft snapshot (§7), because it contains the replicated state before the
  * segment's first entry. After a restart, the node therefore replays only the last segment.
@@ -19,7 +19,7 @@ import { crc32, readU32, readU64, writeU32, writeU64 } from "../../protocol/byte
 import { decodeMembers, encodeMembers } from "../../protocol/control-command.ts";
 import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import { NO_REVOCATIONS, type RevocationList, revocationList } from "../../protocol/revocations.ts";
-import { type StateMachineTable, stateMachineTable } from "../../protocol/state-machines.ts";
+import { type StoreState, storeState } from "../../protocol/store-log.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";
@@ -137,13 +137,10 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   const members = (snapshot?.configurations ?? []).map((entry) => encodeMembers(entry.members));
   const termRuns = snapshot?.termRuns ?? [];
   const sessions = snapshot?.sessions ?? new Uint8Array(0);
-  const stateMachines =
-    snapshot === null
-      ? new Uint8Array(0)
-      : encode(stateMachineTable, snapshot.summary.stateMachines);
+  const store = snapshot === null ? new Uint8Array(0) : encode(storeState, snapshot.summary.store);
   let size = FIXED_BYTES + termRuns.length * 16 + sessions.length + 4;
   const revocations = encodeRevocations(snapshot?.summary.revocations ?? NO_REVOCATIONS);
-  size += revocations.length + stateMachines.length;
+  size += revocations.length + store.length;
   for (const payload of members) size += 12 + payload.length;
   const bytes = new Uint8Array(size);
   bytes.set(MAGIC);
@@ -177,8 +174,8 @@ export function encodeSegmentHeader(header: Omit<SegmentHeader, "headerBytes">):
   }
   bytes.set(revocations, offset);
   offset += revocations.length;
-  bytes.set(stateMachines, offset);
-  offset += stateMachines.length;
+  bytes.set(store, offset);
+  offset += store.length;
   if (snapshot !== null) writeU32(bytes, OFFSET.briefChecksum, briefChecksum(bytes, offset));
   bytes.set(sessions, offset);
   writeU32(bytes, size - 4, crc32(bytes.subarray(0, size - 4), 0));
@@ -232,7 +229,7 @@ function writeSummary(
 
 function readSummary(
   bytes: Uint8Array,
-  stateMachines: StateMachineTable,
+  store: StoreState,
   revocations: RevocationList,
 ): LogSummary {
   const readLimit = (offset: number): number | null => {
@@ -265,7 +262,7 @@ function readSummary(
     clientBytes: readU64(bytes, OFFSET.clientBytes),
     newestTimeMs: readU64(bytes, OFFSET.newestTimeMs),
     format: readU32(bytes, OFFSET.format),
-    stateMachines,
+    store,
     lastBackup: lastBackup.index === 0 ? null : lastBackup,
     revocations,
   };
@@ -414,8 +411,8 @@ function decodeBriefSnapshot(bytes: Uint8Array, size: number): BriefHeader["snap
   if (typeof revocations === "string") return "malformed revocation in the segment header";
   if (offset >= end || readU32(bytes, OFFSET.sessionCount) > MAX_SESSIONS)
     return "inconsistent lengths in the segment header";
-  const table = decode(stateMachineTable, bytes.subarray(offset, end));
-  if (typeof table === "string") return "malformed state machine in the segment header";
+  const store = decode(storeState, bytes.subarray(offset, end));
+  if (typeof store === "string") return "malformed state of the store in the segment header";
   if (configurations.length === 0) return "no configuration in the segment header";
-  return { summary: readSummary(bytes, table, revocations), termRuns, configurations };
+  return { summary: readSummary(bytes, store, revocations), termRuns, configurations };
 }

@@ -11,7 +11,7 @@ import type { LogIndex } from "../../base/types.ts";
 import type { Steps } from "../../base/steps.ts";
 import { type Disk, orNull } from "../../os/disk.ts";
 import { RangeCleaner } from "../../protocol/cleaning.ts";
-import { lastIncludedIndexOf } from "../../protocol/state-machines.ts";
+import { isStoreUsed, lastIncludedIndexOf } from "../../protocol/store-log.ts";
 import { listSegmentNames } from "../log/file-names.ts";
 import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
 import { isRestorable } from "./inspect.ts";
@@ -41,9 +41,9 @@ export function firstIndexOfLastState(disk: Disk): LogIndex {
   try {
     for (let stretch = log; stretch !== null; stretch = stretch.earlier()) {
       const { firstIndex, lastIndex } = stretch;
-      const stateMachines = stretch.stateMachines();
-      if (isRestorable({ firstIndex, lastIndex, stateMachines }))
-        return Math.min(lastIndex, ...stateMachines.map((row) => lastIncludedIndexOf(row) + 1));
+      const store = stretch.storeState();
+      if (!isRestorable({ firstIndex, lastIndex, store })) continue;
+      return isStoreUsed(store) ? Math.min(lastIndex, lastIncludedIndexOf(store) + 1) : lastIndex;
     }
     return 0;
   } finally {

@@ -15,7 +15,7 @@ import {
   verifyRecords,
 } from "../../protocol/record.ts";
 import type { RevocationList } from "../../protocol/revocations.ts";
-import { seedTable, type StateMachineRow } from "../../protocol/state-machines.ts";
+import { seedStoreState, type StoreState } from "../../protocol/store-log.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
@@ -192,21 +192,21 @@ export class BackupWriter {
     return this.isEmpty || firstIndex > this.lastIndex + 1 || cleanedBefore > 0 !== endsCleaned;
   }
 
-  /** The state machines after the last entry that was added. */
-  get stateMachines(): readonly StateMachineRow[] {
-    return this.#contents.replicatedState.summary.stateMachines.rows;
+  /** The state of the key-value store after the last entry that was added. */
+  get store(): StoreState {
+    return this.#contents.replicatedState.summary.store;
   }
 
   /**
-   * Stores the state machines whose create records the backup lacks. Call it before `add` if
+   * Stores what the missing records say about the key-value store. Call it before `add` if
    * `needsStateFor` is true.
    *
-   * @param rows - The cluster's table, read after the records that will be added next.
+   * @param store - The cluster's state, read after the records that will be added next.
    * @param firstIndex - The index from which the cluster's log is complete.
    */
-  seedStateMachines(rows: readonly StateMachineRow[], firstIndex: LogIndex): void {
+  seedStore(store: StoreState, firstIndex: LogIndex): void {
     this.#changeState(({ summary }) => ({
-      summary: { ...summary, stateMachines: seedTable(rows, firstIndex) },
+      summary: { ...summary, store: seedStoreState(store, firstIndex) },
     }));
   }
 

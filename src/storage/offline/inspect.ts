@@ -8,7 +8,7 @@ import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../os
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity, tryReadIdentity } from "../directory/identity.ts";
-import { incompleteReasonOf, type StateMachineRow } from "../../protocol/state-machines.ts";
+import { incompleteReasonOf, type StoreState } from "../../protocol/store-log.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";
@@ -81,22 +81,19 @@ export function findUnsupportedReason(disk: Disk): string | null {
   return null;
 }
 
-/** The table of state machines at the end of a log, and the index at which that log begins. */
-export interface StoredStateMachines {
-  readonly stateMachines: readonly StateMachineRow[];
+/** The state of the key-value store at the end of a log, and the index at which that log begins. */
+export interface StoreInLog {
+  readonly store: StoreState;
   readonly firstIndex: LogIndex;
 }
 
-/** Returns the state machines in an open directory, or null if its log is empty or unreadable. */
-export function inspectDiskStateMachines(
-  disk: Disk,
-  limits = LOG_LIMITS,
-): StoredStateMachines | null {
+/** Returns the store in an open directory, or null if its log is empty or unreadable. */
+export function inspectDiskStore(disk: Disk, limits = LOG_LIMITS): StoreInLog | null {
   const log = orNull(() => OfflineLog.open(disk, undefined, limits));
   if (log === null) return null;
-  const stateMachines = orNull(() => log.stateMachines());
+  const store = orNull(() => log.storeState());
   log.close();
-  return stateMachines === null ? null : { stateMachines, firstIndex: log.firstIndex };
+  return store === null ? null : { store, firstIndex: log.firstIndex };
 }
 
 /**
@@ -112,15 +109,14 @@ export function findMissingCopies(disk: Disk, limits = LOG_LIMITS): LogIndex | n
   return mayLack === true ? log.firstIndex : null;
 }
 
-/** Returns the state machines of which no replica could start from the log. */
-export function incompleteRows(stored: StoredStateMachines | null): readonly StateMachineRow[] {
-  const { stateMachines = [], firstIndex = 0 } = stored ?? {};
-  return stateMachines.filter((row) => incompleteReasonOf(row, firstIndex) !== null);
+/** Reports whether a log lacks a part of the store, so that no service could load it. */
+export function isIncomplete({ store, firstIndex }: StoreInLog): boolean {
+  return incompleteReasonOf(store, firstIndex) !== null;
 }
 
-/** Reports whether the last stretch of a log has entries, and all that its state machines need. */
-export function isRestorable(log: StoredStateMachines & { readonly lastIndex: LogIndex }): boolean {
-  return log.firstIndex <= log.lastIndex && incompleteRows(log).length === 0;
+/** Reports whether the last stretch of a log has entries, and all that the store needs. */
+export function isRestorable(log: StoreInLog & { readonly lastIndex: LogIndex }): boolean {
+  return log.firstIndex <= log.lastIndex && !isIncomplete(log);
 }
 
 const EMPTY_LOG = { entries: 0, lastIndex: 0, lastTerm: 0 };

@@ -12,7 +12,7 @@ import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, CorruptionError, orNull } from "../../os/disk.ts";
 import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { RevocationList } from "../../protocol/revocations.ts";
-import type { StateMachineRow } from "../../protocol/state-machines.ts";
+import { type StoreState } from "../../protocol/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { type CleaningState, firstRetainedIndexOf, NO_CLEANING } from "../../state/retention.ts";
@@ -333,20 +333,20 @@ export class OfflineLog {
   }
 
   /**
-   * Returns the table of state machines at the end of the log.
+   * Returns the state of the key-value store at the end of the log.
    *
    * @throws {CorruptionError} If a header or record that is needed is corrupt.
    */
-  stateMachines(): readonly StateMachineRow[] {
-    return this.#replay().summary.stateMachines.rows;
+  storeState(): StoreState {
+    return this.#replay().summary.store;
   }
 
-  /** Returns the revoked certificates at the end of the log. Throws as `stateMachines` does. */
+  /** Returns the revoked certificates at the end of the log. Throws as `storeState` does. */
   revocations(): RevocationList {
     return this.#replay().summary.revocations;
   }
 
-  /** Returns the members at the end of the log. Throws as `stateMachines` does. */
+  /** Returns the members at the end of the log. Throws as `storeState` does. */
   configuration(): Configuration {
     return this.#replay().configurations.at(-1)!;
   }

@@ -12,9 +12,9 @@ import { wipeDisk, WIPING_FILE } from "../directory/wipe.ts";
 import {
   findUnsupportedReason,
   inspectDisk,
-  inspectDiskStateMachines,
+  inspectDiskStore,
   type Inspection,
-  type StoredStateMachines,
+  type StoreInLog,
 } from "./inspect.ts";
 
 /**
@@ -36,11 +36,11 @@ export function unsupportedReasonOf(directory: string): string | null {
 }
 
 /**
- * Returns the state machines in a data directory or backup. Returns null if the log is empty or its
- * end cannot be read, which `verifyDisk` explains.
+ * Returns the key-value store in a data directory or backup. Returns null if the log is empty or
+ * its end cannot be read, which `verifyDisk` explains.
  */
-export function inspectStateMachines(directory: string): StoredStateMachines | null {
-  return orNull(() => inspectDiskStateMachines(openOfflineDisk(directory)));
+export function inspectStore(directory: string): StoreInLog | null {
+  return orNull(() => inspectDiskStore(openOfflineDisk(directory)));
 }
 
 /**

@@ -43,11 +43,7 @@ import {
 } from "../../protocol/record.ts";
 import { changesBetween } from "../../protocol/revocations.ts";
 import { MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
-import {
-  applyStateMachineChange,
-  incompleteReasonOf,
-  type StateMachineRow,
-} from "../../protocol/state-machines.ts";
+import { applyStoreRecord, incompleteReasonOf } from "../../protocol/store-log.ts";
 import { gapEndFromClock, gapEndWithoutClock, indexGaps } from "../../protocol/successor.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
@@ -197,43 +193,30 @@ function* appendCleaning(source: OfflineLog, append: AppendEntry): Steps<void> {
 }
 
 /**
- * Returns the lowest index up to which a log can be restored without losing a state machine. If the
- * log was trimmed, a state machine that is older than the log has no state until the record that
- * completes its snapshot. A state machine that is incomplete even at the end does not count.
+ * Returns the lowest index up to which a log can be restored without losing the key-value store. If
+ * the log was trimmed, a store that is older than the log has no state until the record that
+ * completes its snapshot, or that empties it. A store that is incomplete even at the end does not
+ * count.
  *
  * @throws {CorruptionError} If the log is corrupt.
  */
 export function firstRestorableIndex(log: OfflineLog): LogIndex {
   const { firstIndex } = log;
-  let result = log.headerAt(firstIndex).lastIndex;
-  if (firstIndex === 1) return result;
-  const isComplete = (row: StateMachineRow) => incompleteReasonOf(row, firstIndex) === null;
-  let table = log.stateBeforeFirstEntry().summary.stateMachines;
-  // The state machines that cannot raise the result further, because they are complete or deleted.
-  const resolvedIds = new Set(table.rows.filter(isComplete).map(({ id }) => id));
+  const firstRecordEnd = log.headerAt(firstIndex).lastIndex;
+  if (firstIndex === 1) return firstRecordEnd;
+  let { store } = log.stateBeforeFirstEntry().summary;
+  if (incompleteReasonOf(store, firstIndex) === null) return firstRecordEnd;
   for (let next = firstIndex; next <= log.lastIndex;) {
     const { bytes, lastIndex } = log.read(next, READ_CHUNK_BYTES);
     let offset = 0;
     for (const header of recordHeadersOf(bytes)) {
-      const change = decodeCommand(bytes, offset, header).stateMachineChange;
+      store = applyStoreRecord(store, header, decodeCommand(bytes, offset, header));
+      if (incompleteReasonOf(store, firstIndex) === null) return header.lastIndex;
       offset += header.bytes;
-      if (change === undefined) continue;
-      table = applyStateMachineChange(table, change, header.firstIndex, header.timeMs);
-      if (change.type === "create" || change.id >= firstIndex || resolvedIds.has(change.id))
-        continue;
-      // A backup has no row for a state machine that was deleted before its first run, so the
-      // deletion counts whether or not it changes the table.
-      if (
-        change.type === "delete" ||
-        table.rows.some((row) => row.id === change.id && isComplete(row))
-      ) {
-        resolvedIds.add(change.id);
-        result = header.lastIndex;
-      }
     }
     next = lastIndex + 1;
   }
-  return result;
+  return firstRecordEnd;
 }
 
 /**

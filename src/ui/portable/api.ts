@@ -6,7 +6,7 @@
  * `/api`, as `Authorization: Bearer TOKEN`, and the server responds with status 401 without it.
  */
 
-import type { LogIndex, NodeId, Term } from "../../base/types.ts";
+import type { NodeId, Term } from "../../base/types.ts";
 import type { Flip, FlippedRun, Outcome, Run } from "../../playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
 
@@ -52,7 +52,7 @@ export interface LiveUpdate extends ClusterUpdate {
   /** The nodes that the page can restart. Empty unless `raft up --local` serves the page. */
   readonly localNodes: readonly { readonly id: NodeId; readonly isRunning: boolean }[];
   /** The commands that the page suggests, with the user's program name and cluster options. */
-  readonly commands: Readonly<Record<"ui" | "send" | "lock" | "stateMachineHelp", string>>;
+  readonly commands: Readonly<Record<"ui" | "send" | "lock", string>>;
 }
 
 /** The state of one cluster, and its events since a cursor. */
@@ -69,8 +69,6 @@ export interface ClusterUpdate {
   readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
   /** The locks. Null if the store cannot be read. */
   readonly locks: readonly LockRow[] | null;
-  /** The state machines, without the key-value store. Null if no node has reported them. */
-  readonly stateMachines: readonly StateMachineSummary[] | null;
   /** The services of the nodes that respond. */
   readonly services: readonly ServiceSummary[];
   /** The size of the key-value store. Null unless a node has loaded it. */
@@ -145,14 +143,6 @@ export interface ServiceSummary {
   readonly node: NodeId;
   readonly kind: string;
   readonly state: string;
-}
-
-/** A replicated state machine. */
-export interface StateMachineSummary {
-  readonly name: string;
-  /** The last index that the latest snapshot includes, or null if there is no snapshot. */
-  readonly snapshotIndex: LogIndex | null;
-  readonly snapshotBytes: number | null;
 }
 
 /**

@@ -35,15 +35,11 @@ export type KeysRequest =
    * Puts a value, or deletes the key if `value` is null, unless the key has changed since the page
    * read it. A transaction checks atomically that the key still has `revision`, where 0 means that
    * the key must not exist.
-   *
-   * For an existing key, `storeId` detects that the whole store was deleted and created again. That
-   * check runs just before the transaction, so it misses a replacement between the two.
    */
   | {
       readonly type: "write";
       readonly key: Base64;
       readonly value: Base64 | null;
-      readonly storeId: number;
       readonly revision: number;
     };
 
@@ -69,8 +65,6 @@ export type KeysResponse<Type extends keyof KeysResults = keyof KeysResults> =
 
 /** One page of the keys with a prefix, at one revision and without values. */
 export interface KeyList {
-  /** The ID of the store. A store that is deleted and created again reuses the revisions. */
-  readonly storeId: number;
   readonly revision: number;
   /** The number of keys with the prefix. */
   readonly total: number;

@@ -6,7 +6,6 @@ import { SessionGroup } from "../../../src/client/session-group.ts";
 import { Session } from "../../../src/client/session.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { AppendKind, Request } from "../../../src/protocol/requests.ts";
-import { encodeStorePayload } from "../../../src/protocol/state-machines.ts";
 import { entropyOf } from "../../../src/sim/random-streams.ts";
 
 const TIMEOUT_MS = 30_000;
@@ -14,16 +13,13 @@ const TIMEOUT_MS = 30_000;
 /** The number of proposers so far, which gives each one a session ID of its own. */
 let proposerCount = 0;
 
-/** Creates the store if necessary, and returns a session that appends any bytes as its commands. */
-export async function connectProposer(client: RaftClient) {
-  if ((await client.stateMachines()).length === 0)
-    await send(client, { type: "createStateMachine", name: "kv" }, TIMEOUT_MS);
-  const { id } = (await client.stateMachines())[0]!;
+/** Returns a session that appends any bytes as commands of the store. */
+export function connectProposer(client: RaftClient) {
   const session = new Session(
     new SessionGroup(client["rpc"], entropyOf(seededRandom(++proposerCount)), TIMEOUT_MS),
     "command",
   );
-  return { id, propose: (command: Uint8Array) => session.send(encodeStorePayload(id, command)) };
+  return { propose: (command: Uint8Array) => session.send(command) };
 }
 
 /** Returns a request that appends one payload as an entry of the session `clientId`. */
@@ -35,9 +31,9 @@ export function appendRequest(
 ): Request {
   const session = { clientId, firstSequence, sessionStartIndex: 0, ifLast: null };
   const fields = { ...session, count: 1, payloads: encodePayloads([payload]) };
-  return kind === "client"
-    ? { type: "append", ...fields }
-    : { type: "stateMachineAppend", kind, ...fields };
+  if (kind === "client") return { type: "append", ...fields };
+  if (kind === "command") return { type: "storeAppend", ...fields };
+  return { type: "serviceAppend", kind, ...fields };
 }
 
 /** Sends a request to the leader, and resolves with the response. */

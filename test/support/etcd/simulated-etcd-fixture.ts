@@ -23,7 +23,7 @@ import type { Invariant } from "../simulator/invariants/invariant.ts";
 import { recoverOn } from "../simulator/recovery-commands.ts";
 import { JournalFixture } from "../simulator/journal-fixture.ts";
 import { FakeResponseStream } from "./fake-response-stream.ts";
-import { formatKvs, putRequest, rangeRequest } from "./store-fixture.ts";
+import { deleteRequest, formatKvs, putRequest, rangeRequest } from "./store-fixture.ts";
 
 /** A call of a client that wants to fail while there is no leader. */
 export const LEADER_CALL: EtcdCall = { ...DEFAULT_CALL, requiresLeader: true };
@@ -87,6 +87,9 @@ export class SimulatedEtcdFixture {
   ): Promise<SimulatedServer> {
     const { service, events } = await this.spawnService(machine, identity);
     await this.sim.until("the service serves", () => service.etcd !== null);
+    // A server with a real port registers itself, and so is the first user of a new store.
+    if (!machine.node!.isStoreUsed())
+      await this.sim.wait(service.etcd!.deleteRange(deleteRequest("missing"), DEFAULT_CALL));
     return { api: service.etcd!, service, simClient: service.program, machine, events };
   }
 
@@ -99,7 +102,7 @@ export class SimulatedEtcdFixture {
     const { limits, snapshotLimits } = this;
     const events: RunnerEvent[] = [];
     const onEvent = (event: RunnerEvent): void => void events.push(event);
-    const options = { createsStore: true, limits, snapshotLimits, identity, onEvent };
+    const options = { limits, snapshotLimits, identity, onEvent };
     this.services.get(machine)?.kill();
     const service = new SimStoreService(this.sim.scenario.cluster, machine, options);
     this.services.set(machine, service);
@@ -179,8 +182,8 @@ export class SimulatedEtcdFixture {
   /** Trims every entry that the store does not need. */
   async trim(): Promise<void> {
     const { admin } = this.sim;
-    const [machine] = await this.sim.wait(admin.stateMachines());
-    await this.sim.wait(admin.trim(machine!.snapshot!.lastIncludedIndex + 1));
+    const { snapshot } = await this.sim.wait(admin.storeState());
+    await this.sim.wait(admin.trim(snapshot!.lastIncludedIndex + 1));
   }
 
   /** Kills all nodes, and recovers a cluster from the disk of node `id`. Returns its machine. */

@@ -35,7 +35,7 @@ export class SimulatedKvFixture {
     this.kv = program.client.kv;
   }
 
-  /** Starts a cluster that has no store. */
+  /** Starts a cluster whose store is unused, and has no services. */
   static async withoutStore(invariants?: readonly Invariant[]): Promise<SimulatedKvFixture> {
     const etcd = await SimulatedEtcdFixture.start(invariants);
     const fixture = new SimulatedKvFixture(etcd, await etcd.sim.connect());
@@ -57,12 +57,9 @@ export class SimulatedKvFixture {
     return this.relayedBy.at(-1)!;
   }
 
-  /** Starts or replaces the services of some nodes, which creates the store if necessary. */
+  /** Starts or replaces the services of some nodes. */
   async startServices(ids: readonly NodeId[] = [1, 2, 3]): Promise<void> {
     const machines = ids.map((id) => this.sim.scenario.machine(id));
-    // The leader's service comes first, because it records the cluster's ID in a new store.
-    const leader = this.sim.scenario.leader();
-    machines.sort((a, b) => Number(b === leader) - Number(a === leader));
     for (const machine of machines) await this.startService(machine);
   }
 

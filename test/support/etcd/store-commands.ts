@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import type { RequestOp, TxnRequest } from "../../../src/protocol/kv/messages.ts";
-import type { StoreCommand } from "../../../src/protocol/kv/commands.ts";
+import type { StoreInput } from "../../../src/kv/store/store.ts";
 import { validateTxn } from "../../../src/protocol/kv/validation.ts";
 import { bytes } from "./store-fixture.ts";
 
@@ -74,7 +74,7 @@ function txn(depth: number): fc.Arbitrary<TxnRequest> {
 }
 
 /** A command of any type. Its request is valid. */
-export const randomCommand = fc.oneof<fc.MaybeWeightedArbitrary<StoreCommand>[]>(
+export const randomCommand = fc.oneof<fc.MaybeWeightedArbitrary<StoreInput>[]>(
   { weight: 16, arbitrary: put.map((request) => ({ type: "put", request })) },
   { weight: 3, arbitrary: deleteRange.map((request) => ({ type: "deleteRange", request })) },
   {
@@ -94,8 +94,7 @@ export const randomCommand = fc.oneof<fc.MaybeWeightedArbitrary<StoreCommand>[]>
     .tuple(leaseId, fc.integer({ min: 11, max: 30 }))
     .map(([id, renewalIndex]) => ({ type: "expire", id, renewalIndex })),
   fc.record({
-    type: fc.constant("setClusterId"),
-    clusterId: mostly("one", fc.constant("two")),
+    type: fc.constant("restore"),
     revision: fc.constantFrom(0, 10, 200),
   }),
 );

@@ -25,7 +25,15 @@ import {
   type SnapshotBlock,
   writeBlocks,
 } from "../../../src/kv/store/snapshot-blocks.ts";
-import { type AppliedResult, Store, type StoreChange } from "../../../src/kv/store/store.ts";
+import {
+  type AppliedResult,
+  Store,
+  type StoreChange,
+  type StoreInput,
+} from "../../../src/kv/store/store.ts";
+
+/** The result of an input. Like a compaction, a restore has only a header. */
+type ResultOf<Input> = StoreResult<Input extends StoreCommand ? Input["type"] : "compact">;
 
 /** A layout in which a few keys fill several buffers and leaves. */
 export const TINY_LAYOUT: Layout = { bufferBytes: 512, leafEntries: 4, maxSortedLeaseKeys: 2 };
@@ -119,17 +127,21 @@ export class StoreFixture {
   }
 
   /** Applies a command at the next index, and evaluates its result at once. */
-  apply<Command extends StoreCommand>(command: Command): StoreResult<Command["type"]> {
+  apply<Command extends StoreInput>(command: Command): ResultOf<Command> {
     const result = this.applyOnly(command);
     const complete = result instanceof DeferredResult ? result.finish() : result;
-    return complete as StoreResult<Command["type"]>;
+    return complete as ResultOf<Command>;
   }
 
   /** Applies a command at the next index, as a replica does for which no client waits. */
-  applyOnly(command: StoreCommand): AppliedResult {
+  applyOnly(command: StoreInput): AppliedResult {
     const context = { index: ++this.index, timeMs: this.timeMs };
-    const bytes = new Uint8Array(encodeCommand(command));
-    const { result, change } = this.store.apply(decodeCommand(bytes), context);
+    const isRestore = command.type === "restore";
+    const bytes = new Uint8Array(isRestore ? [] : encodeCommand(command));
+    const { result, change } = this.store.apply(
+      isRestore ? command : decodeCommand(bytes),
+      context,
+    );
     // The store only borrows the bytes of a command.
     bytes.fill(0xee);
     this.change = change;

@@ -15,7 +15,7 @@ import type {
   TxnRequest,
   WatchEvent,
 } from "../../../src/protocol/kv/messages.ts";
-import type { StoreCommand } from "../../../src/protocol/kv/commands.ts";
+import type { StoreInput } from "../../../src/kv/store/store.ts";
 import type { StoreLease } from "../../../src/kv/store/lease-registry.ts";
 import type { SizeLimits } from "../../../src/protocol/kv/limits.ts";
 
@@ -40,7 +40,6 @@ export class StoreModel {
   compactRevision = -1;
   leases: StoreLease[] = [];
   #writes: KeyValue[] = [];
-  #clusterId: string | null = null;
   #nextRevision = 0;
   readonly #limits: SizeLimits;
 
@@ -85,7 +84,7 @@ export class StoreModel {
   }
 
   /** Returns the response to a command, or the name of an error. */
-  apply(command: StoreCommand, index: number): unknown {
+  apply(command: StoreInput, index: number): unknown {
     const { revision, leases, dataBytes } = this;
     const writes = [...this.#writes];
     this.#nextRevision = revision + 1;
@@ -113,7 +112,7 @@ export class StoreModel {
     while (before() > retainedBytes) this.compactRevision++;
   }
 
-  #execute(command: StoreCommand, index: number): object {
+  #execute(command: StoreInput, index: number): object {
     const lease = this.leases.find(({ id }) => "id" in command && id === command.id);
     switch (command.type) {
       case "put":
@@ -148,11 +147,9 @@ export class StoreModel {
         return {};
       case "expire":
         return lease?.renewalIndex === command.renewalIndex ? this.#revoke(lease) : {};
-      case "setClusterId":
-        if ((this.#clusterId ?? command.clusterId) !== command.clusterId)
-          this.revision = this.compactRevision =
-            command.revision > this.revision ? command.revision : this.revision + 1e9;
-        this.#clusterId = command.clusterId;
+      case "restore":
+        this.revision = this.compactRevision =
+          command.revision > this.revision ? command.revision : this.revision + 1e9;
         return {};
       default:
         throw new Error(`the model does not know the command ${command.type}`);

@@ -1,7 +1,6 @@
 /**
  * Generates the requests of a hostile client. They are well-formed enough to get past the decoder,
- * and use what any client can read from the log: the store's ID, and the sessions and sender IDs of
- * other processes.
+ * and use what any client can read from the log: the sessions of other processes.
  */
 
 import type { Random } from "../../../src/base/random.ts";
@@ -13,27 +12,16 @@ import type { StoreQuery } from "../../../src/protocol/kv/queries.ts";
 import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
 import { encodePayloads } from "../../../src/protocol/record.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
-import {
-  encodePrefixed,
-  encodeStorePayload,
-  PREFIX_BYTES,
-  type PayloadPrefix,
-  stateMachineChange,
-} from "../../../src/protocol/state-machines.ts";
+import { snapshotPayload } from "../../../src/protocol/store-log.ts";
 
 /** What the attacker knows about the cluster when it builds a request. */
 export interface Observations {
-  readonly storeId: LogIndex;
-  /** The IDs of all state machines. */
-  readonly stateMachineIds: readonly LogIndex[];
   readonly lastIndex: LogIndex;
   readonly term: number;
   readonly configurationIndex: LogIndex;
   readonly bootIds: readonly string[];
   /** The latest sessions in the log, each with the sequence number that it will use next. */
   readonly sessions: readonly { readonly clientId: string; readonly firstSequence: number }[];
-  /** The prefixes of the latest commands and chunks. */
-  readonly prefixes: readonly PayloadPrefix[];
 }
 
 /** A function for each type in a union, so that a new type does not compile without a generator. */
@@ -65,19 +53,19 @@ export class HostileRequests {
   /** Returns a request of any type. Most requests concern the store. */
   next(): Request {
     this.#seen = this.#observe();
-    const type = this.#pick(["stateMachineAppend", "storeAppend", "store", null] as const);
+    const type = this.#pick(["serviceAppend", "storeAppend", "store", null] as const);
     if (type === null) return this.#generate<Request>(this.#requests);
     return { type, ...this.#requests[type]() } as Request;
   }
 
   readonly #requests: Generators<Request> = {
     append: () => this.#appendFields(() => this.#key()),
-    stateMachineAppend: () => {
+    serviceAppend: () => {
       const kind = this.#pick(["command", "command", "command", "chunk", "snapshot"] as const);
-      const payload = () => (kind === "snapshot" ? this.#snapshotRecord() : this.#prefixed());
+      const payload = () => (kind === "snapshot" ? this.#snapshotRecord() : this.#command());
       return { ...this.#appendFields(payload), ifLast: null, kind };
     },
-    storeAppend: () => ({ ...this.#appendFields(() => this.#prefixed()), ifLast: null }),
+    storeAppend: () => ({ ...this.#appendFields(() => this.#command()), ifLast: null }),
     read: () => ({
       ...{ from: this.#index(), maxBytes: this.#unsigned(), waitMs: this.#unsigned() },
       consistency: this.#pick(["linearizable", "stale"] as const),
@@ -102,10 +90,8 @@ export class HostileRequests {
     status: () => ({ targetId: this.#pick([null, 0, 1, 2, MAX]) }),
     leader: () => ({}),
     trace: () => ({ bootId: this.#pick(this.#seen.bootIds), fromSequence: this.#unsigned() }),
-    listStateMachines: () => ({}),
-    createStateMachine: () => ({ name: this.#pick(["kv", "other", "third"]) }),
-    upgradeStateMachine: () => ({ id: this.#stateMachineId(), version: this.#pick([2, 65_535]) }),
-    deleteStateMachine: () => ({ id: this.#stateMachineId(), name: "other" }),
+    storeState: () => ({}),
+    clearStore: () => ({ knownIndex: this.#index(), knownRevision: this.#unsigned() }),
     store: () => ({
       waitMs: this.#unsigned(),
       body: this.#maybeCorrupt(encodeQueries(this.#list(() => this.#query()))),
@@ -117,7 +103,7 @@ export class HostileRequests {
     }),
     transfer: () => ({ term: this.#seen.term, to: this.#pick([null, 1, 2, 3]) }),
     retention: () => ({ replacesIndex: 0, policy: { bytes: 1e9, ageMs: null } }),
-    trim: () => ({ firstEntry: this.#pick([2, this.#seen.storeId]) }),
+    trim: () => ({ firstEntry: this.#pick([2, 3]) }),
     resume: () => ({ successors: [this.#id()] }),
     stop: () => ({
       ...{ bootId: this.#pick(this.#seen.bootIds), kill: this.#boolean() },
@@ -146,7 +132,6 @@ export class HostileRequests {
       },
     }),
     unregister: () => ({ registrationIndex: this.#index() }),
-    setClusterId: () => ({ clusterId: this.#id(), revision: this.#pick([0, 2 ** 52]) }),
     setQuota: () => ({ quotaBytes: this.#pick([8e6, 2e9, MAX]) }),
     import: () => ({
       request: {
@@ -158,29 +143,27 @@ export class HostileRequests {
 
   readonly #queries: Generators<StoreQuery> = {
     range: () => ({
-      ...{ storeId: 0, key: this.#key(), rangeEnd: this.#key(), keysOnly: this.#boolean() },
+      ...{ key: this.#key(), rangeEnd: this.#key(), keysOnly: this.#boolean() },
       ...{ revision: this.#unsigned(), limit: this.#unsigned() },
     }),
-    txn: () => ({ storeId: 0, command: this.#command() }),
+    txn: () => ({ command: this.#command() }),
     lease: () => ({
-      storeId: 0,
       id: this.#pick(LEASE_IDS),
       isForwarded: this.#boolean(),
       owner: this.#pick(["", "app"]),
     }),
     renew: () => ({
-      storeId: 0,
       id: this.#pick(LEASE_IDS),
       isForwarded: this.#boolean(),
       owner: this.#pick(["", "app"]),
     }),
-    result: () => ({ storeId: 0, index: this.#index(), skip: this.#unsigned() }),
+    result: () => ({ index: this.#index(), skip: this.#unsigned() }),
     watch: () => ({
-      ...{ storeId: 0, key: this.#key(), rangeEnd: this.#key() },
+      ...{ key: this.#key(), rangeEnd: this.#key() },
       ...{ from: this.#unsigned(), skip: this.#unsigned() },
     }),
-    snapshot: () => ({ storeId: 0 }),
-    quota: () => ({ storeId: 0 }),
+    snapshot: () => ({}),
+    quota: () => ({}),
   };
 
   #generate<Union extends { readonly type: string }>(generators: Generators<Union>): Union {
@@ -202,25 +185,9 @@ export class HostileRequests {
     };
   }
 
-  /** Returns a command or chunk. It may claim to be the next one of another process. */
-  #prefixed(): Uint8Array {
-    const own = { senderId: 1, counter: 0 };
-    const { senderId, counter } = this.#pick([own, ...this.#seen.prefixes]);
-    const version = this.#random() < 0.9 ? 1 : this.#pick([0, 2, 65_535]);
-    const prefix = { id: this.#stateMachineId(), senderId, counter: counter + 1, version };
-    const command = this.#command();
-    const content = encodeStorePayload(0, command).subarray(PREFIX_BYTES);
-    // The other contents are MessagePack values of the wrong types.
-    const wrong = [Uint8Array.of(0xc4, 1, 0), Uint8Array.of(0x80), Uint8Array.of(0xc0)];
-    return encodePrefixed(prefix, this.#random() < 0.9 ? content : this.#pick(wrong));
-  }
-
   #snapshotRecord(): Uint8Array {
-    return encode(stateMachineChange, {
-      ...{ type: "snapshot", id: this.#stateMachineId(), attemptId: 1 },
-      ...{ lastIncludedIndex: this.#index(), bytes: this.#unsigned() },
-      version: this.#pick([1, 1, 2]),
-    });
+    const sizes = { lastIncludedIndex: this.#index(), bytes: this.#unsigned() };
+    return encode(snapshotPayload, { ...sizes, attemptId: 1, revision: 1 });
   }
 
   #command(): Uint8Array {
@@ -228,8 +195,7 @@ export class HostileRequests {
   }
 
   #query(): StoreQuery {
-    const storeId = this.#pick([0, this.#seen.storeId, this.#index()]);
-    return { ...this.#generate<StoreQuery>(this.#queries), storeId };
+    return this.#generate<StoreQuery>(this.#queries);
   }
 
   #put() {
@@ -275,11 +241,6 @@ export class HostileRequests {
     const at = Math.floor(this.#random() * bytes.length);
     const byte = Math.floor(this.#random() * 256);
     return this.#pick([bytes.slice(0, at), Uint8Array.of(...bytes, byte), bytes.with(at, byte)]);
-  }
-
-  #stateMachineId(): LogIndex {
-    const { storeId, stateMachineIds, lastIndex } = this.#seen;
-    return this.#random() < 0.75 ? storeId : this.#pick([...stateMachineIds, 1, lastIndex + 1]);
   }
 
   #index(): LogIndex {

@@ -12,7 +12,7 @@ import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { encodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
 import type { Request } from "../../../src/protocol/requests.ts";
 import type { Response } from "../../../src/protocol/responses.ts";
-import type { StateMachineRow } from "../../../src/protocol/state-machines.ts";
+import { type StoreState } from "../../../src/protocol/store-log.ts";
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
@@ -177,31 +177,27 @@ const append = {
   ifLast: 4,
   payloads: bytes,
 } as const;
-/** A state machine with a snapshot, and one without. */
-export const stateMachineRows: readonly StateMachineRow[] = [
-  {
-    name: "bank",
-    id: 9,
-    version: 1,
-    snapshot: {
-      lastIncludedIndex: 500,
-      recordIndex: 800,
-      attemptId: 2 ** 52 + 1,
-      bytes: 50e6,
-      timeMs: 1_700_000_000_000,
-    },
+/** The state of a store in which every field is set. */
+export const storeState = {
+  firstCommandIndex: 9,
+  firstRevision: 2,
+  clear: { index: 12, timeMs: 1_699_000_000_000, revision: 2 ** 44 },
+  snapshot: {
+    lastIncludedIndex: 500,
+    attemptId: 2 ** 52 + 1,
+    bytes: 50e6,
+    revision: 2 ** 44 + 3,
+    recordIndex: 700,
+    timeMs: 1_700_000_000_000,
   },
-  { name: "counter", id: 12, snapshot: null, version: 1 },
-];
+} satisfies StoreState;
 
-/** A sample of every request that concerns state machines. */
-const stateMachineRequests: readonly Request[] = [
-  { type: "listStateMachines" },
-  { type: "createStateMachine", name: "bank" },
-  { type: "upgradeStateMachine", id: 9, version: 300 },
-  { type: "deleteStateMachine", id: 9, name: "bank" },
+/** A sample of every request that concerns the store's records. */
+const storeLogRequests: readonly Request[] = [
+  { type: "storeState" },
+  { type: "clearStore", knownIndex: index, knownRevision: 300 },
   ...(["command", "chunk", "snapshot"] as const).map((kind) => ({
-    type: "stateMachineAppend" as const,
+    type: "serviceAppend" as const,
     clientId: hex16(0xc1),
     firstSequence: 5,
     count: 1,
@@ -211,14 +207,6 @@ const stateMachineRequests: readonly Request[] = [
     kind,
   })),
 ];
-
-/** A sample of the list of state machines. */
-const stateMachineResponse: Response = {
-  type: "stateMachines",
-  rows: stateMachineRows.map((row) => ({ ...row, retainedBytes: 5e9 })),
-  commitIndex: index,
-  snapshotNeededId: 7,
-};
 
 /** At least one sample of every request type. The first sample is an append. */
 export const requests: readonly Request[] = [
@@ -244,7 +232,7 @@ export const requests: readonly Request[] = [
   { type: "reportBackup", lastIndex: 70_000 },
   { type: "readEntries", indexes: [5, index] },
   { type: "resume", successors: [hex16(0xdd)] },
-  ...stateMachineRequests,
+  ...storeLogRequests,
   {
     type: "store",
     waitMs: 1_000,
@@ -318,8 +306,7 @@ export const responses: readonly Response[] = [
     leader: { ...leader, address: null },
     number: null,
   },
-  stateMachineResponse,
-  { type: "store", body: null },
+  { type: "storeState", store: storeState, index },
   { type: "store", body: bytes },
   ...[null, bytes].map((results) => ({
     type: "applied" as const,
@@ -418,13 +405,13 @@ export const REPORT: NodeReport = {
     logBytes: 4_711,
     fullInMs: null,
     scrubbedMs: 5,
-    stateMachines: undefined,
+    store: undefined,
   },
   dataDir: "/home/ana/.local/state/raft/test/1",
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: undefined,
   exclusion: undefined,
-  stateMachines: undefined,
+  storeState: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
   clock: undefined,

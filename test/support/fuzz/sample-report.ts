@@ -5,7 +5,7 @@
 
 import type { NodeReport } from "../../../src/protocol/status-report.ts";
 import { hex16 } from "../transport/sample-hellos.ts";
-import { bootstrapRecord, REPORT, stateMachineRows } from "./sample-frames.ts";
+import { bootstrapRecord, REPORT, storeState } from "./sample-frames.ts";
 
 /** `T` without undefined at any depth, so that a new optional field needs a value. */
 type Complete<T> = T extends object
@@ -20,10 +20,10 @@ export const FULL_REPORT: Complete<NodeReport> = {
   electionTimeout: { currentMs: 900, configuredMs: 250, reason: "slow disk" },
   disk: {
     ...REPORT.disk,
-    stateMachines: {
+    store: {
       headroomBytes: 1,
       limitBytes: 2,
-      oldest: { name: "bank", firstIndex: 3, retainedBytes: 4, isIncomplete: true },
+      retention: { firstIndex: 3, retainedBytes: 4, isIncomplete: true },
     },
   },
   isInLocalCluster: true,
@@ -38,7 +38,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
     ...{ corruptHeader: false, intactFrom: 2, format: 2_000_000 },
     stalledPeers: [{ id: 2, stalledMs: 3 }],
   },
-  stateMachines: stateMachineRows.map((row) => ({ ...row, retainedBytes: 5 })),
+  storeState,
   lastClientIndex: 41,
   commitLatency: { count: 6, sumMs: 7 },
   clock: { wallMs: 8, laterLogTimeMs: 9 },

@@ -55,7 +55,10 @@ export class CleaningFixture {
   #superviseServices(): void {
     const { cluster } = this.scenario;
     for (const machine of cluster.machines.values())
-      if (machine.node?.hasStore() && this.#services.get(machine)?.program.process.alive !== true)
+      if (
+        machine.node?.isStoreUsed() &&
+        this.#services.get(machine)?.program.process.alive !== true
+      )
         this.#services.set(
           machine,
           new SimStoreService(cluster, machine, { snapshotLimits: LIMITS }),

@@ -43,8 +43,8 @@ export function recordOf(
     copiedHashes: [],
     leaseChange: null,
     payloads: [],
-    stateMachineChange: null,
-    prefixedPayloads: [],
+    storeControl: {},
+    storePayloads: [],
   };
   return { header, configuration, bodyHash: `${checksum}`, ...defaults, ...rest };
 }

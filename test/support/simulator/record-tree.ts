@@ -15,21 +15,16 @@ import {
   type RecordHeader,
   recordHeadersOf,
 } from "../../../src/protocol/record.ts";
-import {
-  type PayloadPrefix,
-  PREFIX_BYTES,
-  readPrefix,
-  type StateMachineChange,
-} from "../../../src/protocol/state-machines.ts";
+import { type StoreControl } from "../../../src/protocol/store-log.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 
 /** The beginning of every name in `REGISTER_MACHINE_NAMES`. */
 const NAME_PREFIX = "registers";
 
 /** A command of the store, or a chunk of a snapshot. */
-export interface PrefixedPayload extends PayloadPrefix {
+export interface StorePayload {
   readonly index: LogIndex;
-  readonly content: Uint8Array;
+  readonly bytes: Uint8Array;
 }
 
 /**
@@ -53,10 +48,10 @@ export interface DurableRecord {
   readonly cleaning: Cleaning | null;
   /** The `bodyHash` of each user record in a copy record. Empty for other kinds of record. */
   readonly copiedHashes: readonly string[];
-  /** The change that this record requests to the table of state machines, or null. */
-  readonly stateMachineChange: StateMachineChange | null;
+  /** The payload of a snapshot or clear record. Empty for other kinds of record. */
+  readonly storeControl: StoreControl;
   /** The commands or chunks in this record. Empty for other kinds of record. */
-  readonly prefixedPayloads: readonly PrefixedPayload[];
+  readonly storePayloads: readonly StorePayload[];
   /** The user entries in this record that begin with the name of a simulated state machine. */
   readonly namedEntries: readonly { readonly index: LogIndex; readonly text: string }[];
   /** The `payloadHash` of each entry in the record, or null unless it is a user entry. */
@@ -171,8 +166,8 @@ function createRecord(
     // Copy the list, because the simulated disk may later overwrite these bytes.
     cleaning: cleaning ? { ...cleaning, copies: new Uint8Array(cleaning.copies) } : null,
     copiedHashes: userRecordHashes(decodeCopy(record)?.bytes ?? new Uint8Array(0)),
-    stateMachineChange: command.stateMachineChange ?? null,
-    prefixedPayloads: prefixedPayloadsOf(header, payloads),
+    storeControl: command.snapshot || command.clear ? command : {},
+    storePayloads: storePayloadsOf(header, payloads),
     namedEntries: header.kind === RECORD_KIND.client ? namedEntriesOf(header, payloads) : [],
     payloads: header.kind === RECORD_KIND.client ? hashes : hashes.map(() => null),
     bodyHash: payloadHash(record.subarray(8)),
@@ -198,17 +193,16 @@ function namedEntriesOf(
   });
 }
 
-function prefixedPayloadsOf(
+function storePayloadsOf(
   { kind, firstIndex }: RecordHeader,
   payloads: readonly Uint8Array[],
-): readonly PrefixedPayload[] {
+): readonly StorePayload[] {
   if (kind !== RECORD_KIND.command && kind !== RECORD_KIND.chunk) return [];
-  return payloads.flatMap((payload, at) => {
-    const prefix = readPrefix(payload, 0, payload.length);
-    // Copy the content, because the simulated disk may later overwrite these bytes.
-    const content = new Uint8Array(payload.subarray(PREFIX_BYTES));
-    return prefix === null ? [] : [{ ...prefix, index: firstIndex + at, content }];
-  });
+  // Copy the bytes, because the simulated disk may later overwrite them.
+  return payloads.map((payload, at) => ({
+    index: firstIndex + at,
+    bytes: new Uint8Array(payload),
+  }));
 }
 
 /** Returns the first 16 hexadecimal digits of the SHA-256 hash of an entry. */

@@ -6,7 +6,6 @@ import { decodeCommand } from "../../../src/protocol/kv/commands.ts";
 import { DEFAULT_LAYOUT } from "../../../src/kv/store/layout.ts";
 import { Store } from "../../../src/kv/store/store.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { byteArrayIn } from "../../../src/protocol/state-machines.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";
 import type { DurableRecord } from "./record-tree.ts";
 
@@ -32,13 +31,13 @@ export class StoreLog {
     const records: DurableRecord[] = [];
     for (let at = tip; at !== null && at !== this.#tip; at = at.previous) records.push(at);
     this.#tip = tip;
-    for (const { header, prefixedPayloads } of records.reverse()) {
+    for (const { header, storePayloads } of records.reverse()) {
       const { kind, clientId, timeMs } = header;
-      if (prefixedPayloads.length > 0 || kind === RECORD_KIND.snapshot) this.sessions.add(clientId);
+      if (storePayloads.length > 0 || kind === RECORD_KIND.snapshot) this.sessions.add(clientId);
       this.hasSnapshot ||= kind === RECORD_KIND.snapshot;
       if (kind !== RECORD_KIND.command) continue;
-      for (const { content, index } of prefixedPayloads) {
-        const command = decodeCommand(byteArrayIn(content)!);
+      for (const { bytes, index } of storePayloads) {
+        const command = decodeCommand(bytes);
         const { events } = this.store.apply(command, { index, timeMs }).change;
         this.changes.push(...[...events].map(({ kv }) => toVersion(kv)));
       }

@@ -200,7 +200,6 @@ export class StoreServers {
     const { log, count, spawn } = this.#observer;
     const { hasSnapshot } = log();
     const service: SimStoreService = new SimStoreService(this.#cluster, machine, {
-      createsStore: true,
       limits: this.#limits,
       snapshotLimits: {
         minLogBytes: pick(this.#random, [2_000, 16_000]),

@@ -7,8 +7,8 @@ import { type SimStoreOptions, SimStoreService } from "../../../src/testing/stor
 const CHECK_INTERVAL_MS = 50;
 
 /**
- * From now on, starts a service beside each running node that has a store and no service. The plan
- * of the cluster must have `store` set.
+ * From now on, starts a service beside each running node that needs one and has none. The plan of
+ * the cluster must have `store` set.
  *
  * @returns The latest service of each machine.
  */
@@ -19,7 +19,7 @@ export function runStoreServices(
   const services = new Map<SimMachine, SimStoreService>();
   const check = (): void => {
     for (const machine of cluster.machines.values())
-      if (machine.node?.hasStore() && services.get(machine)?.program.process.alive !== true)
+      if (machine.node?.isStoreUsed() && services.get(machine)?.program.process.alive !== true)
         services.set(machine, new SimStoreService(cluster, machine, options));
     cluster.scheduler.at(cluster.nowMs + CHECK_INTERVAL_MS, check);
   };

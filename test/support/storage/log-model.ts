@@ -24,7 +24,7 @@ import {
   type RecordHeader,
   type RecordKind,
 } from "../../../src/protocol/record.ts";
-import { NO_STATE_MACHINES } from "../../../src/protocol/state-machines.ts";
+import { UNUSED_STORE } from "../../../src/protocol/store-log.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
@@ -501,7 +501,6 @@ function summaryOf(
   const newestTimeMs = Math.max(0, ...records.map(({ header }) => header.timeMs));
   const backup = records.findLast(({ header }) => header.kind === RECORD_KIND.backup)?.header;
   const lastBackup = backup ? { index: backup.firstIndex, timeMs: backup.timeMs } : null;
-  const stateMachines = NO_STATE_MACHINES;
   const clientBytes = records
     .filter(({ header }) => header.kind === RECORD_KIND.client)
     .reduce((sum, { header }) => sum + header.bytes, 0);
@@ -513,7 +512,7 @@ function summaryOf(
     clientBytes,
     newestTimeMs,
     format,
-    stateMachines,
+    store: UNUSED_STORE,
     lastBackup,
     revocations: initialStateOf(BOOTSTRAP_RECORD).summary.revocations,
   };

@@ -234,7 +234,7 @@ describe("RaftClient.follow", () => {
   });
 });
 
-describe("reading a log that ends with the commands of state machines", () => {
+describe("reading a log that ends with the commands of the store", () => {
   const COMMAND_COUNT = 500;
   /** The number of reads that the commands alone need, because a page has five records. */
   const FULL_SCAN_READS = COMMAND_COUNT / 5;

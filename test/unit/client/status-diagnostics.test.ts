@@ -92,7 +92,7 @@ describe("diagnoseCluster", () => {
       logBytes: 16e6,
       fullInMs: null,
       scrubbedMs: 5,
-      stateMachines: undefined,
+      store: undefined,
     };
     const rows = [
       nodeStatus(1, { cutOff: [2, 3] }),

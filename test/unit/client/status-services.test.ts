@@ -5,6 +5,7 @@ import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/http/readiness.ts";
 import type { NodeReport, ServiceReport, TlsReport } from "../../../src/protocol/status-report.ts";
+import { UNUSED_STORE } from "../../../src/protocol/store-log.ts";
 import { KEY, nodeReportOf, peerReportOf } from "../../support/client/sample-messages.ts";
 
 const USAGE = {
@@ -16,7 +17,6 @@ const USAGE = {
   watches: 0,
   memoryLimitBytes: 8e9,
 };
-const STORE = { name: "kv", id: 2, version: 1, snapshot: null, retainedBytes: 0 };
 const NOW_MS = Date.UTC(2030, 0);
 const DAY_MS = 86_400_000;
 const address = "http://127.0.0.1:2379";
@@ -46,7 +46,7 @@ const WAITING = running({ state: "waiting" });
 const FILLING = running({ store: { ...USAGE, dataBytes: 80 } });
 const FULL = running({ store: { ...USAGE, dataBytes: 98, isRefusingWrites: true } });
 const SMALL = running({ store: { ...USAGE, memoryLimitBytes: 1e6 } });
-const NO_STORE = { services: [], stateMachines: [] };
+const NO_STORE = { services: [], storeState: UNUSED_STORE };
 
 /** Returns the reports of a cluster with a store, in which node 1 is the leader. */
 function reportsOf(first: Fields, others: Fields): NodeReport[] {
@@ -56,7 +56,7 @@ function reportsOf(first: Fields, others: Fields): NodeReport[] {
       leader: 1,
       leaderSinceMs: 60_000,
       peers: [1, 2, 3].filter((other) => other !== id).map((other) => peerReportOf(other)),
-      stateMachines: [STORE],
+      storeState: { ...UNUSED_STORE, firstCommandIndex: 2 },
       ...(id === 1 ? first : others),
     }),
   );

@@ -37,11 +37,11 @@ const leader = report(1, {
 
 describe("mergeStatus", () => {
   it("counts a member's disk as full if it lacks the headroom that the leader requires", () => {
-    const oldest = { name: "bank", firstIndex: 7, retainedBytes: 50e6, isIncomplete: false };
-    const stateMachines = { headroomBytes: 50e6, limitBytes: 256e6, oldest };
+    const retention = { firstIndex: 7, retainedBytes: 50e6, isIncomplete: false };
+    const store = { headroomBytes: 50e6, limitBytes: 256e6, retention };
     const diskWith = (freeBytes: number) => ({ ...leader.disk, freeBytes, diskBytes: 200e6 });
     const { nodes } = merge(
-      { ...leader, disk: { ...diskWith(150e6), stateMachines } },
+      { ...leader, disk: { ...diskWith(150e6), store } },
       report(2, { disk: diskWith(59e6) }),
       report(3, { disk: diskWith(61e6) }),
     );

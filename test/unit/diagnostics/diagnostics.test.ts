@@ -137,15 +137,11 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "retention delayed", policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
   {
     type: "retention blocked",
-    stateMachine: { name: "bank", firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
+    store: { firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
   },
   {
     type: "retention blocked",
-    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8, isIncomplete: true },
-  },
-  {
-    type: "retention blocked",
-    stateMachine: { name: "kv", firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
+    store: { firstIndex: 8, retainedBytes: 9e8, isIncomplete: true },
   },
   { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
   { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
@@ -375,7 +371,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     const restricted = suggestions.with({ isAdminRestricted: true });
     const text = EXAMPLES.map((diagnostic) => format(diagnostic, restricted)).join("\n");
     const command =
-      /.*:\n(?: {4}.*\n)*? {4}\.\/raft (members \w|transfer-leader|retention \w|trim|resume|stop [2-9]|kv (defrag|quota \w)|state-machine delete)/g;
+      /.*:\n(?: {4}.*\n)*? {4}\.\/raft (members \w|transfer-leader|retention \w|trim|resume|stop [2-9]|kv (clear|defrag|quota \w))/g;
     const steps = text.match(command) ?? [];
     expect(steps.length).toBeGreaterThan(20);
     expect(steps.filter((step) => !/\bon (the machine of|this machine|lab-)/.test(step))).toEqual(

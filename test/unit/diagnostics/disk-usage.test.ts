@@ -14,16 +14,16 @@ const RETAIN_ALL = { bytes: null, ageMs: null };
 describe("diagnoseFullDisks", () => {
   it.each([
     ["suggests a limit that leaves room for snapshots", 90e6, 5e6, 20e6, false],
-    ["also names a state machine that would keep the log above that limit", 90e6, 30e6, 20e6, true],
-    ["suggests no limit while a state machine retains nearly all the log", 90e6, 44e6, null, true],
-    ["names only the state machine if the current limit is low enough", 10e6, 45e6, null, true],
+    ["also names a store that would keep the log above that limit", 90e6, 30e6, 20e6, true],
+    ["suggests no limit while a store retains nearly all the log", 90e6, 44e6, null, true],
+    ["names only the store if the current limit is low enough", 10e6, 45e6, null, true],
   ])("%s", (_, limitBytes, retainedBytes, suggestedLimitBytes, isNamed) => {
-    const oldest = { name: "bank", firstIndex: 7, retainedBytes, isIncomplete: false };
-    const stateMachines = { headroomBytes: 45e6, limitBytes, oldest };
+    const retention = { firstIndex: 7, retainedBytes, isIncomplete: false };
+    const store = { headroomBytes: 45e6, limitBytes, retention };
     const sizes = { logBytes: 45e6, freeBytes: 37e6, diskBytes: 100e6, fullInMs: null };
-    const [diagnostic] = diagnoseFullDisks([{ peer: LAB_NODES[3], ...sizes, stateMachines }]);
+    const [diagnostic] = diagnoseFullDisks([{ peer: LAB_NODES[3], ...sizes, store }]);
     expect(diagnostic).toMatchObject({ suggestedLimitBytes, headroomBytes: 45e6 });
-    expect("stateMachine" in diagnostic!).toBe(isNamed);
+    expect("store" in diagnostic!).toBe(isNamed);
   });
 
   it.each([

@@ -29,16 +29,14 @@ tests:
       - { series: 'raft_corruptions_unrepaired{instance="b"}', values: 0x29 1 0x40 }
       - { series: 'raft_datagrams_dropped_total{reason="wrong_key"}', values: 0x9 0+600x60 }
       - { series: 'raft_datagrams_dropped_total{reason="duplicate"}', values: 0+600x70 }
-      - series: 'raft_state_machine_retained_log_bytes{instance="a",state_machine="abandoned"}'
+      - series: 'raft_store_retained_log_bytes{instance="a"}'
         values: 100000000x9 900000000x60
-      # This state machine retains more than 256 MB, but not too much for the size of its snapshot.
-      - series: 'raft_state_machine_retained_log_bytes{instance="a",state_machine="large"}'
+      # This store retains more than 256 MB, but not too much for the size of its snapshot.
+      - series: 'raft_store_retained_log_bytes{instance="b"}'
         values: 300000000x70
-      - series: 'raft_state_machine_snapshot_bytes{instance="a",state_machine="abandoned"}'
+      - series: 'raft_store_snapshot_bytes{instance="a"}'
         values: 0x70
-      - series: 'raft_state_machine_snapshot_bytes{instance="a",state_machine="large"}'
-        values: 50000000x70
-      - series: 'raft_state_machine_snapshot_bytes{instance="b",state_machine="large"}'
+      - series: 'raft_store_snapshot_bytes{instance="b"}'
         values: 50000000x70
       - { series: 'raft_fsync_duration_seconds_bucket{le="0.1"}', values: 0+10x9 90x60 }
       - { series: 'raft_fsync_duration_seconds_bucket{le="1"}', values: 0+10x70 }
@@ -50,7 +48,7 @@ tests:
         eval_time: 9m
         exp_samples: []
       - expr: >
-          count by (alertname, instance, follower, reason, state_machine)
+          count by (alertname, instance, follower, reason)
           (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples:
@@ -65,7 +63,7 @@ tests:
           - { labels: '{alertname="RaftCorruptionFound",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftCorruptionNotRepaired",instance="a"}', value: 1 }
           - { labels: '{alertname="RaftDatagramsDropped",reason="wrong_key"}', value: 1 }
-          - labels: '{alertname="RaftStateMachineRetainsLog",state_machine="abandoned"}'
+          - labels: '{alertname="RaftStoreRetainsLog",instance="a"}'
             value: 1
       - expr: count by (instance) (ALERTS{alertname="RaftDiskFillingUp",alertstate="firing"})
         eval_time: 65m

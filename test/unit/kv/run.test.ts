@@ -15,24 +15,21 @@ import {
   type ServiceMessage,
   serviceMessages,
 } from "../../../src/protocol/kv/pipe-messages.ts";
-import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/protocol/record.ts";
-import { encodePrefixed, encodeStorePayload } from "../../../src/protocol/state-machines.ts";
+import { type StoreState, UNUSED_STORE } from "../../../src/protocol/store-log.ts";
 import { findCrashes } from "../../support/e2e/crashes.ts";
 import { until } from "../../support/e2e/wait.ts";
 
-const ROW = { name: "kv", id: 2, snapshot: null, version: 1 };
-const [CLUSTER_ID, OTHER_CLUSTER_ID] = ["1".repeat(32), "2".repeat(32)];
+const STORE: StoreState = { ...UNUSED_STORE, firstCommandIndex: 3 };
 const STATE: NodeMessage<"state"> = {
   type: "state",
-  ...{ clusterId: CLUSTER_ID, successorRevision: null, term: 1, leaderId: 2, isLeader: false },
-  ...{ members: [], isSnapshotNeeded: false, isBehind: false, isTableFull: false },
+  ...{ clusterId: "1".repeat(32), firstTerm: null, term: 1, leaderId: 2, isLeader: false },
+  ...{ members: [], isSnapshotNeeded: false, isBehind: false },
   isDiskFull: false,
   leasesServedAtMs: 0,
   snapshotRoomBytes: null,
 };
-const setClusterId = (clusterId: string): Uint8Array =>
-  encodeStorePayload(ROW.id, encodeCommand({ type: "setClusterId", clusterId, revision: 0 }));
+const COMMAND = encodeCommand({ type: "compact", revision: 1 });
 
 /** Runs a `StoreService` on a real port. The test plays its node, which is a follower. */
 async function start(options: Partial<StoreServiceOptions> = {}) {
@@ -65,16 +62,14 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
     });
   };
   /** Feeds a store with one command from the beginning. */
-  const load = (payload = setClusterId(CLUSTER_ID)): void => {
-    receive({ type: "load", row: ROW, firstIndex: 1 });
+  const load = (payload = COMMAND): void => {
+    receive({ type: "load", store: STORE, firstIndex: 1 });
     commit(3, payload);
     receive({ type: "loaded" });
   };
   const serving = () => until("a server runs", () => events.at(-1)?.type === "serving");
-  const hasTriedToCreate = (): boolean =>
-    sent.some((it) => it.type === "request" && it.request.type === "createStateMachine");
   receive(STATE);
-  return { service, events, sent, receive, commit, load, serving, hasTriedToCreate };
+  return { service, events, sent, receive, load, serving };
 }
 
 describe("StoreService", () => {
@@ -95,45 +90,27 @@ describe("StoreService", () => {
     ]);
   });
 
-  it("does not create the store again after its deletion", async () => {
-    const { service, events, receive, load, serving, hasTriedToCreate } = await start();
+  it("starts a new server if the store is emptied", async () => {
+    const { service, events, receive, load, serving } = await start();
     load();
     await serving();
-    receive({ type: "load", row: null, firstIndex: 1 });
-    receive(STATE);
-    expect(events.at(-1)?.type).toBe("deleted");
-    expect(service.status().state).toBe("down");
-    expect(hasTriedToCreate()).toBe(false);
-  });
-
-  it("serves the store only once it has the ID of the node's cluster", async () => {
-    const { sent, receive, commit, load, serving } = await start();
-    const isServed = async (id: number): Promise<boolean> => {
-      const body = encodeQueries([{ type: "quota", storeId: ROW.id }]);
-      receive({ type: "queries", id, body, isCurrent: true, leaderTerm: 1 });
-      const find = () => sent.filter((it) => it.type === "replies").find((it) => it.id === id);
-      await until("the service replies", find);
-      return find()!.body !== null;
-    };
-    load(setClusterId(OTHER_CLUSTER_ID));
-    expect(await isServed(1)).toBe(false);
-    commit(4, setClusterId(CLUSTER_ID));
+    const store = { ...STORE, clear: { index: 4, timeMs: 0, revision: 900 } };
+    receive({ type: "load", store, firstIndex: 1 });
+    expect(events.at(-1)).toEqual({ type: "reloading", cause: "cleared" });
+    receive({ type: "loaded" });
     await serving();
-    expect(await isServed(2)).toBe(true);
+    expect(service.status().state).toBe("serving");
   });
 
-  it("creates a missing store if it has a port", async () => {
-    const { receive, hasTriedToCreate } = await start();
-    receive({ type: "load", row: null, firstIndex: 1 });
-    expect(hasTriedToCreate()).toBe(true);
+  it("serves a store that has never been used", async () => {
+    const { receive, serving } = await start({ port: null });
+    receive({ type: "load", store: UNUSED_STORE, firstIndex: 5_000 });
+    receive({ type: "loaded" });
+    await serving();
   });
 
-  it("opens no port and does not create the store if it has no port", async () => {
-    const { service, events, receive, load, serving, hasTriedToCreate } = await start({
-      port: null,
-    });
-    receive({ type: "load", row: null, firstIndex: 1 });
-    expect(hasTriedToCreate()).toBe(false);
+  it("opens no port if it has none", async () => {
+    const { service, events, load, serving } = await start({ port: null });
     load();
     await serving();
     expect(events.map(({ type }) => type)).toEqual(["serving"]);
@@ -146,12 +123,12 @@ describe("StoreService", () => {
     expect(service.status()).toMatchObject({ state: "waiting", problem: null });
   });
 
-  it("is down after a command that is not a byte array, and asks for the feed again", async () => {
+  it("is down after an invalid command, and asks for the feed again", async () => {
     const { service, sent, load } = await start();
-    load(encodePrefixed({ id: ROW.id, senderId: 0, version: 1, counter: 0 }, Uint8Array.of(5)));
+    load(Uint8Array.of(63));
     expect(service.status()).toMatchObject({
       state: "down",
-      problem: expect.stringContaining("not a byte array"),
+      problem: expect.stringContaining("cannot apply the command"),
       stoppedAt: { index: 3 },
     });
     expect(findCrashes([service.status().problem!])).toEqual([]);
@@ -164,7 +141,7 @@ describe("StoreService", () => {
     });
     onTestFinished(() => apply.mockRestore());
     const { service, load } = await start();
-    load(setClusterId(CLUSTER_ID));
+    load();
     expect(findCrashes([service.status().problem!])).toEqual([
       expect.stringContaining("at index 3: an invariant does not hold (this is a bug in raft)"),
     ]);

@@ -20,7 +20,7 @@ function connect() {
     directory: stub({}),
     replica: () => null,
     route: () => expect.unreachable(),
-    onStoreChange() {},
+    onStoreUsed() {},
   });
   const relayedIds: number[] = [];
   const connection = link.connect((bytes) => {
@@ -80,9 +80,9 @@ describe("StoreLink", () => {
   });
 
   it("rejects a request that a service has no reason to send", () => {
-    const request = { type: "upgradeStateMachine", id: 2, version: 2 } as const;
+    const request = { type: "clearStore", knownIndex: 2, knownRevision: 2 } as const;
     expect(connect().receive({ type: "request", id: 1, term: null, request })).toBe(
-      'a service must not send "upgradeStateMachine"',
+      'a service must not send "clearStore"',
     );
   });
 });

@@ -12,10 +12,8 @@ import type {
   RangeRequest,
   TxnRequest,
 } from "../../../src/protocol/kv/messages.ts";
-import { encodeStorePayload } from "../../../src/protocol/state-machines.ts";
 import { MAX_LABEL_BYTES } from "../../../src/trace/events.ts";
 
-const payloadOf = (command: Uint8Array) => encodeStorePayload(2, command);
 const range = (key: string, end = "") => ({
   key: Buffer.from(key),
   rangeEnd: Buffer.from(end),
@@ -85,36 +83,34 @@ const STORE_COMMANDS: [string, StoreCommand][] = [
     "lease checkpoint: add 900ms unless renewed after index 5",
     { type: "checkpoint", sinceIndex: 5, elapsedMs: 900, availableAtMs: 0 },
   ],
-  ["set the store's cluster ID to ab", { type: "setClusterId", clusterId: "ab", revision: 0 }],
 ];
 
 describe("formatCommand", () => {
   it.each(STORE_COMMANDS)("shows the store's command: %s", (text, command) => {
-    const bytes = payloadOf(encodeCommand(command));
+    const bytes = encodeCommand(command);
     const entry = { index: 7, term: 1, timeMs: 0, kind: "command", bytes } as const;
-    expect(formatEntryLine(entry, "kv")).toBe(`7  (${text})`);
+    expect(formatEntryLine(entry)).toBe(`7  (${text})`);
   });
 
   it("returns null for a truncated, overlong or unknown command", () => {
     for (const bytes of [[1, 1, 9], [5, 1, 1], [63]])
-      expect(formatCommand(payloadOf(Uint8Array.from(bytes)), "kv")).toBeNull();
+      expect(formatCommand(Uint8Array.from(bytes))).toBeNull();
   });
 });
 
 describe("formatCommandLabel", () => {
-  it("shows a command of the store, or says that it is malformed", () => {
-    const payload = payloadOf(encodeCommand(put("color", "blue")));
-    expect(formatCommandLabel(payload, [{ id: 2, name: "kv" }])).toBe("put color = blue");
-    expect(formatCommandLabel(Uint8Array.of(1), [])).toBe("malformed command");
+  it("says so if a command is unreadable", () => {
+    expect(formatCommandLabel(encodeCommand(put("color", "blue")))).toBe("put color = blue");
+    expect(formatCommandLabel(Uint8Array.of(1))).toBe("unreadable command");
   });
 
   it("returns one short and printable line for a corrupted command", () => {
-    const commands = STORE_COMMANDS.map(([, each]) => encodeCommand(each));
-    const edits = fc.array(fc.tuple(fc.integer({ min: 24, max: 60 }), fc.nat(255)));
+    const commands = STORE_COMMANDS.map(([, each]) => each);
+    const edits = fc.array(fc.tuple(fc.nat(36), fc.nat(255)));
     const property = fc.property(fc.constantFrom(...commands), edits, (command, changes) => {
-      const payload = payloadOf(command);
+      const payload = encodeCommand(command);
       for (const [at, byte] of changes) payload[at] = byte;
-      const text = formatCommandLabel(payload, [{ id: 2, name: "kv" }]);
+      const text = formatCommandLabel(payload);
       return text.length <= MAX_LABEL_BYTES && text === printable(text) && text.isWellFormed();
     });
     fc.assert(property, { numRuns: 2_000 });

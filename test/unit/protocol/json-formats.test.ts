@@ -144,7 +144,7 @@ const REPORT: NodeReport = {
     logBytes: 47,
     fullInMs: 90_000,
     scrubbedMs: 5,
-    stateMachines: undefined,
+    store: undefined,
   },
   dataDir: "data/1",
   dataPath: "/home/ana/data/1",
@@ -178,7 +178,7 @@ const REPORT: NodeReport = {
     stalledPeers: [{ id: 2, stalledMs: 16 }],
     format: 2_000_000,
   },
-  stateMachines: undefined,
+  storeState: undefined,
   lastClientIndex: undefined,
   commitLatency: undefined,
   clock: undefined,
@@ -227,20 +227,14 @@ describe("the status report", () => {
     expect(decodeResponse(encoded)).toEqual({ type: "status", report: REPORT });
   });
 
-  it("ends with the state machines and the last client entry", () => {
-    const snapshot = { lastIncludedIndex: 20, recordIndex: 23, attemptId: 7, bytes: 9, timeMs: 8 };
-    const stateMachines = [
-      { name: "bank", id: 5, snapshot, retainedBytes: 47, version: 1 },
-      { name: "counter", id: 6, snapshot: null, retainedBytes: 48, version: 1 },
-    ];
+  it("ends with the state of the store and the last client entry", () => {
+    const storeState = { firstCommandIndex: 5, firstRevision: 1, clear: null, snapshot: null };
     const text = [
       REPORT_TEXT.slice(0, -1),
-      ',"stateMachines":[{"name":"bank","id":5,"snapshot":{"lastIncludedIndex":20,',
-      '"recordIndex":23,"attemptId":7,"bytes":9,"timeMs":8},"retainedBytes":47,"version":1},',
-      '{"name":"counter","id":6,"snapshot":null,"retainedBytes":48,"version":1}],',
+      ',"storeState":{"firstCommandIndex":5,"firstRevision":1,"clear":null,"snapshot":null},',
       '"lastClientIndex":3}',
     ].join("");
-    const report = { ...REPORT, stateMachines, lastClientIndex: 3 };
+    const report = { ...REPORT, storeState, lastClientIndex: 3 };
     const response = { type: "status", report } as const;
     expect(encodeResponse(response)).toEqual(pack([STATUS_CODE, utf8(text)]));
     expect(decodeResponse(pack([STATUS_CODE, utf8(text)]))).toEqual(response);

@@ -43,7 +43,7 @@ describe("request and response codec", () => {
   });
 
   it("rejects a status report that lacks a required field or has a field of the wrong type", () => {
-    const optionalKeys = ["health", "awaitedSuccessor", "lastClientIndex", "stateMachines"];
+    const optionalKeys = ["health", "awaitedSuccessor", "lastClientIndex", "storeState"];
     for (const name of Object.keys(REPORT_JSON)) {
       const missing = optionalKeys.includes(name) ? [] : [undefined];
       for (const wrong of [...missing, {}, "x".repeat(5_000)]) {

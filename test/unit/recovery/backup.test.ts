@@ -8,7 +8,7 @@ import { createClientWithEntries } from "../../support/client/connect-client.ts"
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
-import { StateMachineHistory } from "../../support/storage/state-machine-history.ts";
+import { StoreHistory } from "../../support/storage/store-history.ts";
 
 const { signal } = new AbortController();
 
@@ -70,10 +70,9 @@ describe("readRecordPages (reads the log for a backup)", () => {
 
 describe("readMissingPages", () => {
   it("reads on to a newer snapshot if the cluster trims its log while a new backup starts", async () => {
-    const history = new StateMachineHistory();
-    const id = history.change({ type: "create", name: "a" });
-    history.propose(id);
-    const firstIndex = history.propose(id);
+    const history = new StoreHistory();
+    history.put("a");
+    const firstIndex = history.put("a");
     async function* records({ from }: { from: number | "oldest" }) {
       const { lastIndex } = history;
       for (let index = from === "oldest" ? firstIndex : from; index <= lastIndex; index++)
@@ -83,11 +82,11 @@ describe("readMissingPages", () => {
     const client = { records } as unknown as RaftClient;
     for await (const page of readMissingPages(writer, client, [undefined], signal)) {
       if (page.firstIndex === firstIndex) {
-        history.snapshot(id);
-        writer.seedStateMachines(history.rowsAt(), firstIndex);
+        history.snapshot();
+        writer.seedStore(history.stateAt(), firstIndex);
       }
       writer.add(page);
     }
-    expect(writer.stateMachines).toEqual(history.rowsAt());
+    expect(writer.store).toEqual(history.stateAt());
   });
 });

@@ -2,110 +2,25 @@
 
 import { describe, expect, it } from "vitest";
 import { runToCompletion } from "../../../src/base/steps.ts";
-import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
-import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/commands.ts";
 import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../../src/protocol/kv/import.ts";
 import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import { encodePrefixed, encodeStorePayload } from "../../../src/protocol/state-machines.ts";
 import { findDeletion, loadStore, readAtRevision } from "../../../src/recovery/offline-store.ts";
 import { BackupWriter } from "../../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
-import {
-  bytes,
-  deleteRequest,
-  formatKvs,
-  putRequest,
-  rangeRequest,
-  StoreFixture,
-  succeeded,
-} from "../../support/etcd/store-fixture.ts";
+import { bytes, formatKvs, rangeRequest } from "../../support/etcd/store-fixture.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
-import { StateMachineHistory } from "../../support/storage/state-machine-history.ts";
+import { ALL_KEYS, StoreHistory } from "../../support/storage/store-history.ts";
 
-const ALL_KEYS = rangeRequest("\0", "\0");
-
-/** A log with a store. The time of each record equals its index. */
-class StoreHistory {
-  readonly log = new StateMachineHistory();
-  /** The keys at each revision of the latest store, as a running store has returned them. */
-  readonly keysByRevision = new Map<number, string[]>();
-  #fixture = new StoreFixture();
-  #id = 0;
-
-  constructor() {
-    this.create();
-  }
-
-  get revision(): number {
-    return this.#fixture.store.revision;
-  }
-
-  create(): void {
-    this.#id = this.log.change({ type: "create", name: "kv" });
-    this.#fixture = new StoreFixture();
-    this.keysByRevision.clear();
-    this.keysByRevision.set(1, []);
-  }
-
-  deleteStore(): void {
-    this.log.change({ type: "delete", id: this.#id });
-  }
-
-  /** Appends a command, and returns its index. */
-  apply(command: StoreCommand): number {
-    const index = this.appendBytes(encodeCommand(command));
-    Object.assign(this.#fixture, { index: index - 1, timeMs: index });
-    this.#fixture.apply(command);
-    const { kvs } = succeeded(this.#fixture.store.range(ALL_KEYS));
-    this.keysByRevision.set(this.revision, formatKvs(kvs));
-    return index;
-  }
-
-  appendBytes(command: Uint8Array): number {
-    return this.log.append(RECORD_KIND.command, encodeStorePayload(this.#id, command));
-  }
-
-  put(key: string, value = `${this.revision + 1}`): number {
-    return this.apply({ type: "put", request: putRequest(key, value) });
-  }
-
-  delete(key: string): number {
-    return this.apply({ type: "deleteRange", request: deleteRequest(key) });
-  }
-
-  compact(): void {
-    this.apply({ type: "compact", revision: this.revision });
-  }
-
-  /** Captures the store now. The result appends the snapshot, and returns its last index (S). */
-  beginSnapshot(): () => number {
-    const data = Buffer.concat([...encodeSnapshot(this.#fixture.store.contents())]);
-    const [id, lastIncludedIndex] = [this.#id, this.log.lastIndex];
-    return () => {
-      const attemptId = this.log.lastIndex;
-      const prefix = { id, senderId: attemptId, version: 1, counter: 0 };
-      this.log.append(RECORD_KIND.chunk, encodePrefixed(prefix, data));
-      const fields = { id, attemptId, lastIncludedIndex, bytes: data.length, version: 1 };
-      this.log.change({ type: "snapshot", ...fields });
-      return lastIncludedIndex;
-    };
-  }
-
-  snapshot(): number {
-    return this.beginSnapshot()();
-  }
-
-  /** Returns a backup that begins at index `from`. */
-  backUp(from = 1): OfflineLog {
-    const disk = new FakeDisk();
-    const writer = BackupWriter.open(disk, BOOTSTRAP_RECORD) as BackupWriter;
-    writer.seedStateMachines(this.log.rowsAt(), from);
-    for (let index = from; index <= this.log.lastIndex; index++)
-      expect(writer.add(this.log.read(index))).toBeNull();
-    writer.close();
-    return OfflineLog.open(disk)!;
-  }
+/** Returns a backup that begins at index `from`. */
+function backUp(history: StoreHistory, from = 1): OfflineLog {
+  const disk = new FakeDisk();
+  const writer = BackupWriter.open(disk, BOOTSTRAP_RECORD) as BackupWriter;
+  writer.seedStore(history.stateAt(), from);
+  for (let index = from; index <= history.lastIndex; index++)
+    expect(writer.add(history.read(index))).toBeNull();
+  writer.close();
+  return OfflineLog.open(disk)!;
 }
 
 /** Returns the keys at a revision, or else the revisions that the log holds. */
@@ -125,12 +40,12 @@ function createBusyHistory() {
   const write = (): void => {
     history.put(`key${history.revision % 3}`);
     history.compact();
-    history.log.send();
+    history.send();
     history.delete(`key${(history.revision + 1) % 3}`);
     history.compact();
   };
   const begin = (): (() => number) => {
-    starts.push({ index: history.log.lastIndex + 1, revision: history.revision });
+    starts.push({ index: history.lastIndex + 1, revision: history.revision });
     return history.beginSnapshot();
   };
   for (let round = 0; round < 3; round++) {
@@ -156,19 +71,20 @@ describe("loadStore", () => {
     const duringSnapshot = history.put("b");
     finish();
     const last = history.delete("a");
-    const log = history.backUp();
+    const log = backUp(history);
     const revisionAt = (index?: number) => runToCompletion(loadStore(log, index))?.revision;
-    expect([1, first, duringSnapshot, last - 1].map(revisionAt)).toEqual([undefined, 2, 3, 3]);
+    expect([1, first, duringSnapshot, last - 1].map(revisionAt)).toEqual([1, 2, 3, 3]);
     expect(runToCompletion(loadStore(log))?.usage()).toMatchObject({ keys: 1, dataBytes: 102 });
   });
 
   it("returns null if the log lacks a command after the latest snapshot", () => {
     const history = new StoreHistory();
+    history.delete("a");
     const finish = history.beginSnapshot();
     const index = history.put("a");
     finish();
-    expect(runToCompletion(loadStore(history.backUp(index)))?.revision).toBe(2);
-    expect(runToCompletion(loadStore(history.backUp(index + 1)))).toBeNull();
+    expect(runToCompletion(loadStore(backUp(history, index)))?.revision).toBe(2);
+    expect(runToCompletion(loadStore(backUp(history, index + 1)))).toBeNull();
   });
 });
 
@@ -176,7 +92,7 @@ describe("readAtRevision", () => {
   it("reads every revision from the oldest usable snapshot on, and names them for any other", () => {
     const { history, starts } = createBusyHistory();
     for (const start of [{ index: 1, revision: 1 }, ...starts]) {
-      const log = history.backUp(start.index);
+      const log = backUp(history, start.index);
       const held = [{ from: start.revision, to: history.revision }];
       for (let revision = 1; revision <= history.revision + 1; revision++) {
         const keys = revision < start.revision ? undefined : history.keysByRevision.get(revision);
@@ -189,32 +105,30 @@ describe("readAtRevision", () => {
 
   it("names separate ranges if a restore has skipped revisions", () => {
     const history = new StoreHistory();
-    history.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
     history.put("a");
-    for (let i = 0; i < 20; i++) history.log.send();
-    history.apply({ type: "setClusterId", clusterId: "new", revision: 100 });
+    for (let i = 0; i < 20; i++) history.send();
+    history.restore();
     const from = history.revision;
     history.put("b");
-    expect(read(history.backUp(), 3)).toEqual([
+    expect(read(backUp(history), 3)).toEqual([
       { from: 1, to: 2 },
       { from, to: from + 1 },
     ]);
   });
 
-  it("reads a deleted store until another one is created", () => {
+  it("reads the revisions before and after the store was emptied", () => {
     const history = new StoreHistory();
     history.put("old");
     history.snapshot();
     history.put("older");
-    history.deleteStore();
-    history.appendBytes(encodeCommand({ type: "put", request: putRequest("late") }));
-    expect(runToCompletion(loadStore(history.backUp()))).toBeNull();
-    expect(read(history.backUp(), 2)).toEqual(["old=2"]);
-    expect(read(history.backUp(), 4)).toEqual([{ from: 1, to: 3 }]);
-    history.create();
+    history.clear(50);
     history.put("new");
-    expect(read(history.backUp(), 2)).toEqual(["new=2"]);
-    expect(read(history.backUp(), 3)).toEqual([{ from: 1, to: 2 }]);
+    const log = backUp(history);
+    expect([read(log, 2), read(log, 50), read(log, 51)]).toEqual([["old=2"], [], ["new=51"]]);
+    expect(read(log, 4)).toEqual([
+      { from: 1, to: 3 },
+      { from: 50, to: 51 },
+    ]);
   });
 
   it("reads the revisions before an invalid command, and reports the command for later ones", () => {
@@ -222,9 +136,9 @@ describe("readAtRevision", () => {
     history.put("a");
     history.compact();
     history.snapshot();
-    const index = history.appendBytes(Uint8Array.of(1));
+    const index = history.append(RECORD_KIND.command, Uint8Array.of(1));
     history.put("b");
-    const log = history.backUp();
+    const log = backUp(history);
     expect([read(log, 1), read(log, 2)]).toEqual([[], ["a=2"]]);
     expect(() => read(log, 3)).toThrow(`cannot apply the command at index ${index}`);
   });
@@ -242,7 +156,7 @@ describe("findDeletion", () => {
     history.delete("b");
     history.compact();
     history.snapshot();
-    const log = history.backUp();
+    const log = backUp(history);
     expect(deletionOf(log, "a")).toEqual({ revision: 5, timeMs: second });
     expect(deletionOf(log, "a", 3)).toEqual({ revision: 3, timeMs: first });
     expect(deletionOf(log, "a", 2)).toBeNull();
@@ -253,7 +167,7 @@ describe("findDeletion", () => {
     const history = new StoreHistory();
     history.put("a");
     history.delete("a");
-    const log = history.backUp(history.snapshot() + 1);
+    const log = backUp(history, history.snapshot() - 1);
     expect(deletionOf(log, "a")).toEqual({ revision: 3, timeMs: null });
     expect(read(log, 2)).toEqual(["a=2"]);
   });
@@ -269,7 +183,7 @@ describe("findDeletion", () => {
       { step: IMPORT_STEP.commit, sequence: 1 },
     ])
       history.apply({ type: "import", request: { ...EMPTY_IMPORT, id: 1, ...fields } });
-    const log = history.backUp();
+    const log = backUp(history);
     expect(deletionOf(log, "a")).toEqual({ revision: 8, timeMs: null });
     expect(read(log, 7)).toEqual(["a=x"]);
   });

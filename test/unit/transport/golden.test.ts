@@ -29,6 +29,7 @@ import {
   encodeRetention,
   encodeRevocation,
   encodeMembers,
+  encodeSuccessor,
   encodeTrim,
 } from "../../../src/protocol/control-command.ts";
 import { FIRST_FORMAT } from "../../../src/protocol/format.ts";
@@ -42,7 +43,6 @@ import {
 } from "../../../src/protocol/kv/query-codec.ts";
 import {
   encodePayloads,
-  encodeRangePayload,
   encodeRecord,
   isSessionKind,
   NO_CLIENT,
@@ -64,11 +64,7 @@ import {
   responses as responseSchema,
 } from "../../../src/protocol/responses.ts";
 import { NO_REVOCATIONS, revocationChange } from "../../../src/protocol/revocations.ts";
-import {
-  encodePrefixed,
-  type StateMachineChange,
-  stateMachineChange,
-} from "../../../src/protocol/state-machines.ts";
+import { clearPayload, encodeChunk, snapshotPayload } from "../../../src/protocol/store-log.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import {
   CORRUPTION_MARKER_FILE,
@@ -106,7 +102,7 @@ import {
   responses,
   revocations,
   certificate,
-  stateMachineRows,
+  storeState,
 } from "../../support/fuzz/sample-frames.ts";
 import { TRACE_REPORT } from "../../support/fuzz/sample-trace.ts";
 import { FakeDisk } from "../../support/storage/fake-disk.ts";
@@ -152,8 +148,8 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["configuration", [encodeMembers(configuration.members)], { members: configuration.members }],
   [
     "successor",
-    [encodeRangePayload(2 ** 45, encodeMembers(configuration.members))],
-    { members: configuration.members },
+    [encodeSuccessor({ gapEnd: 2 ** 45, clockMs: 1_700_000_000_000 }, configuration.members)],
+    { members: configuration.members, jump: { clockMs: 1_700_000_000_000 } },
   ],
   ["trim", [encodeTrim(index, 500)], { firstEntry: index, lastClientIndex: 500 }],
   ["copy", [encodeCopy(piece)], null],
@@ -167,29 +163,13 @@ const records: readonly (readonly [keyof typeof RECORD_KIND, readonly Uint8Array
   ["backup", [encodeBackup(index)], { backedUpTo: index }],
 ];
 
-const stateMachineChanges: readonly StateMachineChange[] = [
-  { type: "create", name: "bank" },
-  {
-    type: "snapshot",
-    id: 9,
-    attemptId: 2 ** 52 + 1,
-    lastIncludedIndex: 500,
-    bytes: 50e6,
-    version: 300,
-  },
-  { type: "delete", id: 9 },
-  { type: "upgrade", id: 9, version: 300 },
-];
-const prefixed = new Uint8Array(
-  encodePrefixed({ id: 9, senderId: 2 ** 52 + 1, version: 300, counter: 3 }, bytes),
-);
-const stateMachineRecords: typeof records = [
-  ["command", [prefixed, prefixed], null],
-  ["chunk", [prefixed], null],
-  ...stateMachineChanges.map(
-    (change) =>
-      [change.type, [encode(stateMachineChange, change)], { stateMachineChange: change }] as const,
-  ),
+const snapshot = { lastIncludedIndex: 500, attemptId: 2 ** 52 + 1, bytes: 50e6, revision: 300 };
+const clear = { revision: 2 ** 44 };
+const storeRecords: typeof records = [
+  ["command", [bytes, bytes], null],
+  ["chunk", [encodeChunk({ attemptId: 2 ** 52 + 1, counter: 3, content: bytes })], null],
+  ["snapshot", [encode(snapshotPayload, snapshot)], { snapshot }],
+  ["clear", [encode(clearPayload, clear)], { clear }],
 ];
 
 const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
@@ -214,7 +194,7 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
       recordBytes: 5_000_000_000,
       newestTimeMs: 1_700_000_000_000,
       format: FIRST_FORMAT,
-      stateMachines: { rows: stateMachineRows, lastDeleteIndex: 7 },
+      store: storeState,
       lastBackup: { index: 610, timeMs: 1_699_999_000_000 },
       revocations: NO_REVOCATIONS,
     },
@@ -226,20 +206,20 @@ const segmentHeader: Omit<SegmentHeader, "headerBytes"> = {
 const batch = { isFirst: true, length: 700, number: 17, firstIndex: index, checksumBefore: 5 };
 const vote = { id: 3, incarnation: hex16(0x33), bootId: hex16(0xb3) };
 const hardState = { term: 2 ** 33, votedFor: vote };
-const keyRange = { storeId: 9, key: Uint8Array.of(97), rangeEnd: Uint8Array.of(98) };
+const keyRange = { key: Uint8Array.of(97), rangeEnd: Uint8Array.of(98) };
 const kvs = [
   { key: keyRange.key, createRevision: 3, modRevision: 4, version: 2, value: bytes, lease: 7n },
 ];
 
 const storeQueries: readonly StoreQuery[] = [
   { type: "range", ...keyRange, revision: 4, limit: 300, keysOnly: true },
-  { type: "txn", storeId: 9, command: bytes },
-  { type: "lease", storeId: 9, id: -(2n ** 62n), isForwarded: false, owner: "" },
-  { type: "renew", storeId: 9, id: 7n, isForwarded: true, owner: "app" },
-  { type: "result", storeId: 9, index, skip: 3 },
+  { type: "txn", command: bytes },
+  { type: "lease", id: -(2n ** 62n), isForwarded: false, owner: "" },
+  { type: "renew", id: 7n, isForwarded: true, owner: "app" },
+  { type: "result", index, skip: 3 },
   { type: "watch", ...keyRange, from: 4, skip: 3 },
-  { type: "snapshot", storeId: 9 },
-  { type: "quota", storeId: 0 },
+  { type: "snapshot" },
+  { type: "quota" },
 ];
 const storeReplies: readonly (StoreReply | null)[] = [
   null,
@@ -249,6 +229,7 @@ const storeReplies: readonly (StoreReply | null)[] = [
   { type: "lease", id: 7n, ttl: 2, remainingMs: 300, revision: 5 },
   { type: "events", kvs, from: 4, skip: 3 },
   { type: "quota", quotaBytes: 300, dataBytes: 2, historyBytes: 1 },
+  { type: "unused", revision: 5 },
 ];
 const revocationChanges = [
   { type: "revoke", certificate },
@@ -316,9 +297,9 @@ function queriesSample(value: readonly StoreQuery[]): Sample {
   return { name: "store queries", value, written: encodeQueries(value), read: decodeQueries };
 }
 
-function repliesSample(storeId: number, replies: readonly (StoreReply | null)[]): Sample {
-  const written = encodeReplies(storeId, replies, (reply) => reply)!;
-  return { name: "store replies", value: { storeId, replies }, written, read: decodeReplies };
+function repliesSample(replies: readonly (StoreReply | null)[]): Sample {
+  const written = encodeReplies(replies, (reply) => reply)!;
+  return { name: "store replies", value: replies, written, read: decodeReplies };
 }
 
 function segmentHeaderSample(header: Omit<SegmentHeader, "headerBytes">): Sample {
@@ -382,7 +363,7 @@ const samples: readonly Sample[] = [
     ),
     read: (text) => CorruptionMarker.open(diskWith(CORRUPTION_MARKER_FILE, text), false, 0).index,
   },
-  ...stateMachineRecords.map(recordSample),
+  ...storeRecords.map(recordSample),
   {
     name: "trace report",
     value: { type: "trace", report: TRACE_REPORT },
@@ -391,7 +372,7 @@ const samples: readonly Sample[] = [
     isText: true,
   },
   queriesSample(storeQueries),
-  repliesSample(9, storeReplies),
+  repliesSample(storeReplies),
   ...revocationChanges.map((change) =>
     recordSample(["revocation", [encodeRevocation(change)], { revocationChange: change }]),
   ),
@@ -454,12 +435,12 @@ function choiceSamples(): Sample[] {
     ...allOf<Variant<Request, "revocations">["consistency"]>({ linearizable: 1, stale: 1 }).map(
       (consistency) => requestSample({ type: "revocations", known: null, consistency }),
     ),
-    ...allOf<Variant<Request, "stateMachineAppend">["kind"]>({
+    ...allOf<Variant<Request, "serviceAppend">["kind"]>({
       command: 1,
       chunk: 1,
       snapshot: 1,
     }).map((kind) =>
-      requestSample({ type: "stateMachineAppend", ...append, ifLast: null, payloads: bytes, kind }),
+      requestSample({ type: "serviceAppend", ...append, ifLast: null, payloads: bytes, kind }),
     ),
     ...allOf<Variant<RaftMessage, "voteReply">["result"]>({
       granted: 1,
@@ -559,7 +540,6 @@ describe("the golden samples", () => {
     ["Raft message", raftMessages, messages],
     ["request", requestSchema, requests],
     ["response", responseSchema, allResponses],
-    ["change of a state machine", stateMachineChange, stateMachineChanges],
     ["change of the revocations", revocationChange, revocationChanges],
   ])("include every %s", (_, schema, values) => {
     expect(new Set(values.map((value) => codeOf(schema, value)))).toEqual(new Set(codesOf(schema)));
@@ -575,7 +555,7 @@ describe("the golden samples", () => {
       ...{ range: 1, txn: 1, lease: 1, renew: 1, result: 1, watch: 1, snapshot: 1, quota: 1 },
     });
     const replyTypes = allOf<StoreReply["type"]>({
-      ...{ error: 1, range: 1, result: 1, lease: 1, events: 1, quota: 1 },
+      ...{ error: 1, range: 1, result: 1, lease: 1, events: 1, quota: 1, unused: 1 },
     });
     expect(typesOf(storeQueries)).toEqual(new Set(queryTypes));
     expect(typesOf(storeReplies.filter((reply) => reply !== null))).toEqual(new Set(replyTypes));

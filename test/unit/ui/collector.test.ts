@@ -5,6 +5,7 @@ import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { parseAction } from "../../../src/ui/actions.ts";
 import type { LiveNode } from "../../../src/ui/portable/api.ts";
 import { findLeader } from "../../../src/ui/page/live/cluster.ts";
+import { NewestEntries } from "../../../src/ui/newest-entries.ts";
 import { CleaningFixture } from "../../support/simulator/cleaning-fixture.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { runStoreServices } from "../../support/simulator/store-services.ts";
@@ -219,9 +220,15 @@ describe("Collector", () => {
     const fixture = await CleaningFixture.start();
     await fixture.wait(fixture.client.send("old"));
     await fixture.churn();
-    await fixture.wait(fixture.client.deleteStore());
-    const page = await CollectorFixture.connect(fixture.scenario);
-    expect((await page.runFor(3_000)).entries).toMatchObject([{ text: "old" }]);
+    // Hide the store, whose newer commands would otherwise be listed.
+    const { reports } = await fixture.wait(fixture.client.status());
+    const withoutStore = reports.map((each) => ({
+      ...each,
+      disk: { ...each.disk, store: undefined },
+    }));
+    const newest = new NewestEntries(fixture.client);
+    await fixture.wait(newest.refresh(withoutStore));
+    expect(newest.entries).toMatchObject([{ text: "old" }]);
   });
 
   it("shows a command of the store, in the list and in the logs", async () => {

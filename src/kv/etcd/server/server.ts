@@ -144,7 +144,7 @@ export class EtcdServer implements EtcdApi {
     this.#onProgress = onProgress;
     this.#leaderQueries = new LeaderQueries(clock, this.#replica);
     this.#meter = meter;
-    this.#clusterId = hashToId(`${replica.node.clusterId} ${replica.id}`);
+    this.#clusterId = hashToId(replica.node.clusterId);
     this.#membership = new Membership(identity, replica, clock);
     this.started = this.#membership.started;
     this.#watches = new WatchHub(store, clock, (revision) => this.#header(revision));

@@ -56,9 +56,7 @@ export async function readViewport(
   if (listed.outcome !== "done") return listed;
   const list = listed.result;
   const isSameStore =
-    previous?.viewport.token === viewport.token &&
-    previous.viewport.generation === generation &&
-    previous.list.storeId === list.storeId;
+    previous?.viewport.token === viewport.token && previous.viewport.generation === generation;
   const known = isSameStore ? previous : null;
 
   const rows = list.rows.filter((row) => "key" in row);
@@ -89,24 +87,22 @@ export async function readViewport(
 
 /** The state of a key that the user has seen, and that a write therefore requires. */
 export interface Precondition extends ClusterIdentity {
-  readonly storeId: number;
   /** The revision of the key, or 0 if the key must not exist. */
   readonly revision: number;
 }
 
 /** Returns the precondition that the selected key is as `reading` shows it. */
-export function preconditionOf({ viewport, list, current }: Reading): Precondition {
+export function preconditionOf({ viewport, current }: Reading): Precondition {
   const { token, generation } = viewport;
-  return { token, generation, storeId: list.storeId, revision: current?.revision ?? 0 };
+  return { token, generation, revision: current?.revision ?? 0 };
 }
 
 /** Says why the selected key does not meet a precondition, or returns null if it does. */
 export function describeConflict(expected: Precondition, reading: Reading): string | null {
-  const { viewport, list, current } = reading;
+  const { viewport, current } = reading;
   if (expected.token !== viewport.token) return "This may be another cluster now.";
   if (expected.generation !== viewport.generation) return "The cluster was replaced.";
   if (expected.revision === 0) return current === null ? null : "This key already exists.";
-  if (expected.storeId !== list.storeId) return "The whole store was deleted.";
   if (current === null) return "The key was deleted, or its lease expired.";
   if (current.createRevision > expected.revision) return "The key was deleted and created again.";
   return current.revision === expected.revision ? null : "The key was changed in the meantime.";

@@ -94,9 +94,9 @@ export function useKeys(token: string | null, generation: number, isShown: boole
       setDraft(next);
       if (status?.outcome !== "unknown") setStatus(null);
     },
-    async write(value, { generation: meantFor, storeId, revision }) {
+    async write(value, { generation: meantFor, revision }) {
       setStatus({ outcome: "pending", message: value === null ? "Deleting…" : "Saving…" });
-      const request = { type: "write", key: selected, value, storeId, revision } as const;
+      const request = { type: "write", key: selected, value, revision } as const;
       const response = await send(request, meantFor);
       setWrites((count) => count + 1);
       // The failure of a retry says nothing about an earlier attempt whose outcome is unknown.

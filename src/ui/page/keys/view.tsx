@@ -30,12 +30,7 @@ export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: Healt
   let content = <p class="placeholder">Select a key to see its value and its earlier versions.</p>;
   if (draft !== null) content = <Editor keys={keys} draft={draft} reading={shown} />;
   else if (viewport.selected !== "") {
-    const identity = [
-      viewport.token,
-      viewport.generation,
-      reading?.list.storeId,
-      viewport.selected,
-    ];
+    const identity = [viewport.token, viewport.generation, viewport.selected];
     content = <KeyDetails key={identity.join()} keys={keys} reading={shown} />;
   }
   return (

@@ -1,11 +1,10 @@
-/** Lists the newest entries, the locks, the state machines and the services of the cluster. */
+/** Lists the newest entries, the locks and the services of the cluster. */
 
 import type { ComponentChildren } from "preact";
 import { formatNodes, groupBy } from "../../../base/lists.ts";
 import { printable } from "../../../base/text.ts";
-import type { LiveUpdate, LockRow, StateMachineSummary } from "../../portable/api.ts";
+import type { LiveUpdate, LockRow } from "../../portable/api.ts";
 import { CommandText } from "./health.tsx";
-import { formatMeasurement } from "./numbers.ts";
 
 /** Lists the newest committed client entries, newest first. */
 export function EntriesPanel(
@@ -42,24 +41,6 @@ export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "comm
         <Empty text="No locks. Try:" command={commands.lock} />
       ) : (
         <NameList rows={locks.map((lock) => [lock.name, describeLock(lock)])} />
-      )}
-    </Panel>
-  );
-}
-
-/** Lists the state machines with their latest snapshots. */
-export function StateMachinesPanel({
-  stateMachines,
-  commands,
-}: Pick<LiveUpdate, "stateMachines" | "commands">) {
-  return (
-    <Panel title="State machines">
-      {stateMachines === null ? (
-        <p class="muted">No node has reported them.</p>
-      ) : stateMachines.length === 0 ? (
-        <Empty text="None. To write one, see:" command={commands.stateMachineHelp} />
-      ) : (
-        <NameList rows={stateMachines.map((row) => [row.name, describeSnapshot(row)])} />
       )}
     </Panel>
   );
@@ -131,10 +112,4 @@ function NameList({ rows }: { readonly rows: readonly (readonly [string, string]
 
 function describeLock({ holder, token }: LockRow): string {
   return `token ${token}, ${holder}`;
-}
-
-function describeSnapshot({ snapshotIndex, snapshotBytes }: StateMachineSummary): string {
-  if (snapshotIndex === null) return "no snapshot yet";
-  const size = snapshotBytes === null ? "" : `, ${formatMeasurement(snapshotBytes)} bytes`;
-  return `snapshot at index ${snapshotIndex}${size}`;
 }

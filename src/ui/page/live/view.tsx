@@ -11,7 +11,7 @@ import { ActionBar, type Actions, adviceOf } from "./actions.tsx";
 import { Chart } from "./chart.tsx";
 import { sceneOf } from "./cluster.ts";
 import { Remedies, VerdictBanner } from "./health.tsx";
-import { EntriesPanel, LocksPanel, ServicesPanel, StateMachinesPanel } from "./panels.tsx";
+import { EntriesPanel, LocksPanel, ServicesPanel } from "./panels.tsx";
 import type { LiveState } from "./use-live-updates.ts";
 import { verdictOf } from "./verdict.ts";
 
@@ -97,7 +97,6 @@ function Panels({ update }: { readonly update: LiveUpdate }): VNode {
         isReachable={update.health.level !== "unreachable"}
       />
       <LocksPanel commands={commands} locks={update.locks} />
-      <StateMachinesPanel commands={commands} stateMachines={update.stateMachines} />
       {/* The page's own server alone is not worth the space. */}
       {update.services.some(({ kind }) => kind !== "ui") && (
         <ServicesPanel services={update.services} store={update.store} />

@@ -8,7 +8,7 @@ import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { between, pick } from "../../../../src/sim/random-streams.ts";
-import { firstNeededIndexOf } from "../state-machine-table.ts";
+import { firstNeededIndexOf } from "../store-start.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
@@ -99,10 +99,9 @@ export const trim: Nemesis = {
   },
 };
 
-/** Returns the highest index before which a leader may trim, given its state machines. */
+/** Returns the highest index before which a leader may trim, given what the store needs. */
 export function trimLimitOf({ core, log }: Replica): LogIndex {
-  const { rows } = log.state.summary.stateMachines;
-  return Math.min(core.commitIndex, ...rows.map(firstNeededIndexOf));
+  return Math.min(core.commitIndex, firstNeededIndexOf(log.state.summary.store));
 }
 
 /**

@@ -8,10 +8,8 @@ import { lockDataDirectory } from "../../../../src/cli/host/local-nodes.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import { systemClock } from "../../../../src/os/clock.ts";
 import { openRealDisk } from "../../../../src/os/real-disk.ts";
-import { encode } from "../../../../src/base/schema.ts";
 import { encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
-import { stateMachineChange } from "../../../../src/protocol/state-machines.ts";
 import type { NodeReport } from "../../../../src/protocol/status-report.ts";
 import { clusterIdOf } from "../../../../src/protocol/cluster-id.ts";
 import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
@@ -254,10 +252,9 @@ describe("raft recover", () => {
 });
 
 describe("raft recover on a follower that was catching up", () => {
-  it("names a state machine whose snapshot record the follower lacks, before the prompt", async () => {
+  it("warns of a store whose snapshot record the follower lacks, before the prompt", async () => {
     const { log: leader } = createLogFixture();
-    const create = encode(stateMachineChange, { type: "create", name: "bank" });
-    leader.append(nextRecord(leader, 1, [create], { kind: RECORD_KIND.create }));
+    leader.append(nextRecord(leader, 1, [Uint8Array.of(1)], { kind: RECORD_KIND.command }));
     for (let i = 0; i < 20; i++) await appendAndFlush(leader, 1, ["x".repeat(3_000)]);
     leader.append(nextRecord(leader, 1, [encodeTrim(20)], { kind: RECORD_KIND.trim }));
     await flushAll(leader);
@@ -268,7 +265,7 @@ describe("raft recover on a follower that was catching up", () => {
     }
     const { messages, isRecovered } = await recover("no", [], { snapshot: leader.readSnapshot()! });
     expect(messages).toMatch(
-      /state machine "bank" is incomplete in the log of node 1[^]*Nothing was changed/,
+      /the key-value store is incomplete in the log of node 1[^]*Nothing was changed/,
     );
     expect(isRecovered).toBe(false);
   });

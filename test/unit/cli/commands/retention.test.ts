@@ -16,7 +16,7 @@ const NO_LIMITS = {
   policy: UNLIMITED,
   defaultLimitBytes: null,
   cleanedBefore: 1,
-  oldestStateMachine: null,
+  store: null,
 };
 
 describe("parseRetentionLimit", () => {

@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import type { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { CommandContext } from "../../../../src/cli/command.ts";
 import { withEmptyLogHint } from "../../../../src/cli/output/empty-log-hint.ts";
-import type { NameSource } from "../../../../src/client/kv/names.ts";
 import type { LogPage } from "../../../../src/client/types.ts";
 import { stub } from "../../../support/stub.ts";
 
@@ -25,7 +24,7 @@ describe("withEmptyLogHint", () => {
       return () => {};
     };
     const context = stub<CommandContext>({ clock: { after } });
-    const shown = withEmptyLogHint(pages, stub<NameSource>({}), String, args, context);
+    const shown = withEmptyLogHint(pages, async () => true, String, args, context);
     const next = shown[Symbol.asyncIterator]().next();
     expect(timers).toEqual([]);
     first.resolve(stub<LogPage>({ entries: () => [] }));

@@ -33,11 +33,9 @@ describe("formatEntryLine for a format entry", () => {
 });
 
 describe("formatEntryLine for an entry of the key-value store", () => {
-  it("does not call the store a state machine", () => {
-    const created = { kind: "create", stateMachineChange: { type: "create", name: "kv" } } as const;
-    const deleted = { kind: "delete", stateMachineChange: { type: "delete", id: 2 } } as const;
-    expect(formatEntryLine(entry("", created), "kv")).toBe("7  (key-value store created)");
-    expect(formatEntryLine(entry("", deleted), "kv")).toBe("7  (key-value store deleted)");
+  it("shows the revision at which an emptied store begins", () => {
+    const cleared = entry("", { kind: "clear", clear: { revision: 900 } });
+    expect(formatEntryLine(cleared)).toBe("7  (key-value store emptied, now at revision 900)");
   });
 });
 

@@ -15,7 +15,7 @@ describe("NativeQueries", () => {
   it("reports progress for each query of a batch", async () => {
     const onProgress = vi.fn<() => void>();
     const deps = stub<NativeQueriesDependencies>({
-      replica: stub<StoreReplica>({ id: 2 }),
+      replica: stub<StoreReplica>({}),
       store: stub<Store>({ quotaBytes: 0, dataBytes: 0, historyBytes: 0 }),
       meter: { start: () => () => {} },
       leases: stub({}),
@@ -23,7 +23,7 @@ describe("NativeQueries", () => {
       budget: new TurnBudget({ defer: () => {} }),
       onProgress,
     });
-    const query = { type: "quota", storeId: 2 } as const;
+    const query = { type: "quota" } as const;
     await new NativeQueries(deps).handleBatch({
       body: encodeQueries([query, query]),
       isCurrent: true,

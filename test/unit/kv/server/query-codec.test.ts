@@ -18,7 +18,7 @@ describe("decodeQueries", () => {
       expect(decodeQueries(body.subarray(0, end))).toMatch(/truncated/);
   });
 
-  it.each(["storeId", "revision", "limit"])("rejects a negative %s", (field) => {
+  it.each(["revision", "limit"])("rejects a negative %s", (field) => {
     expect(decodeQueries(encodeQueries([{ ...REVISION_QUERY, [field]: -1 }]))).toMatch(/negative/);
   });
 
@@ -32,16 +32,16 @@ describe("decodeQueries", () => {
 describe("encodeReplies", () => {
   it("ends with the reply that fills the batch", () => {
     const kvs = [{ ...MISSING_KEY, value: new Uint8Array(BATCH_BYTES / 2) }];
-    const body = encodeReplies(9, [1, 2, 3], (count) => ({
+    const body = encodeReplies([1, 2, 3], (count) => ({
       type: "range",
       revision: 1,
       count,
       kvs,
     }));
-    expect(decodeReplies(body!)).toMatchObject({ replies: [{ count: 1 }, { count: 2 }] });
+    expect(decodeReplies(body!)).toMatchObject([{ count: 1 }, { count: 2 }]);
   });
 
   it("returns null if no query has a reply", () => {
-    expect(encodeReplies(9, [1, 2], () => null)).toBeNull();
+    expect(encodeReplies([1, 2], () => null)).toBeNull();
   });
 });

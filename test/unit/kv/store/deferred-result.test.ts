@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DeferredResult } from "../../../../src/kv/store/deferred-result.ts";
-import type { StoreCommand } from "../../../../src/protocol/kv/commands.ts";
+import type { StoreInput } from "../../../../src/kv/store/store.ts";
 import { SIZE_LIMITS } from "../../../../src/protocol/kv/limits.ts";
 import {
   type DeleteRangeResponse,
@@ -42,7 +42,7 @@ describe("a deferred result", () => {
         const fixture = new StoreFixture();
         const model = new StoreModel(SIZE_LIMITS);
         const outcomes = commands.map((original) => {
-          let command: StoreCommand = original;
+          let command: StoreInput = original;
           if (original.type === "txn") {
             const { compare, success, failure } = original.request;
             const all = op.range("\0", "\0", { sortOrder: fixture.index % 3 });

@@ -102,7 +102,6 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
     },
   ],
   ["0b 09", { type: "unregister", registrationIndex: 9 }],
-  ["0c 026964 05", { type: "setClusterId", clusterId: "id", revision: 5 }],
   ["0f 016e 01 0170 07 0007", { type: "revoke", id: 7n, caller: { name: "n", prefixes: ["p"] } }],
   ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
 ];
@@ -132,7 +131,6 @@ const TOMBSTONE = { end: 0, create: 0, version: 0, valueLength: 0, text: "b" };
 const GOLDEN_HEADER = {
   revision: 5,
   compactRevision: 4,
-  clusterId: "id",
   deletedRanges: { since: -1, ranges: [{ start: "b", end: "b\0", revision: 4 }] },
   members: [],
   quotaBytes: 512_000_000,
@@ -231,7 +229,7 @@ describe("a command", () => {
 describe("a snapshot", () => {
   it("has the bytes of format 4", () => {
     const fixture = new StoreFixture();
-    fixture.apply({ type: "setClusterId", clusterId: "id", revision: 0 });
+    fixture.index += 1;
     fixture.timeMs = 1;
     fixture.apply({ type: "grant", id: 7n, ttl: 5, caller: { name: "n", prefixes: [] } });
     fixture.timeMs = 9;

@@ -12,7 +12,6 @@ import {
   type ImportRequest,
 } from "../../../../src/protocol/kv/import.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
-import { encodeStorePayload } from "../../../../src/protocol/state-machines.ts";
 import { revisionFromClock } from "../../../../src/protocol/successor.ts";
 import {
   clientOf,
@@ -71,8 +70,8 @@ describe("an import", () => {
     const versions = lengths.map((length, at) => versionOf(`${at}`, "v".repeat(length), 2 + at));
     let largestBytes = 0;
     const client = clientOf(fixture, (request) => {
-      const payload = encodeStorePayload(2, encodeCommand({ type: "import", request }));
-      largestBytes = Math.max(largestBytes, payload.length);
+      const content = encodeCommand({ type: "import", request });
+      largestBytes = Math.max(largestBytes, content.length);
     });
     await importFile(fileOf({ versions }), client);
     expect(fixture.list().map(({ length }) => length - 2)).toEqual(lengths);
@@ -154,11 +153,10 @@ describe("an import", () => {
     "keeps revision %i, and lets a restore a minute later skip a minute's revisions",
     async (imported) => {
       const fixture = new StoreFixture();
-      fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
       await importFile(fileOf({ versions: [versionOf("a", "", imported)] }), clientOf(fixture));
       fixture.reload();
       const revision = revisionFromClock(fixture.timeMs + 60_000);
-      fixture.apply({ type: "setClusterId", clusterId: "restored", revision });
+      fixture.apply({ type: "restore", revision });
       // An ordinary import adds nothing to the jump, so a backup from before it jumps as far.
       expect(fixture.store.compactRevision).toBe(Math.max(revision, imported + 60 * 50_000));
       expect(fixture.list({ minModRevision: imported, maxModRevision: imported })).toEqual(["a="]);

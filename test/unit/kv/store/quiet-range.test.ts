@@ -92,8 +92,7 @@ describe("compactedEvents", () => {
 
   it("proves nothing across a restore, which may have lost any event", () => {
     fixture.put("a");
-    for (const clusterId of ["old", "new"])
-      fixture.apply({ type: "setClusterId", clusterId, revision: 100 });
+    fixture.apply({ type: "restore", revision: 100 });
     compactAndReload();
     expect([eventsOf(3, "a"), eventsOf(3, "b")]).toEqual([null, null]);
   });

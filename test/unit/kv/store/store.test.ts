@@ -298,17 +298,12 @@ describe("a lease", () => {
   });
 });
 
-describe("the cluster ID", () => {
-  it("raises the revision and compacts only if it replaces a different ID", () => {
+describe("a restore", () => {
+  it("raises the revision, and compacts", () => {
     const fixture = storeWith("a=1", "a=2");
-    fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
-    fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
-    fixture.reload();
-    expect(fixture.store).toMatchObject({ clusterId: "old", revision: 3, compactRevision: -1 });
-
-    fixture.apply({ type: "setClusterId", clusterId: "new", revision: 1e6 });
+    fixture.apply({ type: "restore", revision: 1e6 });
     expect(fixture.change.events).toHaveLength(0);
-    expect(fixture.store).toMatchObject({ clusterId: "new", revision: 1e6, compactRevision: 1e6 });
+    expect(fixture.store).toMatchObject({ revision: 1e6, compactRevision: 1e6 });
     expect(fixture.store.range(rangeRequest("a", "", { revision: 3 }))).toBe("compacted");
     expect(fixture.list()).toEqual(["a=2"]);
     expect(fixture.put("b")).toMatchObject({ header: { revision: 1_000_001 } });
@@ -319,8 +314,7 @@ describe("the cluster ID", () => {
     ["gives no higher revision", 3],
   ])("skips a billion revisions if the clock %s", (_, revision) => {
     const fixture = storeWith("a=1", "a=2");
-    for (const clusterId of ["old", "new"])
-      fixture.apply({ type: "setClusterId", clusterId, revision });
+    fixture.apply({ type: "restore", revision });
     expect(fixture.store).toMatchObject({ revision: 1e9 + 3, compactRevision: 1e9 + 3 });
   });
 });
@@ -328,19 +322,16 @@ describe("the cluster ID", () => {
 describe("the recorded age of a lease", () => {
   it.each([
     ["grows with each checkpoint of one leader", "checkpoint", 2_000],
-    ["is unchanged by a repetition of the cluster ID", "old", 1_000],
     ["is reset by a restore, which may have lost a renewal", "new", 0],
     ["excludes a period during which it was renewed", "renewal", 0],
   ])("%s", (_, event, ageMs) => {
     const fixture = new StoreFixture();
     const checkpoint = (sinceIndex: number) =>
       fixture.apply({ type: "checkpoint", sinceIndex, elapsedMs: 1_000, availableAtMs: 0 });
-    fixture.apply({ type: "setClusterId", clusterId: "old", revision: 0 });
     fixture.apply({ type: "grant", id: 7n, ttl: 5 });
     checkpoint(fixture.index);
     if (event === "renewal") fixture.apply({ type: "renew", id: 7n });
-    if (event === "old" || event === "new")
-      fixture.apply({ type: "setClusterId", clusterId: event, revision: 0 });
+    if (event === "new") fixture.apply({ type: "restore", revision: 0 });
     else checkpoint(fixture.index - 1);
     expect(fixture.store.leaseAge(7n).ageMs).toBe(ageMs);
   });

@@ -4,22 +4,20 @@ import { describe, expect, it } from "vitest";
 import { encode } from "../../../../src/base/schema.ts";
 import { validateAppend } from "../../../../src/node/replica/append-validation.ts";
 import { encodePayloads } from "../../../../src/protocol/record.ts";
-import { stateMachineChange } from "../../../../src/protocol/state-machines.ts";
+import { clearPayload, snapshotPayload } from "../../../../src/protocol/store-log.ts";
 
-const SNAPSHOT = encode(stateMachineChange, {
-  type: "snapshot",
-  version: 1,
-  id: 2,
+const SNAPSHOT = encode(snapshotPayload, {
+  revision: 1,
   attemptId: 1,
   lastIncludedIndex: 5,
   bytes: 9,
 });
-const DELETE = encode(stateMachineChange, { type: "delete", id: 2 });
+const CLEAR = encode(clearPayload, { revision: 2 });
 
 function request(kind: "command" | "chunk" | "snapshot", ...entries: Uint8Array[]) {
   const position = { clientId: "c1".repeat(16), firstSequence: 1, sessionStartIndex: 1 };
   const content = { count: entries.length, payloads: encodePayloads(entries) };
-  return { type: "stateMachineAppend", kind, ifLast: null, ...position, ...content } as const;
+  return { type: "serviceAppend", kind, ifLast: null, ...position, ...content } as const;
 }
 
 describe("validateAppend", () => {
@@ -28,7 +26,7 @@ describe("validateAppend", () => {
   });
 
   it.each([
-    ["a deletion that is disguised as a snapshot record", request("snapshot", DELETE)],
+    ["a clear record that is disguised as a snapshot record", request("snapshot", CLEAR)],
     ["two snapshots in one record", request("snapshot", SNAPSHOT, SNAPSHOT)],
     ["an empty snapshot record", request("snapshot", new Uint8Array(0))],
     ["a command with a condition", { ...request("command", SNAPSHOT), ifLast: 0 }],

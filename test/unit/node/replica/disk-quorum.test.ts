@@ -5,7 +5,7 @@ import {
   DiskQuorum,
   type DiskQuorumDependencies,
 } from "../../../../src/node/replica/disk-quorum.ts";
-import { NO_STATE_MACHINES } from "../../../../src/protocol/state-machines.ts";
+import { UNUSED_STORE } from "../../../../src/protocol/store-log.ts";
 import { stub } from "../../../support/stub.ts";
 
 /** Creates the `DiskQuorum` of node 1, which leads the cluster and has a log of 1,000 bytes. */
@@ -13,7 +13,7 @@ function createLeader(voterCount: number, availableBytes = Infinity) {
   const members = Array.from({ length: voterCount }, (_, i) => {
     return { id: i + 1, role: "voter" as const, incarnation: String(i + 1) };
   });
-  const log = { state: { summary: { recordBytes: 1_000, stateMachines: NO_STATE_MACHINES } } };
+  const log = { state: { summary: { recordBytes: 1_000, store: UNUSED_STORE } } };
   const directory = { availableBytes };
   const disks = new DiskQuorum(
     stub<DiskQuorumDependencies>({

@@ -2,7 +2,7 @@
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type * as Format from "../../../../src/protocol/format.ts";
-import { encodeFormat } from "../../../../src/protocol/control-command.ts";
+import { encodeBackup, encodeFormat } from "../../../../src/protocol/control-command.ts";
 import { CURRENT_FORMAT, FIRST_FORMAT, formatToVersion } from "../../../../src/protocol/format.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../../../src/protocol/record.ts";
 import type { Response } from "../../../../src/protocol/responses.ts";
@@ -124,15 +124,14 @@ describe("Replica", () => {
   it("sends the format entry alone to a member that was downgraded just before it", () => {
     const { cluster, replica } = setUp({ 2: NEW, 3: OLD });
     replica.proposeInternalEntry(RECORD_KIND.format, encodeFormat(CURRENT_FORMAT));
-    const request = { type: "createStateMachine", name: "counter" } as const;
-    replica.handleStateMachineRequest(request, () => {}, cluster.nowMs);
+    replica.proposeInternalEntry(RECORD_KIND.backup, encodeBackup(1));
     cluster.inFlight = [];
     cluster.step(1);
     const firstAppendTo = (id: number): readonly number[] | undefined =>
       cluster.inFlight
         .flatMap(({ to, frame }) => (to === id && frame.type === "raft" && frame.bytes) || [])
         .map((bytes) => recordHeadersOf(bytes).map(({ kind }) => kind))[0];
-    expect(firstAppendTo(2)).toEqual([RECORD_KIND.format, RECORD_KIND.create]);
+    expect(firstAppendTo(2)).toEqual([RECORD_KIND.format, RECORD_KIND.backup]);
     expect(firstAppendTo(3)).toEqual([RECORD_KIND.format]);
   });
 

@@ -6,13 +6,13 @@
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../../src/base/types.ts";
 import {
-  firstRetainedBySegment,
   LogTrimmer,
   type LogTrimmerDependencies,
 } from "../../../../src/node/replica/log-trimmer.ts";
+import { firstRetainedBySegment } from "../../../../src/node/replica/trim-points.ts";
 import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
-import { NO_STATE_MACHINES } from "../../../../src/protocol/state-machines.ts";
+import { UNUSED_STORE } from "../../../../src/protocol/store-log.ts";
 import { NO_CLEANING } from "../../../../src/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 
@@ -51,7 +51,7 @@ function logOf(closedBytes: readonly number[], activeBytes: number, firstEntry =
         trim: { index: 0, firstEntry },
         cleaning: NO_CLEANING,
         retention: { index: 0, policy: RETAIN_ALL },
-        stateMachines: NO_STATE_MACHINES,
+        store: UNUSED_STORE,
       },
     },
   };

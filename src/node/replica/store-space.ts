@@ -1,8 +1,8 @@
 /**
- * Defines how state machines affect the size of the log: the space that stays free for their
+ * Defines how the key-value store affects the size of the log: the space that stays free for its
  * snapshots, the default size limit, and when another snapshot is worth its cost. Performs no I/O.
  *
- * A state machine releases log only by first appending a snapshot, so the disk must never be
+ * The store releases log only by first appending a snapshot, so the disk must never be
  * completely full. On a small disk, the space that the log can use is divided like this:
  *
  *     0           1/4         1/3             1/2                                  1
@@ -13,11 +13,8 @@
  * On a large disk, the headroom and the default size limit stop at fixed sizes.
  */
 
-import {
-  lastIncludedIndexOf,
-  type StateMachineRow,
-  type StateMachineTable,
-} from "../../protocol/state-machines.ts";
+import type { StoreRetention } from "../../diagnostics/request-failures.ts";
+import { incompleteReasonOf, isStoreUsed, lastIncludedIndexOf } from "../../protocol/store-log.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** The size of the newest part of the log, which is not cleaned, if the disk is large enough. */
@@ -28,7 +25,7 @@ const DEFAULT_LIMIT_FRACTION = 0.25;
 export const MIN_CLEANING_FACTOR = 2;
 /** The same on a disk that is filling up. */
 const MIN_URGENT_CLEANING_FACTOR = 1.25;
-/** The part of the headroom that does not depend on earlier snapshots. It covers the first ones. */
+/** The part of the headroom that does not depend on earlier snapshots. It covers the first one. */
 const BASE_HEADROOM_BYTES = 128e6;
 /**
  * The factor by which a state can grow between two snapshots. A replica writes a snapshot once the
@@ -49,25 +46,33 @@ const SLOW_BYTES_PER_MS = 5_000;
 
 type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;
 
-/**
- * Returns the state machine that needs the oldest entries, which is the one with the lowest S.
- * Returns undefined if there is no state machine.
- */
-export function oldestStateMachine({ rows }: StateMachineTable): StateMachineRow | undefined {
-  return rows.toSorted((a, b) => lastIncludedIndexOf(a) - lastIncludedIndexOf(b))[0];
+/** Describes the part of the log that the store keeps from being trimmed. Null if it is unused. */
+export function storeRetentionOf(
+  log: Log & Pick<LogStore, "firstReadableIndex">,
+): StoreRetention | null {
+  const { store } = log.state.summary;
+  if (!isStoreUsed(store)) return null;
+  const index = lastIncludedIndexOf(store);
+  const neededBytes = log.closedSegments
+    .filter(({ lastIndex }) => lastIndex <= index)
+    .reduce((bytes, { recordBytes }) => bytes - recordBytes, log.recordBytes);
+  return {
+    firstIndex: index + 1,
+    retainedBytes: Math.max(0, neededBytes - copiedBytesAfterSnapshot(log)),
+    isIncomplete: incompleteReasonOf(store, log.firstReadableIndex) !== null,
+  };
 }
 
 /**
  * Returns the disk space that only snapshots, the copies of a cleaning and the commands that shrink
- * the key-value store may use, in bytes. It is 0 without a state machine.
+ * the key-value store may use, in bytes. It is 0 while the store is unused.
  *
- * The headroom is enough for a new snapshot of every state machine. It never exceeds the size of
- * the log, because the log contains every state, and so it takes at most half of a small disk.
+ * The headroom is enough for a new snapshot. It never exceeds the size of the log, because the
+ * log contains the whole store, and so it takes at most half of a small disk.
  */
 export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): number {
-  const table = log.state.summary.stateMachines;
-  if (table.rows.length === 0) return 0;
-  return Math.min(log.recordBytes, BASE_HEADROOM_BYTES + MAX_STATE_GROWTH * snapshotBytesOf(table));
+  if (!isStoreUsed(log.state.summary.store)) return 0;
+  return Math.min(log.recordBytes, BASE_HEADROOM_BYTES + MAX_STATE_GROWTH * snapshotBytesOf(log));
 }
 
 /**
@@ -123,40 +128,40 @@ export function snapshotGraceMs(logBytes: number): number {
   return Math.min(Math.max(logBytes / SLOW_BYTES_PER_MS, MIN_GRACE_MS), MAX_GRACE_MS);
 }
 
-/** Reports whether a state machine retains so much log that a running replica would have acted. */
-export function isSnapshotOverdue(row: StateMachineRow, log: Log): boolean {
-  const snapshotBytes = snapshotBytesOf(log.state.summary.stateMachines);
-  return bytesAfter(row, log) > MAX_STATE_GROWTH * snapshotBytes + OVERDUE_MARGIN_BYTES;
+/** Reports whether the store retains so much log that a running service would have acted. */
+export function isSnapshotOverdue(log: Log): boolean {
+  return bytesAfterSnapshot(log) > MAX_STATE_GROWTH * snapshotBytesOf(log) + OVERDUE_MARGIN_BYTES;
 }
 
 /**
- * Reports whether the log would become smaller if every state machine wrote a new snapshot. This is
- * false directly after they have done so, which keeps replicas from writing snapshots in a loop.
+ * Reports whether the log would become smaller if the store wrote a new snapshot. This is false
+ * directly after it has done so, which keeps a service from writing snapshots in a loop.
  */
-export function wouldSnapshotsShrinkLog(oldest: StateMachineRow, log: Log): boolean {
-  const snapshotBytes = snapshotBytesOf(log.state.summary.stateMachines);
-  return bytesAfter(oldest, log) > CHUNK_OVERHEAD_FACTOR * snapshotBytes + MIN_GAIN_BYTES;
+export function wouldSnapshotShrinkLog(log: Log): boolean {
+  return bytesAfterSnapshot(log) > CHUNK_OVERHEAD_FACTOR * snapshotBytesOf(log) + MIN_GAIN_BYTES;
 }
 
-function snapshotBytesOf({ rows }: StateMachineTable): number {
-  return rows.reduce((sum, { snapshot }) => sum + (snapshot?.bytes ?? 0), 0);
+function snapshotBytesOf({ state }: Pick<Log, "state">): number {
+  return state.summary.store.snapshot?.bytes ?? 0;
 }
 
 /**
  * Returns the size of the segments that begin after S, without the copies that are still needed. It
  * is a lower bound for the log that a new snapshot releases.
  */
-function bytesAfter(row: StateMachineRow, log: Log): number {
+function bytesAfterSnapshot(log: Log): number {
   const { closedSegments } = log;
-  const index = lastIncludedIndexOf(row);
-  const recordBytes = log.recordBytes - copiedBytesAfter(row, log);
-  if (index > (closedSegments.at(-1)?.lastIndex ?? 0)) return 0;
+  const { store } = log.state.summary;
+  const index = lastIncludedIndexOf(store);
+  const recordBytes = log.recordBytes - copiedBytesAfterSnapshot(log);
+  if (!isStoreUsed(store) || index > (closedSegments.at(-1)?.lastIndex ?? 0)) return 0;
   return closedSegments
     .filter(({ firstIndex }) => firstIndex <= index)
     .reduce((bytes, segment) => bytes - segment.recordBytes, recordBytes);
 }
 
 /** Returns the size of the copies after S that are still needed. No snapshot releases them. */
-export function copiedBytesAfter(row: StateMachineRow, log: Log): number {
-  return log.state.summary.cleaning.index > lastIncludedIndexOf(row) ? log.copiedBytes : 0;
+function copiedBytesAfterSnapshot({ state, copiedBytes }: Log): number {
+  const { cleaning, store } = state.summary;
+  return cleaning.index > lastIncludedIndexOf(store) ? copiedBytes : 0;
 }

@@ -1,4 +1,4 @@
-/** Tests the headroom for snapshots, and what the leader does about a state machine's large log. */
+/** Tests the headroom for snapshots, and what the leader does about the store's large log. */
 
 import { describe, expect, it, vi } from "vitest";
 import type { RetentionPolicy } from "../../../../src/base/types.ts";
@@ -11,34 +11,35 @@ import {
   isWorthCleaning,
   snapshotGraceMs,
   snapshotHeadroomBytes,
-} from "../../../../src/node/replica/state-machine-space.ts";
-import type { StateMachineRow } from "../../../../src/protocol/state-machines.ts";
+} from "../../../../src/node/replica/store-space.ts";
+import { type StoreState, UNUSED_STORE } from "../../../../src/protocol/store-log.ts";
 import { NO_CLEANING } from "../../../../src/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 
 const SEGMENT_BYTES = 10e6;
 
-/** Returns the row of a state machine with a snapshot of the log up to `lastIncludedIndex`. */
-function rowOf(id: number, lastIncludedIndex: number, bytes = 0): StateMachineRow {
+/** Returns the state of a store with a snapshot of the log up to `lastIncludedIndex`. */
+function storeAt(lastIncludedIndex: number, bytes = 0): StoreState {
   const snapshot = {
     lastIncludedIndex,
     recordIndex: lastIncludedIndex + 2,
     attemptId: 1,
     bytes,
+    revision: 1,
     timeMs: 0,
   };
-  return { name: `machine-${id}`, version: 1, id, snapshot };
+  return { ...UNUSED_STORE, firstCommandIndex: 1, snapshot };
 }
 
 /** Creates a leader whose committed log has `segments` closed segments of ten entries and 10 MB. */
-function createLeader(segments: number, rows: readonly StateMachineRow[], limitBytes?: number) {
+function createLeader(segments: number, store: StoreState, limitBytes?: number) {
   const policy: RetentionPolicy = { bytes: limitBytes ?? null, ageMs: null };
   const summary = {
     lastClientIndex: 0,
     trim: { index: 0, firstEntry: 1 },
     cleaning: NO_CLEANING,
     retention: { index: limitBytes === undefined ? 0 : 1, policy },
-    stateMachines: { rows, lastDeleteIndex: 0 },
+    store,
   };
   const log = {
     closedSegments: Array.from({ length: segments }, (_, i) => {
@@ -68,15 +69,12 @@ function createLeader(segments: number, rows: readonly StateMachineRow[], limitB
 
 describe("snapshotHeadroomBytes", () => {
   it.each([
-    ["is 0 without a state machine", 500, [], 0],
-    ["is the size of a small log, so that it takes half of a small disk", 4, [0], 40e6],
-    ["is 128 MB for a large log without snapshots", 500, [0], 128e6],
-    ["lets every state grow fivefold", 500, [200e6, 20e6], 1_228e6],
-  ])("%s", (_, segments, sizes, expected) => {
-    const { deps } = createLeader(
-      segments,
-      sizes.map((bytes, i) => rowOf(i + 1, 5, bytes)),
-    );
+    ["is 0 for an unused store", 500, UNUSED_STORE, 0],
+    ["is the size of a small log, so that it takes half of a small disk", 4, storeAt(5), 40e6],
+    ["is 128 MB for a large log without snapshots", 500, storeAt(5), 128e6],
+    ["lets the store grow fivefold", 500, storeAt(5, 220e6), 1_228e6],
+  ])("%s", (_, segments, store, expected) => {
+    const { deps } = createLeader(segments, store);
     expect(snapshotHeadroomBytes(deps.log)).toBe(expected);
   });
 });
@@ -91,29 +89,33 @@ describe("LogTrimmer without a size limit", () => {
     return calls;
   }
 
-  it("cleans a log of commands down to 256 MB, also after its last state machine was deleted", () => {
-    const leader = createLeader(30, [rowOf(1, 290)]);
+  it("cleans a log of commands down to 256 MB, also after the store was emptied", () => {
+    const leader = createLeader(30, storeAt(290));
     expect(plannedCleanings(leader)).toEqual([[41, 0]]);
-    leader.summary.stateMachines = { rows: [], lastDeleteIndex: 295 };
+    leader.summary.store = {
+      ...storeAt(0),
+      snapshot: null,
+      clear: { index: 295, timeMs: 0, revision: 9 },
+    };
     expect(plannedCleanings(leader)).toEqual([[41, 0]]);
     expect([leader.appended, leader.trimmer.diagnostics]).toEqual([[], []]);
   });
 
-  it("stops at the last segment that no state machine needs", () => {
-    expect(plannedCleanings(createLeader(30, [rowOf(1, 25)]))).toEqual([[21, 0]]);
+  it("stops at the last segment that the store does not need", () => {
+    expect(plannedCleanings(createLeader(30, storeAt(25)))).toEqual([[21, 0]]);
   });
 
   it.each([
-    ["cleans a log with some user entries", 4e6, [[41, 16e6]], 1],
-    ["leaves a log alone that is mostly user entries, and asks for no snapshot", 6e6, [], null],
-  ])("%s", (_, clientBytes, expected, snapshotNeededId) => {
-    const leader = createLeader(30, [rowOf(1, 290)]);
+    ["cleans a log with some user entries", 4e6, [[41, 16e6]], true],
+    ["leaves a log alone that is mostly user entries, and asks for no snapshot", 6e6, [], false],
+  ])("%s", (_, clientBytes, expected, isSnapshotNeeded) => {
+    const leader = createLeader(30, storeAt(290));
     for (const segment of leader.log.closedSegments)
       Object.assign(segment, { clientBytes, lastClientIndex: segment.lastIndex });
     expect(plannedCleanings(leader)).toEqual(expected);
-    leader.summary.stateMachines = { rows: [rowOf(1, 2)], lastDeleteIndex: 0 };
+    leader.summary.store = storeAt(2);
     expect(plannedCleanings(leader)).toEqual([]);
-    expect(leader.trimmer.snapshotNeededId).toBe(snapshotNeededId);
+    expect(leader.trimmer.isSnapshotNeeded).toBe(isSnapshotNeeded);
   });
 });
 
@@ -124,46 +126,46 @@ describe("isWorthCleaning", () => {
   });
 });
 
-describe("LogTrimmer with a state machine that keeps the log above its policy", () => {
+describe("LogTrimmer with a store that keeps the log above its policy", () => {
   it("waits for the regular snapshot, unless the disks are nearly full", () => {
-    const { trimmer, disk } = createLeader(9, [rowOf(1, 10, 20e6)], 1e6);
+    const { trimmer, disk } = createLeader(9, storeAt(10, 20e6), 1e6);
     trimmer.applyRetentionPolicy(0);
-    expect(trimmer.snapshotNeededId).toBeNull();
+    expect(trimmer.isSnapshotNeeded).toBe(false);
     disk.availableBytes = 150e6;
     trimmer.applyRetentionPolicy(1_000);
-    expect(trimmer.snapshotNeededId).toBe(1);
+    expect(trimmer.isSnapshotNeeded).toBe(true);
   });
 
-  it("asks for no snapshot on full disks if the log holds only the latest snapshots", () => {
-    const { trimmer, disk } = createLeader(9, [rowOf(1, 10, 40e6), rowOf(2, 50, 40e6)], 1e6);
+  it("asks for no snapshot on full disks if the log holds only the latest snapshot", () => {
+    const { trimmer, disk } = createLeader(9, storeAt(10, 80e6), 1e6);
     disk.availableBytes = 50e6;
     trimmer.applyRetentionPolicy(0);
-    expect(trimmer.snapshotNeededId).toBeNull();
+    expect(trimmer.isSnapshotNeeded).toBe(false);
   });
 
-  it("asks the oldest state machine, and warns only if no snapshot arrives in time", () => {
-    const { trimmer, summary } = createLeader(50, [rowOf(1, 20), rowOf(2, 10)], 1e6);
+  it("asks for a snapshot, and warns only if none arrives in time", () => {
+    const { trimmer, summary } = createLeader(50, storeAt(10), 1e6);
     const check = (nowMs: number) => {
       trimmer.applyRetentionPolicy(nowMs);
-      return [trimmer.snapshotNeededId, trimmer.diagnostics.map(({ type }) => type)];
+      return [trimmer.isSnapshotNeeded, trimmer.diagnostics.map(({ type }) => type)];
     };
-    expect(check(0)).toEqual([2, []]);
-    summary.stateMachines = { rows: [rowOf(1, 20), rowOf(2, 15)], lastDeleteIndex: 0 };
-    expect(trimmer.snapshotNeededId).toBeNull();
-    expect(check(50_000)).toEqual([2, []]);
-    expect(check(140_000)).toEqual([2, []]);
-    expect(check(150_000)).toEqual([2, ["retention blocked"]]);
+    expect(check(0)).toEqual([true, []]);
+    summary.store = storeAt(15);
+    expect(trimmer.isSnapshotNeeded).toBe(false);
+    expect(check(50_000)).toEqual([true, []]);
+    expect(check(140_000)).toEqual([true, []]);
+    expect(check(150_000)).toEqual([true, ["retention blocked"]]);
   });
 
-  it("trims nothing and warns immediately if the state machine is incomplete", () => {
-    const { trimmer, log, appended } = createLeader(3, [rowOf(1, 2)], 1e6);
+  it("trims nothing and warns immediately if the store is incomplete", () => {
+    const { trimmer, log, appended } = createLeader(3, storeAt(2), 1e6);
     log.firstReadableIndex = 5;
     trimmer.applyRetentionPolicy(0);
     expect(trimmer.diagnostics).toMatchObject([
-      { type: "retention blocked", stateMachine: { name: "machine-1", isIncomplete: true } },
+      { type: "retention blocked", store: { isIncomplete: true } },
     ]);
     expect(trimmer.handleRequest({ type: "trim", firstEntry: 6 }).response).toMatchObject({
-      text: expect.stringContaining("cannot be trimmed until the state machine is deleted"),
+      text: expect.stringContaining("cannot be trimmed until the store is emptied"),
     });
     expect(appended).toEqual([]);
   });

@@ -1,0 +1,50 @@
+/**
+ * Tells the user whether a backup or a node's log can bring back the key-value store, for
+ * `raft backup`, `raft verify`, `raft restore` and `raft recover`.
+ */
+
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { incompleteReasonOf, isStoreUsed } from "../../protocol/store-log.ts";
+import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
+
+/** The step that writes a snapshot of the store, to follow "you". */
+export const SNAPSHOT_STEP = "run 'raft kv defrag' on the machine of any member";
+
+/** Explains what an incomplete store means for a backup, and how to complete the backup. */
+export const INCOMPLETE_BACKUP_ADVICE = `In a cluster that is restored from this backup, no node can load the store. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${SNAPSHOT_STEP}, and then run the backup again.`;
+
+/** Returns a line that says that the store is complete, or none if it is incomplete or unused. */
+export function formatComplete(stored: StoreInLog | null): readonly string[] {
+  const isComplete = stored !== null && isStoreUsed(stored.store) && !isIncomplete(stored);
+  return isComplete ? ["The log has the complete state of the key-value store."] : [];
+}
+
+/**
+ * Says that the store is incomplete, and why.
+ *
+ * @param place - Where the log is stored, such as "this backup".
+ */
+export function formatIncompleteSummary({ store, firstIndex }: StoreInLog, place: string): string {
+  return `the key-value store is incomplete in ${place}: ${incompleteReasonOf(store, firstIndex)}`;
+}
+
+/** Returns `sentence`, followed by a pointer to the steps that empty the store. */
+export function clearAdvice(sentence: string, { executable }: CommandSuggestions): string {
+  return `${sentence} To give up the keys and leases, see '${executable} help etcd empty-the-store'.`;
+}
+
+/** Explains what to do if the running cluster lacks the same parts as a backup or a node's log. */
+export function runningClusterAdvice(suggestions: CommandSuggestions): string {
+  return clearAdvice(
+    "If no node can load the store in the running cluster either, only an older backup can help.",
+    suggestions,
+  );
+}
+
+/** Explains what an incomplete store means for a restored or recovered cluster. */
+export function successorAdvice(suggestions: CommandSuggestions): string {
+  return clearAdvice(
+    "In the new cluster, no node can load the store, and the log cannot be trimmed. You can change that after you start the node.",
+    suggestions,
+  );
+}

@@ -1,0 +1,67 @@
+/**
+ * Decides which part of the log a cleaning should cover. Unless the retention policy has a size
+ * limit, the default size limit applies. It deletes no user entry, so it leads to a cleaning
+ * (log-cleaner.ts) instead of a trim.
+ */
+
+import type { LogIndex } from "../../base/types.ts";
+import type { LogStore } from "../../storage/log/store.ts";
+import type { LogCleanerDependencies } from "./log-cleaner.ts";
+import {
+  defaultLimitBytes,
+  isCleaningUrgent,
+  isWorthCleaning,
+  snapshotHeadroomBytes,
+} from "./store-space.ts";
+import { firstRetainedBySegment } from "./trim-points.ts";
+
+type Dependencies = Pick<LogCleanerDependencies, "core" | "log" | "diskQuorum">;
+
+/** A cleaning that is worth its cost. */
+export interface CleaningPlan {
+  /** The index after the segments that exceed the default size limit. */
+  readonly before: LogIndex;
+  /** The estimated size of the user entries before that index. */
+  readonly copyBytes: number;
+}
+
+/** Returns the size above which the log is cleaned, or null if the policy has a size limit. */
+export function cleaningLimitBytes({ log, diskQuorum }: Dependencies): number | null {
+  if (log.state.summary.retention.policy.bytes !== null) return null;
+  return defaultLimitBytes(log, diskQuorum.availableBytes());
+}
+
+/** Returns the size of the user entries in the closed segments and in the copies. */
+export function userBytesOf({ closedSegments, copiedBytes }: LogStore): number {
+  return closedSegments.reduce((sum, { clientBytes }) => sum + clientBytes, copiedBytes);
+}
+
+/**
+ * Returns null if no segment exceeds the default size limit, or if a cleaning would gain little.
+ *
+ * @param limit - The highest index at which the cleaned range may end.
+ * @param isEarly - True in a simulation that ignores the size limit and the gain.
+ */
+export function planCleaning(
+  deps: Dependencies,
+  limit: LogIndex,
+  isEarly: boolean,
+): CleaningPlan | null {
+  const { core, log, diskQuorum } = deps;
+  const limitBytes = cleaningLimitBytes(deps);
+  if (limitBytes === null && !isEarly) return null;
+  const spareBytes = diskQuorum.availableBytes() - snapshotHeadroomBytes(log);
+  // On a disk that user entries are filling, the newest commands must make room too.
+  const bytes = isEarly || isCleaningUrgent(userBytesOf(log), spareBytes) ? 0 : limitBytes;
+  const end = Math.min(firstRetainedBySegment({ bytes, ageMs: null }, log, core, null), limit);
+  const old = log.closedSegments.filter(({ lastIndex }) => lastIndex < end);
+  const before = (old.at(-1)?.lastIndex ?? 0) + 1;
+  if (before <= log.firstReadableIndex) return null;
+  let [freedBytes, copyBytes] = [0, log.copiedBytes];
+  for (const { recordBytes, clientBytes, lastClientIndex } of old) {
+    freedBytes += recordBytes;
+    if (lastClientIndex >= log.firstReadableIndex) copyBytes += clientBytes;
+  }
+  const isWorthwhile = isEarly || isWorthCleaning(freedBytes, copyBytes, spareBytes);
+  return isWorthwhile ? { before, copyBytes } : null;
+}
