@@ -127,6 +127,14 @@ export class Recorder {
     return { operation, payloads };
   }
 
+  /** Records an entry that was not appended through `send`, and that its campaign checks itself. */
+  recordOtherEntry(name: string, entry: Uint8Array): void {
+    const call = { kind: "send", client: name, node: null, callNs: 0, returnNs: nowNs() } as const;
+    const request = { requestId: null, ifLast: null, count: 1, payloads: [payloadHash(entry)] };
+    const result = { outcome: "unknown", index: null, term: null } as const;
+    this.#lines.push(encodeLine({ ...call, ...request, ...result }));
+  }
+
   /** Records an entry of the final log, against which the checkers verify all operations. */
   recordFinalEntry(entry: FinalEntry): void {
     this.#lines.push(encodeLine(entry));

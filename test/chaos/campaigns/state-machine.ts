@@ -85,7 +85,8 @@ export const stateMachineCampaign = defineClusterCampaign({
     const tellers = new Tellers(context, stats);
     const positions = Array.from({ length: REPLICA_COUNT }, (_, position) => position);
     for (const position of positions) await tellers.replace(position);
-    // Deferred functions run in reverse order, so this check runs after the last proposal.
+    // Deferred functions run in reverse order, so these two run after the last proposal.
+    defer(() => tellers.recordCommands());
     defer(() => tellers.checkFinalStates());
     runInLoops(
       defer,
@@ -181,6 +182,16 @@ class Tellers {
       if (!isDeepStrictEqual(bank, peer))
         throw new SafetyViolation("two replicas have different states after the same commands");
     }
+  }
+
+  /** Adds the commands to the round's history, whose checkers allow no unknown entry in the log. */
+  async recordCommands(): Promise<void> {
+    for (const replica of this.#replicas) replica.close();
+    // Once a later entry is committed, no command with an unknown outcome is still on its way.
+    await waitForProgress(this.#context, nowNs(), "the last transfer");
+    for await (const { bytes } of this.#clients[0]!.log())
+      if (new TextDecoder().decode(bytes).startsWith("bank "))
+        this.#context.recorder.recordOtherEntry("bank", bytes);
   }
 
   #check({ timesApplied }: Bank, acknowledged: readonly number[]): void {

@@ -41,7 +41,7 @@ const COMMAND = /^(\w+) (\{.*\})(?: #\S+)?$/;
 
 /** The states that result from a log of `register-machine.ts` commands. */
 export class StateMachineModel {
-  /** The first index that the trim entries retain. */
+  /** The first index that the log has had, or that its trim entries retain. */
   firstRetainedIndex: LogIndex = 1;
   /** The commands by serial number. */
   readonly commands = new Map<number, LoggedCommand>();
@@ -84,7 +84,9 @@ export class StateMachineModel {
     return digests[partitionPoint(digests, (each) => each.index <= index) - 1]!.digest;
   }
 
-  #handleRecord({ header, namedEntries, firstEntry, cleaning }: DurableRecord): void {
+  #handleRecord({ header, namedEntries, firstEntry, cleaning, previous }: DurableRecord): void {
+    // Some plans start the log at a high index, as if the entries before it had been trimmed.
+    if (previous === null) this.firstRetainedIndex = header.firstIndex;
     if (firstEntry !== null && cleaning === null)
       this.firstRetainedIndex = Math.max(this.firstRetainedIndex, firstEntry);
     for (const { index, text } of namedEntries) {
