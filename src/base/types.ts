@@ -51,6 +51,8 @@ export interface BootstrapRecord {
 export interface Predecessor {
   /** The ID of the cluster that first created the log, even if the log was restored many times. */
   readonly clusterId: ClusterId;
+  /** The index from which the cluster inherited all user entries. Earlier ones count as trimmed. */
+  readonly firstIndex: LogIndex;
   /** The index of the last inherited entry. */
   readonly index: LogIndex;
   /** The term of the last inherited entry. */

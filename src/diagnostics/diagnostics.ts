@@ -95,6 +95,7 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "bootstrap conflict",
   "superseded",
   "clock skew",
+  "missing entries",
   "corrupt entries",
   "headers repaired",
   "retention delayed",

@@ -8,10 +8,10 @@ import type { ClusterId, BootstrapRecord } from "../base/types.ts";
  *
  *     raft bootstrap 1
  *     NAME
- *     ID INCARNATION                                   each initial member, sorted by ID
- *     predecessor LOG_ID INDEX TERM CHECKSUM GAP_END   only if there is a predecessor
- *     clock MILLISECONDS                               only if that has a time
- *     gap FROM TO                                      each of its earlier gaps
+ *     ID INCARNATION                                         each initial member, sorted by ID
+ *     predecessor LOG_ID FIRST INDEX TERM CHECKSUM GAP_END   only if there is a predecessor
+ *     clock MILLISECONDS                                     only if that has a time
+ *     gap FROM TO                                            each of its earlier gaps
  *
  * Numbers are decimal. The text is part of the disk format, because the cluster ID seeds the log's
  * checksums.
@@ -21,9 +21,10 @@ export function canonicalBootstrapText(record: BootstrapRecord): string {
   const members = initialMembers.toSorted((a, b) => a.id - b.id);
   const lines = ["raft bootstrap 1", cluster, ...members.map((m) => `${m.id} ${m.incarnation}`)];
   if (predecessor !== null) {
-    const { clusterId, index, term, checksum, gapEnd, clockMs, earlierGaps } = predecessor;
+    const { clusterId, firstIndex, index, term, checksum, gapEnd, clockMs, earlierGaps } =
+      predecessor;
     lines.push(
-      `predecessor ${clusterId} ${index} ${term} ${checksum} ${gapEnd}`,
+      `predecessor ${clusterId} ${firstIndex} ${index} ${term} ${checksum} ${gapEnd}`,
       ...(clockMs === null ? [] : [`clock ${clockMs}`]),
       ...earlierGaps.map(({ from, to }) => `gap ${from} ${to}`),
     );

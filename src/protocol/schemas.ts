@@ -57,6 +57,7 @@ export const successorCluster = struct({
 /** The schema of `Predecessor`, the log from which a cluster was restored or recovered. */
 export const predecessor = struct({
   clusterId: id16,
+  firstIndex: uint,
   index: uint,
   term: uint,
   checksum: u32,

@@ -5,7 +5,7 @@
  * segments once the trim entry is committed and durable (storage/log/writer.ts).
  */
 
-import type { RetentionPolicy, LogIndex } from "../base/types.ts";
+import type { RetentionPolicy, LogIndex, Predecessor } from "../base/types.ts";
 
 /** The latest trim entry in the log. */
 export interface TrimState {
@@ -90,4 +90,15 @@ export function firstRetainedIndexOf(
   return before < firstReadableIndex
     ? firstReadableIndex
     : Math.min(firstEntry, firstReadableIndex);
+}
+
+/**
+ * Returns the index before which all entries are known to be trimmed. If a log has its user
+ * entries only from a later index on, the others are missing. That happens to a follower that
+ * catches up, because it deletes old entries before it has their copies, or the trim entry.
+ */
+export function firstUntrimmedIndexOf(trim: TrimState, predecessor: Predecessor | null): LogIndex {
+  if (predecessor === null) return trim.firstEntry;
+  // An inherited trim proves nothing, because a backup can have the entries that it has deleted.
+  return Math.max(predecessor.firstIndex, trim.index > predecessor.index ? trim.firstEntry : 1);
 }

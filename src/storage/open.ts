@@ -95,7 +95,7 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
     }
     for (const name of leftover) disk.remove(name);
     disk.syncDirectory();
-    createLog(options, initialStateOf(options.bootstrapRecord));
+    createLog(options, initialStateOf(options.bootstrapRecord, options.limits.firstIndex));
     createHardState(disk, { term: 0, votedFor: null });
     return { ok: true };
   });
@@ -139,10 +139,9 @@ function openLog(
   const corruptionMarker = CorruptionMarker.open(options.disk, isCorrupt, start.lastIndex);
   // Read the marker now, because the log may clear it as soon as the log is in use.
   const minCommitIndexToVote = corruptionMarker.index;
-  const predecessorIndex = options.bootstrapRecord.predecessor?.index ?? 0;
   const log = new LogStore({
     ...start,
-    predecessorIndex,
+    predecessor: options.bootstrapRecord.predecessor,
     corruptionMarker,
   });
   log.headerScrubber.repaired = repairedHeaders;

@@ -27,9 +27,17 @@ export const CLEANING_BUGS: readonly Bug[] = [
     name: "cleaning-before-commit",
     description: "A node deletes the old part of its log before the cleaning is committed.",
     file: "src/storage/log/store.ts",
-    find: "    if (cleaning.index <= settledIndex && cleaning.index > this.predecessorIndex)\n      this.writer.trim(cleaning.before);",
+    find: "    if (cleaning.index <= settledIndex && cleaning.index > inheritedIndex)\n      this.writer.trim(cleaning.before);",
     replace: "    void cleaning;\n    this.writer.trim(this.state.summary.cleaning.before);",
     detectedBy: ["test/simulation/storage-crash-points.test.ts"],
+  },
+  {
+    name: "missing-entries-called-trimmed",
+    description: "A node that lacks the copies of a cleaning says that their entries were trimmed.",
+    file: "src/node/replica/read-queue.ts",
+    find: "this.#deps.log.firstUntrimmedIndex",
+    replace: "this.#deps.log.firstRetainedIndex",
+    detectedBy: ["test/simulation/scenarios-cleaning.test.ts"],
   },
   {
     name: "cleaning-passes-snapshot",

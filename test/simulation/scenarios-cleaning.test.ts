@@ -131,11 +131,32 @@ describe("a cleaning", () => {
     scenario.replica(follower.id).reads.handleRequest(read, (it) => void responses.push(it), 0);
     expect(responses).toMatchObject([{ type: "rejected", code: "busy" }]);
     const missingCopies = () => findMissingCopies(follower.disk.fork(), SMALL_LOG_LIMITS);
-    await scenario.runUntil("an entry after the snapshot", () => missingCopies() !== null);
+    await scenario.runUntil("a durable snapshot", () => missingCopies() !== null);
     expect(missingCopies()).toBeGreaterThan(entries.at(-1)!.index);
     expect(await fixture.read({ node: follower.id })).toEqual(entries);
     await fixture.runSeconds(1);
     expect(missingCopies()).toBeNull();
+  });
+
+  it("is not taken for a trim by a node that restarts without a quorum while it catches up", async () => {
+    const fixture = await CleaningFixture.start();
+    const { scenario } = fixture;
+    const entries = await sendEntries(fixture, 3);
+    const follower = scenario.follower();
+    follower.kill();
+    await fixture.churn();
+    await fixture.churn();
+    follower.start();
+    const missingCopies = () => findMissingCopies(follower.disk.fork(), SMALL_LOG_LIMITS);
+    await scenario.runUntil("the snapshot", () => missingCopies() !== null);
+    for (const machine of scenario.cluster.machines.values()) machine.kill();
+    expect(missingCopies()).toBeGreaterThan(entries.at(-1)!.index);
+    follower.start();
+    await fixture.runSeconds(5);
+    const options = { from: "oldest", stale: true, node: follower.id } as const;
+    await expect(fixture.read(options)).rejects.toThrow(/entry 1 is missing/);
+    const { reports } = await fixture.wait(fixture.client.status());
+    expect(reports[0]!.warnings.join()).toMatch(/entries before index \d+ are missing/);
   });
 
   it("never sends a reader of the oldest entries past copies that a node does not have yet", async () => {

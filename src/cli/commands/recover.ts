@@ -61,7 +61,7 @@ import {
 import { withCorruptionReport } from "../host/offline-log.ts";
 import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { wrongClockError } from "../host/successor-clock.ts";
-import { formatMissingCopies } from "../output/log-defects.ts";
+import { formatLostCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
@@ -195,7 +195,7 @@ function createHost(
       }
       for (const warning of warnings) terminal.printMessage(warning);
       if (missingCopiesBefore !== null)
-        terminal.printMessage(labeled("warning", formatMissingCopies(missingCopiesBefore)));
+        terminal.printMessage(labeled("warning", formatLostCopies(missingCopiesBefore)));
       const prompt = `To recover, type the cluster name (${cluster}): `;
       return isConfirmed || (await promptUser(prompt, context)) === cluster;
     },

@@ -63,7 +63,7 @@ import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
 import {
-  formatMissingCopies,
+  formatLostCopies,
   formatRestoreDefect,
   formatUnfinishedRun,
 } from "../output/log-defects.ts";
@@ -397,9 +397,6 @@ async function checkSource(
   context: CommandContext,
 ): Promise<readonly string[]> {
   const { log, directory } = source;
-  const missingBefore = findMissingCopies(openOfflineDisk(directory));
-  if (missingBefore !== null)
-    context.terminal.printMessage(labeled("warning", formatMissingCopies(missingBefore)));
   const steps = checkCompleteness(
     to === null ? log : log.stretchAt(to),
     openOfflineDisk(directory),
@@ -407,6 +404,8 @@ async function checkSource(
   );
   const { defects, etcdUrls } = await runLogSteps(steps, "Loading the store", source, context);
   const messages = defects.map((defect) => formatRestoreDefect(defect, directory, suggestions));
+  const missingBefore = findMissingCopies(openOfflineDisk(directory));
+  if (missingBefore !== null) messages.unshift(formatLostCopies(missingBefore));
   if (isIgnored || messages.length === 0) {
     for (const message of messages) context.terminal.printMessage(labeled("warning", message));
     return etcdUrls;

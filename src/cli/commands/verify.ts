@@ -13,6 +13,7 @@ import { CorruptionError, type Disk } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { checkCompleteness, type Completeness } from "../../recovery/completeness.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
+import { findMissingCopies } from "../../storage/offline/inspect.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import {
   type DirectoryReport,
@@ -28,8 +29,15 @@ import { findNodesWithData } from "../host/data-search.ts";
 import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../host/offline-log.ts";
 import { isUserDataDirectory } from "../host/paths.ts";
-import { formatStoreSummary, formatVerifyDefect } from "../output/log-defects.ts";
+import {
+  formatMissingCopies,
+  formatStoreSummary,
+  formatVerifyDefect,
+} from "../output/log-defects.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
+
+const CATCH_UP_ADVICE =
+  "Start the node, and it receives the rest from the leader. Until then, use another node for a recovery.";
 
 /** The result for one directory. */
 interface Verification {
@@ -46,7 +54,7 @@ export const verifyCommand: RaftCommand = {
   name: "verify",
   notes: [
     "Verifies the checksums of files on this machine, and changes nothing. For a backup or a stopped node, it also loads the key-value store into memory as a node would, and prints its keys, size and revision.",
-    "It exits with code 7 if a file is corrupt, if the store cannot be loaded, or if the log lacks a part of the store. It also does so for a backup whose first run has not finished, that lacks its newest files, or that ends during a `raft kv import`.",
+    "It exits with code 7 if a file is corrupt, if the store cannot be loaded, or if the log lacks old user entries or a part of the store. It also does so for a backup whose first run has not finished, that lacks its newest files, or that ends during a `raft kv import`.",
     "For a running node, it skips the file to which the node is writing, and does not load the store. It exits with code 8 if that leaves nothing to check.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
@@ -121,16 +129,20 @@ async function verifyNode(node: LocalNode, context: CommandContext): Promise<Ver
     (fraction) => `Checking the files: ${Math.floor(fraction * 100)}%`,
     context,
   );
-  const result = { node, report, contents: null, problems: [] };
+  if (!report.ok || lock !== null) return { node, report, contents: null, problems: [] };
+  const missingBefore = findMissingCopies(disk);
+  const missing =
+    missingBefore === null ? [] : [`${formatMissingCopies(missingBefore)}\n${CATCH_UP_ADVICE}`];
+  const result = { node, report, contents: null, problems: missing };
   const hasEntries = report.files.some(({ entries }) => entries > 0);
-  if (!report.ok || lock !== null || !(hasEntries || report.isBackup)) return result;
+  if (!hasEntries && !report.isBackup) return result;
   try {
     const contents = await checkLog(disk, context);
     const suggestions = new CommandSuggestions(context.executable, clusterFlag(cluster));
     const problems = (contents?.defects ?? []).map((defect) =>
       formatVerifyDefect(defect, report.isBackup, suggestions),
     );
-    return { node, report, contents, problems };
+    return { node, report, contents, problems: [...missing, ...problems] };
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;
     return { ...result, problems: [formatCorruption(directory, error, error.message)] };

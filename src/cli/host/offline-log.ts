@@ -16,6 +16,7 @@ import type { ReadRequest } from "../../protocol/requests.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
+import { formatMissingCopies } from "../output/log-defects.ts";
 import { findNodesWithData } from "./data-search.ts";
 import { nodeRunningError } from "./local-nodes.ts";
 
@@ -67,9 +68,9 @@ export function openOfflineLog(
     OfflineLog.open(openOfflineDisk(directory), from),
   );
   if (log === null) throw new CommandError(`the log in ${directory} has no entries`, EXIT.usage);
-  if (from !== undefined && from < log.firstRetainedIndex)
+  if (from !== undefined && from < log.firstUntrimmedIndex)
     throw new CommandError(
-      `cannot read from index ${from}: the log in ${directory} starts at index ${log.firstRetainedIndex}\nTo read from the oldest available entry, omit --from.`,
+      `cannot read from index ${from}: the log in ${directory} starts at index ${log.firstUntrimmedIndex}\nTo read from the oldest available entry, omit --from.`,
       EXIT.rejected,
     );
   return { log, directory };
@@ -146,7 +147,7 @@ function corruptionError(
  * Yields the selected entries of the stopped node or backup in `path`, page by page.
  *
  * @throws {CommandError} As {@link openOfflineLog} does, or with exit code 7 after the intact
- *   entries if the selection extends into a corrupt range.
+ *   entries if the selection extends into a corrupt range. Also with 7 if it needs missing entries.
  */
 export async function* readOfflineLog(
   path: string,
@@ -154,19 +155,24 @@ export async function* readOfflineLog(
   context: CommandContext,
 ): AsyncGenerator<LogPage, void> {
   const { log, directory } = openOfflineLog(path, context, options.from);
-  const { firstRetainedIndex: firstIndex, lastIndex, corruption: cause } = log;
+  const { firstUntrimmedIndex, firstRetainedIndex, lastIndex, corruption: cause } = log;
   // Respond to read requests like a node that has committed every entry in its log.
   const handleRead = async ({
     from,
     maxBytes: bytesMax,
   }: ReadRequest): Promise<RecordsResponse> => {
+    if (from < firstRetainedIndex)
+      throw new CommandError(
+        `cannot read the log in ${directory}: ${formatMissingCopies(firstRetainedIndex)}\nTo read the entries that it has, use --from ${firstRetainedIndex}.`,
+        EXIT.corrupt,
+      );
     const read =
       from > lastIndex
         ? { bytes: NO_BYTES, firstIndex: from, lastIndex: from - 1, prevChecksum: 0 }
         : withCorruptionReport(directory, () => log.read(from, bytesMax), SKIP_CORRUPTION_ADVICE);
     return { type: "records", ...read, commitIndex: lastIndex, staleMs: null, cleanedBefore: 0 };
   };
-  yield* readLog(handleRead, { ...options, from: options.from ?? firstIndex });
+  yield* readLog(handleRead, { ...options, from: options.from ?? firstUntrimmedIndex });
   if (cause !== null && (options.to ?? Infinity) > lastIndex)
     throw corruptionError(directory, cause);
 }

@@ -83,7 +83,12 @@ export function formatUnfinishedRun(run: UnfinishedRun): string {
     : `the backup lacks its newest files: it ends at index ${run.lastIndex}, but its last run reached index ${run.expectedIndex}`;
 }
 
-/** Warns of a node that stopped before it had the copies of the user entries before `index`. */
+/** Describes a node that stopped before it had the copies of the user entries before `index`. */
 export function formatMissingCopies(index: LogIndex): string {
-  return `the node was catching up when it stopped, and lacks the user entries before index ${index}\nUnless those were trimmed, the new cluster loses them. To keep them, use a backup or another node's data instead.`;
+  return `user entries before index ${index} are missing, because the node was catching up when it stopped`;
+}
+
+/** Says what {@link formatMissingCopies} means for a cluster that is created from that node. */
+export function formatLostCopies(index: LogIndex): string {
+  return `${formatMissingCopies(index)}\nUnless the old cluster had trimmed them, the new cluster loses them. To keep them, use a backup or another node's data instead.`;
 }

@@ -100,6 +100,7 @@ export const EVENT_LEVELS = {
   "log.trimmed": "info",
   "log.cleaned": "info",
   "kv.cleared": "info",
+  "log.missing_entries": "warn",
   "log.read_trimmed": "warn",
 
   "storage.recovery": "warn",
@@ -211,6 +212,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "retention delayed": ["retention.delayed", null],
   "retention blocked": ["retention.blocked", "diagnostic.cleared"],
   "corrupt entries": ["storage.corrupt", "diagnostic.cleared"],
+  "missing entries": ["log.missing_entries", "diagnostic.cleared"],
   trimmed: ["log.read_trimmed", null],
   "disk full": ["disk.full", "disk.space_available"],
   "disk filling": ["disk.filling", "diagnostic.cleared"],

@@ -30,6 +30,7 @@ export type StorageDiagnostic =
   | RetentionDelayedDiagnostic
   | RetentionBlockedDiagnostic
   | CorruptEntriesDiagnostic
+  | MissingEntriesDiagnostic
   | TrimmedDiagnostic
   | DiskFullDiagnostic
   | DiskFillingDiagnostic
@@ -70,6 +71,13 @@ export interface CorruptEntriesDiagnostic {
    * node is the leader and the only voter.
    */
   readonly intactFrom: LogIndex | null;
+}
+
+/** Reports a node that lost its leader while it was catching up, and lacks old entries. */
+export interface MissingEntriesDiagnostic {
+  readonly type: "missing entries";
+  /** The index from which the node has all user entries. */
+  readonly firstIndex: LogIndex;
 }
 
 /** Reports an attempt to read an entry that has been trimmed. */
@@ -163,6 +171,12 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
         `If no member has an intact copy, ${trimCorruptionAdvice(intactFrom, suggestions)}`,
     );
   },
+
+  "missing entries": ({ firstIndex }, { machine }) =>
+    lines(
+      `entries before index ${firstIndex} are missing on ${machine}, because its node has not finished catching up`,
+      "The node continues when it reaches a leader. Until then, use another node for a recovery.",
+    ),
 
   trimmed: ({ requestedIndex, firstIndex }, { suggestions }) =>
     lines(

@@ -89,14 +89,11 @@ export interface ReadQueueDependencies {
     LogStore,
     | "firstReadableIndex"
     | "firstRetainedIndex"
+    | "firstUntrimmedIndex"
     | "readRetained"
     | "isRetainedReadPending"
     | "state"
-    | "isStateKnown"
-    | "durableIndex"
   >;
-  /** Returns the highest index that a leader is known to have committed. */
-  readonly leaderCommitIndex: () => LogIndex;
   readonly peers: Pick<Peers, "leaderConnection">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
 }
@@ -429,14 +426,13 @@ export class ReadQueue {
    * part of its log before it has the copies, and must not claim that their entries are gone.
    */
   #rejectOld(from: LogIndex): Response {
-    const { core, log, leaderCommitIndex } = this.#deps;
-    const { trim } = log.state.summaryAt(core.commitIndex);
-    const settledIndex = Math.min(core.commitIndex, log.durableIndex);
-    const isBehind = settledIndex < leaderCommitIndex() || !log.isStateKnown;
     // A reader of the oldest entries continues at this index, so it must not be too high.
-    const firstIndex = Math.min(log.firstRetainedIndex, isBehind ? trim.firstEntry : Infinity);
+    const firstIndex = this.#deps.log.firstUntrimmedIndex;
     return from >= firstIndex
-      ? rejection("busy", `the node is catching up, and does not have entry ${from} yet`)
+      ? rejection(
+          "busy",
+          `entry ${from} is missing on this node until it has caught up with a leader`,
+        )
       : rejection("trimmed", "", firstIndex);
   }
 

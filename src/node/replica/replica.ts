@@ -193,8 +193,7 @@ export class Replica {
     const recorder = new Recorder({ id: self.id, core, log, clock, listener: deps.traceListener });
     this.recorder = recorder;
     const append = this.proposeInternalEntry.bind(this);
-    const leaderCommitIndex = (): LogIndex => this.leaderCommitIndex;
-    const reads = new ReadQueue({ clock, core, log, leaderCommitIndex, peers, outgoing });
+    const reads = new ReadQueue({ clock, core, log, peers, outgoing });
     const diskQuorum = new DiskQuorum({ self, core, log, directory });
     const clusterClock = new ClusterClock({ self, clock, core, log });
     this.reads = reads;
@@ -557,6 +556,10 @@ export class Replica {
       this.core.role === "leader"
         ? [...this.#trimmer.diagnostics, ...this.#formatUpgrade.diagnostics]
         : [];
+    const { firstUntrimmedIndex, firstRetainedIndex: firstIndex } = this.log;
+    // With a leader, the node is about to receive the entries.
+    if (this.core.leader === null && this.log.isStateKnown && firstUntrimmedIndex < firstIndex)
+      diagnostics.push({ type: "missing entries", firstIndex });
     return [...diagnostics, ...this.#corruptionTracker.diagnostics];
   }
 

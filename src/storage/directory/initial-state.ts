@@ -8,8 +8,12 @@ import type { Member } from "../../raft/types.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import { INITIAL_RETENTION, NO_CLEANING } from "../../state/retention.ts";
 
-/** Returns the replicated state before the first log entry, in which all initial members vote. */
-export function initialStateOf(record: BootstrapRecord): StateSnapshot {
+/**
+ * Returns the replicated state before the first log entry, in which all initial members vote.
+ *
+ * @param firstIndex - The index of that entry. In a test, the earlier ones count as trimmed.
+ */
+export function initialStateOf(record: BootstrapRecord, firstIndex = 1): StateSnapshot {
   const initialMembers = record.initialMembers.toSorted((a, b) => a.id - b.id);
   const members = initialMembers.map(({ id, incarnation }): Member => ({
     id,
@@ -21,6 +25,7 @@ export function initialStateOf(record: BootstrapRecord): StateSnapshot {
       lastClientIndex: 0,
       evictedUpTo: 0,
       ...INITIAL_RETENTION,
+      trim: { ...INITIAL_RETENTION.trim, firstEntry: firstIndex },
       cleaning: NO_CLEANING,
       recordBytes: 0,
       clientBytes: 0,

@@ -32,7 +32,7 @@ const FIRST_SEGMENT_NUMBER = 1;
 /** The result of `recoverLog`. */
 export interface RecoveredLog {
   /** The values from which `LogStore` continues the log. */
-  readonly start: Omit<LogStart, "predecessorIndex" | "corruptionMarker">;
+  readonly start: Omit<LogStart, "predecessor" | "corruptionMarker">;
   /** Whether recovery found a corrupt range of entries. */
   readonly isCorrupt: boolean;
   /** The number of segment headers that recovery repaired from their copies. */

@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import { partitionPoint } from "../../base/lists.ts";
-import type { ClusterId, LogIndex, MonotonicMs, Term } from "../../base/types.ts";
+import type { ClusterId, LogIndex, Predecessor, MonotonicMs, Term } from "../../base/types.ts";
 import { toDiskError } from "../../os/disk.ts";
 import {
   decodeControlCommand,
@@ -25,7 +25,12 @@ import {
 } from "../../protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
-import { type CleaningState, firstRetainedIndexOf, NO_CLEANING } from "../../state/retention.ts";
+import {
+  type CleaningState,
+  firstRetainedIndexOf,
+  firstUntrimmedIndexOf,
+  NO_CLEANING,
+} from "../../state/retention.ts";
 import { termAtIndex } from "../../state/terms.ts";
 import type { ClosedSegment, LogLimits, LogRead } from "../types.ts";
 import { LogCache } from "./cache.ts";
@@ -58,8 +63,8 @@ export interface LogStart extends WriterStart {
   readonly state: ReplicatedState;
   /** See `LogStore.isStateKnown`. */
   readonly isStateKnown: boolean;
-  /** The last index that a restored or recovered cluster inherited. It is 0 in other clusters. */
-  readonly predecessorIndex: LogIndex;
+  /** The log that a restored or recovered cluster inherited. It is null in other clusters. */
+  readonly predecessor: Predecessor | null;
   readonly corruptionMarker: LogCorruptionMarker;
 }
 
@@ -69,7 +74,7 @@ export interface LogStart extends WriterStart {
  * Only this class may assign to the public fields. The indexes are related as follows:
  *
  *     baseIndex < firstReadableIndex <= lastIndex + 1
- *     firstRetainedIndex <= firstReadableIndex
+ *     firstUntrimmedIndex <= firstRetainedIndex <= firstReadableIndex
  *     baseIndex <= commitIndex <= lastIndex
  *     baseIndex <= durableIndex <= lastIndex
  */
@@ -115,7 +120,7 @@ export class LogStore {
   private readonly reader: DiskReader;
   /** Either rebuilds the replicated state or rewrites a corrupt segment. */
   private readonly task: BackgroundTask;
-  private readonly predecessorIndex: LogIndex;
+  private readonly predecessor: Predecessor | null;
   private readonly corruptionMarker: LogCorruptionMarker;
   private cache: LogCache;
   private copyReader: CopyReader | null = null;
@@ -137,7 +142,7 @@ export class LogStore {
     this.segments = new SegmentList(start.segments);
     this.state = start.state;
     this.isStateKnown = start.isStateKnown;
-    this.predecessorIndex = start.predecessorIndex;
+    this.predecessor = start.predecessor;
     this.corruptionMarker = start.corruptionMarker;
     this.lastIndex = start.lastIndex;
     this.lastChecksum = start.lastChecksum;
@@ -366,6 +371,12 @@ export class LogStore {
     return firstRetainedIndexOf(this.cleaning, this.firstReadableIndex);
   }
 
+  /** The first index that is not known to be trimmed. See `firstUntrimmedIndexOf`. */
+  get firstUntrimmedIndex(): LogIndex {
+    const { trim } = this.state.summaryAt(this.effectiveIndex);
+    return Math.min(firstUntrimmedIndexOf(trim, this.predecessor), this.firstRetainedIndex);
+  }
+
   /** The size of the copies whose entries have not been trimmed since the last cleaning. */
   get copiedBytes(): number {
     const { firstRetainedIndex } = this;
@@ -385,13 +396,17 @@ export class LogStore {
   }
 
   /**
-   * The latest cleaning that is committed and durable. The commit index is not stored, so after a
+   * The last index that is committed and durable. The commit index is not stored, so after a
    * restart the whole log counts, or else trimmed copies would reappear. The copies of an
    * uncommitted cleaning are just as true, because a leader copies only committed entries.
    */
+  private get effectiveIndex(): LogIndex {
+    return Math.max(Math.min(this.commitIndex, this.durableIndex), this.recoveredIndex);
+  }
+
+  /** The latest cleaning that is in effect. */
   private get cleaning(): CleaningState {
-    const index = Math.max(Math.min(this.commitIndex, this.durableIndex), this.recoveredIndex);
-    return this.isStateKnown ? this.state.summaryAt(index).cleaning : NO_CLEANING;
+    return this.isStateKnown ? this.state.summaryAt(this.effectiveIndex).cleaning : NO_CLEANING;
   }
 
   private isCopied(index: LogIndex): boolean {
@@ -577,12 +592,13 @@ export class LogStore {
   private settle(): void {
     const settledIndex = Math.min(this.commitIndex, this.durableIndex);
     const { trim, cleaning } = this.state.settle(settledIndex);
+    const inheritedIndex = this.predecessor?.index ?? 0;
     // After a restart, the loaded snapshot can contain a trim entry that is not known to be
     // committed. Trim entries inherited from a predecessor cluster are ignored, because a restored
     // log can contain the entries that the predecessor had trimmed.
-    if (trim.index <= settledIndex && trim.index > this.predecessorIndex)
+    if (trim.index <= settledIndex && trim.index > inheritedIndex)
       this.writer.trim(trim.firstEntry);
-    if (cleaning.index <= settledIndex && cleaning.index > this.predecessorIndex)
+    if (cleaning.index <= settledIndex && cleaning.index > inheritedIndex)
       this.writer.trim(cleaning.before);
     if (this.lostUpTo > 0) this.maybeClearCorruptionMarker();
   }

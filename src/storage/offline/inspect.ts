@@ -7,7 +7,7 @@ import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
 import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../os/disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
-import { readIdentity, tryReadIdentity } from "../directory/identity.ts";
+import { readIdentity } from "../directory/identity.ts";
 import { incompleteReasonOf, type StoreState } from "../../protocol/store-log.ts";
 import { countEntriesBetween } from "../../protocol/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
@@ -98,15 +98,14 @@ export function inspectDiskStore(disk: Disk, limits = LOG_LIMITS): StoreInLog | 
 
 /**
  * Returns the index before which a node's log may lack user entries that its cluster still had (see
- * `OfflineLog.mayLackCopies`). Returns null if it lacks none, or is unreadable.
+ * `OfflineLog.firstUntrimmedIndex`). Returns null if it lacks none, or is unreadable.
  */
 export function findMissingCopies(disk: Disk, limits = LOG_LIMITS): LogIndex | null {
-  const log = orNull(() => OfflineLog.open(disk, undefined, limits));
+  const log = orNull(() => OfflineLog.openEvenIfEmpty(disk, undefined, limits));
   if (log === null) return null;
-  const inheritedIndex = tryReadIdentity(disk)?.bootstrapRecord?.predecessor?.index ?? 0;
-  const mayLack = orNull(() => log.mayLackCopies(inheritedIndex));
+  const { firstUntrimmedIndex, firstRetainedIndex } = log;
   log.close();
-  return mayLack === true ? log.firstIndex : null;
+  return firstUntrimmedIndex < firstRetainedIndex ? firstRetainedIndex : null;
 }
 
 /** Reports whether a log lacks a part of the store, so that no service could load it. */

@@ -8,14 +8,19 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { ClusterId, LogIndex } from "../../base/types.ts";
+import type { ClusterId, LogIndex, Predecessor } from "../../base/types.ts";
 import { type Disk, CorruptionError, orNull } from "../../os/disk.ts";
 import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { RevocationList } from "../../protocol/revocations.ts";
 import { type StoreState } from "../../protocol/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
-import { type CleaningState, firstRetainedIndexOf, NO_CLEANING } from "../../state/retention.ts";
+import {
+  type CleaningState,
+  firstRetainedIndexOf,
+  firstUntrimmedIndexOf,
+  NO_CLEANING,
+} from "../../state/retention.ts";
 import { MAX_SESSIONS, SessionTable } from "../../state/session-table.ts";
 import { logIdOf } from "../../protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
@@ -129,6 +134,8 @@ export class OfflineLog {
   /** The corruption that may hide entries after `lastIndex`, or null if the log is complete. */
   readonly corruption: CorruptionError | null;
   readonly #owner: LogOwner;
+  /** The log that the cluster of a node has inherited. Null for a backup. */
+  readonly #predecessor: Predecessor | null;
   readonly #segments: SegmentList;
   /** The segments from which the state is computed. */
   readonly #stretch: readonly SegmentFile[];
@@ -146,10 +153,12 @@ export class OfflineLog {
     files: readonly SegmentFile[],
     scan: SegmentScan,
     corruption: CorruptionError | null,
+    predecessor: Predecessor | null = null,
   ) {
     const segments = new SegmentList(files);
     this.logId = owner.logId;
     this.#owner = owner;
+    this.#predecessor = predecessor;
     this.#stretch = this.#isBackup ? lastStretchOf(files) : files;
     this.#replay = () => replayState(this.#stretch, segments.active, scan, MAX_SESSIONS).state;
     this.corruption = corruption;
@@ -175,20 +184,19 @@ export class OfflineLog {
   }
 
   /**
-   * Reports whether a node's log lacks old user entries that none of its trim entries has deleted.
-   * The node was then catching up, and had yet to receive the copies of a cleaning, or a trim.
-   *
-   * @param inheritedIndex - The last index that the node's cluster has inherited, or 0. A successor
-   *   forgets the trims of its predecessor, so they prove nothing.
-   * @throws {CorruptionError} If a header or record that is needed is corrupt.
+   * The first index that is not known to be trimmed. It is below `firstRetainedIndex` if a node's
+   * log may lack user entries, because the node was catching up (see `firstUntrimmedIndexOf`).
    */
-  mayLackCopies(inheritedIndex: LogIndex): boolean {
-    const { firstIndex } = this;
-    if (this.#isBackup || firstIndex <= inheritedIndex + 1) return false;
-    const { trim, cleaning } = this.#replay().summary;
-    const lastClientIndex = this.#segments.first.header.snapshot?.summary.lastClientIndex ?? 0;
-    const isExplained = firstIndex <= Math.max(trim.firstEntry, cleaning.before);
-    return !isExplained && lastClientIndex > trim.lastClientIndex;
+  get firstUntrimmedIndex(): LogIndex {
+    const { firstIndex, firstRetainedIndex } = this;
+    if (this.#isBackup || firstRetainedIndex === 1) return firstRetainedIndex;
+    // Corruption may hide the trim entry, and is reported anyway.
+    const summary = this.corruption === null ? orNull(() => this.#replay().summary) : null;
+    if (summary === null) return firstRetainedIndex;
+    const { header } = this.segments.find((each) => each.firstIndex >= firstIndex) ?? {};
+    const { lastClientIndex } = header?.snapshot?.summary ?? summary;
+    if (lastClientIndex <= summary.trim.lastClientIndex) return firstRetainedIndex;
+    return Math.min(firstUntrimmedIndexOf(summary.trim, this.#predecessor), firstRetainedIndex);
   }
 
   #openCopies(): { readonly cleaning: CleaningState; readonly reader: CopyReader } {
@@ -234,7 +242,20 @@ export class OfflineLog {
    * @throws {DiskFailure} If a file cannot be read.
    */
   static open(disk: Disk, from?: LogIndex, limits: LogLimits = LOG_LIMITS): OfflineLog | null {
-    const owner = logOwnerOf(disk);
+    const log = OfflineLog.openEvenIfEmpty(disk, from, limits);
+    if (log === null) return null;
+    const isEmpty = log.lastIndex < log.firstIndex && log.lastIndex < log.firstRetainedIndex;
+    return isEmpty && log.corruption === null ? null : log;
+  }
+
+  /** Works like `open`, but returns null only if there is no log. */
+  static openEvenIfEmpty(
+    disk: Disk,
+    from: LogIndex | undefined,
+    limits: LogLimits,
+  ): OfflineLog | null {
+    const identity = tryReadIdentity(disk);
+    const owner = logOwnerOf(disk, identity);
     const [oldest] = listSegmentNames(disk);
     if (oldest === undefined) return null;
     if (owner === null) throw new CorruptionError(ownerlessReason(disk), oldest, 0);
@@ -247,9 +268,8 @@ export class OfflineLog {
     // Check the header of an empty last segment here, because `read` never opens that segment.
     if (last.firstIndex > scan.lastIndex && !last.isHeaderIntact())
       recordError(new CorruptionError(CORRUPT_HEADER_REASON, last.name, 0));
-    const log = new OfflineLog(owner, segments, scan, errors[0] ?? null);
-    const isEmpty = log.lastIndex < log.firstIndex && log.lastIndex < log.firstRetainedIndex;
-    return isEmpty && log.corruption === null ? null : log;
+    const predecessor = identity?.bootstrapRecord?.predecessor ?? null;
+    return new OfflineLog(owner, segments, scan, errors[0] ?? null, predecessor);
   }
 
   /**

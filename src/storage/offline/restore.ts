@@ -119,7 +119,13 @@ export function* restore(
     gaps.push(...successorStarts.map((start) => ({ from: start.firstIndex, to: start.lastIndex })));
     yield copy.lastIndex;
   }
-  const bootstrapRecord = successorRecordFor(log, lastIndex, gaps, member);
+  const bootstrapRecord = successorRecordFor(
+    log,
+    source.firstRetainedIndex,
+    lastIndex,
+    gaps,
+    member,
+  );
   // Start at the last term of the whole source log, even if only a part was copied. Clients may
   // have seen that term, and terms must not go backward.
   const { term } = log.headerAt(log.lastIndex);
@@ -265,7 +271,7 @@ export function recover(
   }
   const gaps = indexGaps(bootstrapRecord.predecessor).filter(({ from }) => from <= log.lastIndex);
   const member = { ...fresh, cluster, id, requiresKey };
-  const record = successorRecordFor(log, log.lastIndex, gaps, member);
+  const record = successorRecordFor(log, log.firstRetainedIndex, log.lastIndex, gaps, member);
   const identity = { ...successorIdentity(record, logIncarnation, member), isLocal };
   log.close();
   writeIdentity(disk, identity);
@@ -281,6 +287,7 @@ export function recover(
  */
 function successorRecordFor(
   log: OfflineLog,
+  firstIndex: LogIndex,
   lastIndex: LogIndex,
   earlierGaps: readonly IndexGap[],
   { cluster, id, incarnation, nowMs }: InitialMemberOptions,
@@ -290,6 +297,7 @@ function successorRecordFor(
   const clockGapEnd = gapEndFromClock(log.lastIndex, nowMs);
   const predecessor = {
     clusterId: log.logId,
+    firstIndex,
     index: lastIndex,
     term,
     checksum,

@@ -71,6 +71,7 @@ export const bootstrapRecord: BootstrapRecord = {
     checksum: 0xfedc_ba98,
     gapEnd: 1e9,
     clockMs: null,
+    firstIndex: 1,
     earlierGaps: [{ from: 6, to: 9 }],
   },
 };

@@ -50,7 +50,6 @@ export class FakeLeader {
   /** The number of times that a `ReadQueue` has requested a read index from the leader. */
   forwardedReadCount = 0;
   firstReadableIndex = 1;
-  leaderCommitIndex = 0;
   readonly isStateKnown = true;
   readonly durableIndex = Infinity;
   /** The IDs of the clients whose sessions count as evicted. */
@@ -67,11 +66,15 @@ export class FakeLeader {
     return this.firstReadableIndex;
   }
 
+  /** The fake lacks no entries. */
+  get firstUntrimmedIndex(): number {
+    return this.firstReadableIndex;
+  }
+
   /** The dependencies for an `AppendQueue` or a `ReadQueue` that uses this fake. */
   get deps(): AppendQueueDependencies & ReadQueueDependencies {
     return {
       core: this,
-      leaderCommitIndex: () => this.leaderCommitIndex,
       log: stub<AppendQueueDependencies["log"] & ReadQueueDependencies["log"]>(this),
       reads: { handleRequest: (_, respond) => void this.pendingReadIndexes.push(respond) },
       diskQuorum: { isFull: () => this.isQuorumFull },

@@ -197,6 +197,7 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
       checksum: 0,
       gapEnd: 1e9,
       clockMs: null,
+      firstIndex: 1,
       earlierGaps: [],
     };
     const cluster = new FakeCluster(3);

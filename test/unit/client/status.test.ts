@@ -134,6 +134,7 @@ describe("mergeStatus", () => {
       checksum: 0,
       gapEnd: 1e9,
       clockMs: null,
+      firstIndex: 1,
       earlierGaps: [],
     };
     const successor = { ...leaderReportWith(35), predecessor, commitIndex: 1_000_000_003 };

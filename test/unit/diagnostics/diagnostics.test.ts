@@ -134,6 +134,7 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "too few voters", voters: 1, intendedVoters: 3 },
   { type: "member too old", id: 3, version: "2.0.0", requiredVersion: "2.1.0" },
   { type: "clock skew" },
+  { type: "missing entries", firstIndex: 900 },
   { type: "retention delayed", policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
   {
     type: "retention blocked",

@@ -41,6 +41,7 @@ const IDENTITY: Identity = {
     initialMembers: [{ id: 2, incarnation: id("2") }],
     predecessor: {
       clusterId: id("a"),
+      firstIndex: 1,
       index: 12,
       term: 3,
       checksum: 4_275_878_552,
@@ -68,14 +69,14 @@ const IDENTITY_TEXT = [
   '"logIncarnation":"33333333333333333333333333333333","bootCount":4,',
   '"bootstrapRecord":{"cluster":"test","initialMembers":[{"id":2,',
   '"incarnation":"22222222222222222222222222222222"}],',
-  '"predecessor":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","index":12,"term":3,',
-  '"checksum":4275878552,"gapEnd":1000000000,"clockMs":null,',
+  '"predecessor":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa","firstIndex":1,',
+  '"index":12,"term":3,"checksum":4275878552,"gapEnd":1000000000,"clockMs":null,',
   '"earlierGaps":[{"from":6,"to":9}]}},"createdAtMs":1700000000000,"member":true,',
   '"successors":[{"clusterId":"dddddddddddddddddddddddddddddddd","resumed":true}],',
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
   '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
   '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
-  '"requiresKey":true,"lastUsedMs":1700000000001}}\n22e4fe75\n',
+  '"requiresKey":true,"lastUsedMs":1700000000001}}\n2f4183d9\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -99,6 +100,7 @@ const REPORT: NodeReport = {
   createdAtMs: 1_700_000_000_000,
   predecessor: {
     clusterId: id("a"),
+    firstIndex: 1,
     index: 12,
     term: 3,
     checksum: 4_275_878_552,
@@ -190,7 +192,7 @@ const REPORT: NodeReport = {
 const REPORT_TEXT = [
   '{"cluster":"test","auth":"none","clusterId":"cccccccccccccccccccccccccccccccc",',
   '"createdAtMs":1700000000000,"predecessor":{"clusterId":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",',
-  '"index":12,"term":3,"checksum":4275878552,"gapEnd":1000000000,"clockMs":null,',
+  '"firstIndex":1,"index":12,"term":3,"checksum":4275878552,"gapEnd":1000000000,"clockMs":null,',
   '"earlierGaps":[{"from":6,"to":9}]},"predecessorVoters":3,"id":1,',
   '"incarnation":"11111111111111111111111111111111",',
   '"bootId":"bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb","version":"1.0.0","state":"non-member",',

@@ -62,6 +62,7 @@ describe("SafetyChecker", () => {
       checksum: 12,
       gapEnd: 1e9,
       clockMs: null,
+      firstIndex: 1,
       earlierGaps: [],
     };
     const checker = new SafetyChecker((message) => violations.push(message), predecessor);

@@ -57,6 +57,7 @@ describe("encoding of a node's metadata in a handshake", () => {
         checksum: 0xffff_ffff,
         gapEnd: big,
         clockMs: big,
+        firstIndex: big,
         earlierGaps: Array.from({ length: MAX_EARLIER_GAPS }, () => ({ from: big, to: big })),
       };
       const hello: NodeHello = {

@@ -191,7 +191,7 @@ function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {
   if (term === undefined && oldTerm === undefined) {
     if (index > state.lastIndex) return <div class="no-entry" />;
     return (
-      <div class="no-entry" title="This entry is trimmed, or too old to be listed.">
+      <div class="no-entry" title="This node lacks the entry, or it is too old to be listed.">
         older
       </div>
     );

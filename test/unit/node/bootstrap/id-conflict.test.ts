@@ -63,6 +63,7 @@ describe("resolveIdConflict", () => {
     checksum: 1,
     gapEnd: 1e9,
     clockMs: null,
+    firstIndex: 1,
     earlierGaps: [],
   };
   const addedToSuccessor = { ...member, bootstrapRecord: { ...recordOf("1h"), predecessor } };

@@ -19,7 +19,12 @@ type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;
  */
 function successorOf(record: BootstrapRecord, index: number, digit: string): BootstrapRecord {
   const initialMembers = [{ id: 3, incarnation: digit.repeat(32) }];
-  const gaps = { gapEnd: 1e9, clockMs: null, earlierGaps: indexGaps(record.predecessor) };
+  const gaps = {
+    gapEnd: 1e9,
+    clockMs: null,
+    firstIndex: 1,
+    earlierGaps: indexGaps(record.predecessor),
+  };
   const predecessor = { clusterId: logIdOf(record), index, term: 1, checksum: 1, ...gaps };
   return { cluster: "raft", initialMembers, predecessor };
 }
@@ -49,6 +54,7 @@ describe("mergeSuccessors (stops an old cluster from voting once a restored clus
         index: gaps.at(-1)!.from - 1,
         gapEnd: gaps.at(-1)!.to,
         clockMs: null,
+        firstIndex: 1,
         earlierGaps: gaps.slice(0, -1),
       },
     });

@@ -460,6 +460,7 @@ describe("countEntriesBetween", () => {
         index: GAP_END + 1,
         gapEnd: 2 * GAP_END,
         clockMs: null,
+        firstIndex: 1,
         earlierGaps: [{ from: 32, to: GAP_END }],
       };
       expect(countEntriesBetween(twice, after, to)).toBe(entries);
