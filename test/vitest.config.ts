@@ -55,7 +55,7 @@ export const GATE_CAMPAIGNS = ["kill", "kv"];
 const longUnits = [
   "test/unit/client/{admin,reader-properties}.test.ts",
   "test/unit/kv/{store/model,etcd/transport/grpc}.test.ts",
-  "test/unit/node/replica/{lease-manager,responses}.test.ts",
+  "test/unit/node/replica/responses.test.ts",
   "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/store-in-backup}.test.ts",
   "test/unit/transport/{codec,endpoint}.test.ts",
   "test/unit/ui/collector.test.ts",

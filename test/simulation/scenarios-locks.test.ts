@@ -157,8 +157,8 @@ describe("a lock", () => {
     const survivor = fixture.leader()!;
     for (const machine of fixture.cluster.others(survivor)) machine.kill();
     await runFor(2_000);
-    const recoveredMs = fixture.cluster.nowMs;
     await wait(recoverOn(fixture.cluster, survivor));
+    const recoveredMs = fixture.cluster.nowMs;
     survivor.start();
     const { client } = await connect("cleo");
     const startedMs = await wait(client.withLock("vip", () => fixture.cluster.nowMs));
