@@ -6,11 +6,14 @@
  * `storage` explains how to add a version.
  */
 
-/** The format version of the first release. Every new log starts with this version. */
-export const FIRST_FORMAT = 2_000_000;
+/**
+ * The format version of the first release, 2.0.0. Every new log starts with this version. It is not
+ * 2000000, because unpublished builds wrote that number for another format.
+ */
+export const FIRST_FORMAT = 2_000_001;
 
 /** The newest format version that this executable can read and write. */
-export const CURRENT_FORMAT = 2_000_000;
+export const CURRENT_FORMAT = 2_000_001;
 
 /** Reports whether this executable can read data of the given format version. */
 export function isSupportedFormat(format: number): boolean {
@@ -32,6 +35,7 @@ export function supportsFormat(version: string, format: number): boolean {
 
 /** Converts a format version such as 2003004 to a release such as "2.3.4". */
 export function formatToVersion(format: number): string {
+  if (format === FIRST_FORMAT) return "2.0.0";
   return [Math.floor(format / 1e6), Math.floor(format / 1e3) % 1e3, format % 1e3].join(".");
 }
 

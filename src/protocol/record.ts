@@ -45,30 +45,30 @@ export const RECORD_KIND = {
   /** A new retention policy. */
   retention: 4,
   /** An increase of the format version that is required to read the rest of the log. */
-  format: 9,
+  format: 5,
   /** Commands of the key-value store (see protocol/store-log.ts). */
-  command: 11,
+  command: 6,
   /** A part of a snapshot of the store. */
-  chunk: 12,
+  chunk: 7,
   /** The declaration that all chunks of a snapshot are in the log. */
-  snapshot: 13,
+  snapshot: 8,
   /** The deletion of all contents of the store. */
-  clear: 14,
+  clear: 9,
   /**
    * The first entry of a restored or recovered cluster. It holds that cluster's members, and covers
    * the indexes that the cluster skips (see protocol/successor.ts).
    */
-  successor: 16,
+  successor: 10,
   /** The report that a run of `raft backup` has completed. */
-  backup: 18,
+  backup: 11,
   /** Old user records, which a cleaning has copied forward (see protocol/cleaning.ts). */
-  copy: 19,
+  copy: 12,
   /** The deletion of all entries before an index, except for the user entries in the copies. */
-  cleaning: 20,
+  cleaning: 13,
   /** The stand-in for records that a cleaning has deleted. It occurs only in copies and backups. */
-  placeholder: 21,
+  placeholder: 14,
   /** A change to the list of revoked certificates. */
-  revocation: 22,
+  revocation: 15,
 } as const;
 
 /** The number that identifies the kind of a record. See {@link RECORD_KIND}. */

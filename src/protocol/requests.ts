@@ -139,26 +139,26 @@ export const requests = variants({
   trim: [9, { firstEntry: positiveInteger }],
   /** Asks a member for its table of client sessions, which a backup needs to remember the request
    *  IDs of trimmed entries. */
-  sessions: [12, {}],
+  sessions: [10, {}],
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
-  resume: [13, { successors: list(id16, MAX_SUCCESSORS_PER_REQUEST) }],
+  resume: [11, { successors: list(id16, MAX_SUCCESSORS_PER_REQUEST) }],
   /** A linearizable read of single entries, without the rest of their records. */
-  readEntries: [14, { indexes: list(positiveInteger, MAX_POINT_READS_PER_REQUEST) }],
+  readEntries: [12, { indexes: list(positiveInteger, MAX_POINT_READS_PER_REQUEST) }],
   /**
    * Requests the receiving node's recent Raft events, starting at `fromSequence`. If `bootId` is
    * not the boot ID of the node's process, the events start at sequence number 0 instead.
    */
-  trace: [15, { bootId: nullable(id16), fromSequence: uint }],
+  trace: [13, { bootId: nullable(id16), fromSequence: uint }],
   /** A linearizable read of where in the log the key-value store begins. */
-  storeState: [16, {}],
+  storeState: [14, {}],
   /**
    * Empties the store, unless it has been emptied after `knownIndex`, which is from the response to
    * `storeState`. `knownRevision` is the store's revision as read after that, or 0 if it is
    * unknown.
    */
-  clearStore: [17, { knownIndex: uint, knownRevision: uint }],
+  clearStore: [15, { knownIndex: uint, knownRevision: uint }],
   /** Appends commands, chunks or one snapshot record for a service. `ifLast` must be null. */
-  serviceAppend: [19, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
+  serviceAppend: [16, { ...appendFields, kind: choice("command", "chunk", "snapshot") }],
   /**
    * Carries queries (kv/queries.ts) to the receiving node's store service. `waitMs` is the time for
    * which the client expects the service to hold them. `consistency` is what the node ensures
@@ -169,7 +169,7 @@ export const requests = variants({
    * - "leader": The same, and that this node is still the leader. Other nodes forward the request.
    */
   store: [
-    21,
+    17,
     {
       waitMs: uint,
       body: bytes(MAX_STORE_BODY_BYTES),
@@ -177,16 +177,16 @@ export const requests = variants({
     },
   ],
   /** Appends commands of the store, and waits for their results. `ifLast` must be null. */
-  storeAppend: [22, appendFields],
+  storeAppend: [18, appendFields],
   /** Reports that a backup is complete, and has the entries up to `lastIndex`. */
-  reportBackup: [23, { lastIndex: positiveInteger }],
+  reportBackup: [19, { lastIndex: positiveInteger }],
   /**
    * Asks for the revoked certificates. `known` is the version of the list that the sender has, if
    * any. For a stale read, a follower asks its leader, and uses its own log if that fails.
    */
-  revocations: [24, { known: nullable(logPoint), consistency: choice("linearizable", "stale") }],
+  revocations: [20, { known: nullable(logPoint), consistency: choice("linearizable", "stale") }],
   /** Revokes a certificate, or undoes a revocation. */
-  changeRevocations: [25, { change: revocationChange }],
+  changeRevocations: [21, { change: revocationChange }],
 });
 /** Any request that a node can receive. */
 export type Request = ValueOf<typeof requests>;

@@ -170,25 +170,25 @@ export const responses = variants({
    */
   retained: [7, { firstEntry: positiveInteger }],
   /** The table of client sessions, encoded as in the header of a segment file. */
-  sessions: [9, { rows: copiedBytes(MAX_TABLE_BYTES) }],
+  sessions: [8, { rows: copiedBytes(MAX_TABLE_BYTES) }],
   /** The payloads of the requested entries. The node may omit entries at the end, but not all. */
   entries: [
-    10,
+    9,
     { payloads: list(nullable(copiedBytes(MAX_ENTRY_BYTES)), MAX_POINT_READS_PER_REQUEST) },
   ],
   /** Where in the log the key-value store begins, as of the committed `index`. */
-  storeState: [11, { store: storeState, index: uint }],
+  storeState: [10, { store: storeState, index: uint }],
   /** The node's current state and one page of its recent events. */
-  trace: [12, { report: json(traceReport, MAX_REPORT_BYTES) }],
+  trace: [11, { report: json(traceReport, MAX_REPORT_BYTES) }],
   /** The replies to the queries of a `store` request. */
-  store: [13, { body: copiedBytes(MAX_STORE_BODY_BYTES) }],
+  store: [12, { body: copiedBytes(MAX_STORE_BODY_BYTES) }],
   /**
    * Confirms that the commands of a `storeAppend` are committed. `results` is the body of a `store`
    * response with the first page of each result, or null if the leader's service has none.
    */
-  applied: [14, { ...appendedFields, results: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
+  applied: [13, { ...appendedFields, results: nullable(copiedBytes(MAX_STORE_BODY_BYTES)) }],
   /** The revoked certificates at the end of one node's log. */
-  revocations: [15, revocationReportFields],
+  revocations: [14, revocationReportFields],
 });
 /** Any response that a node can send. */
 export type Response = ValueOf<typeof responses>;

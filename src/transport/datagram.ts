@@ -10,7 +10,7 @@ import { MAC_BYTES, computeMac } from "./crypto.ts";
  * layout of a frame, hello or request changes incompatibly. A receiver drops datagrams of any other
  * version, so that it cannot misinterpret them.
  */
-export const WIRE_VERSION = 4;
+export const WIRE_VERSION = 5;
 /**
  * The size of the header of an encrypted datagram: magic, version, type, session index, counter.
  */

@@ -7,7 +7,7 @@ import { textChecksum } from "../../src/protocol/bytes.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 
-const EARLIER_FORMAT = 20_000;
+const EARLIER_FORMAT = 2_000_000;
 const REFUSAL = /an earlier version of raft.* \(UNSUPPORTED_FORMAT\)\.?\n[^]*help changelog/;
 const BAD_ADVICE = /corrupt|wipe|delete|\brm\b/i;
 

@@ -120,12 +120,12 @@ const CODE = {
   checkpoint: 9,
   register: 10,
   unregister: 11,
-  setQuota: 13,
-  import: 14,
+  setQuota: 12,
+  import: 13,
 } as const;
 
 /** The code of a {@link StoreCaller}, which precedes the code of its command. */
-const CALLER_CODE = 15;
+const CALLER_CODE = 14;
 
 /** The codes of the operations inside a transaction. */
 const OPERATION_CODE = { put: 1, deleteRange: 2, txn: 3, range: 4 } as const;

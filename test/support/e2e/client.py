@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 # The first four bytes of each message type: magic, version and type.
 COOKIE_REQUEST, COOKIE_REPLY, INITIATION, RESPONSE, DATA = (
-    b"rF\4" + bytes([message_type]) for message_type in range(1, 6)
+    b"rF\5" + bytes([message_type]) for message_type in range(1, 6)
 )
 # The rejection codes after which the client sends the same request again.
 RETRYABLE_CODES = {0, 1, 2, 3, 4, 5, 10, 11, 18}

@@ -35,7 +35,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
   })),
   health: {
     ...{ writePendingMs: 1, diverged: true, superseded: false, corrupt: true },
-    ...{ corruptHeader: false, intactFrom: 2, format: 2_000_000 },
+    ...{ corruptHeader: false, intactFrom: 2, format: 2_000_001 },
     stalledPeers: [{ id: 2, stalledMs: 3 }],
   },
   storeState,

@@ -4,12 +4,13 @@ import { describe, expect, it } from "vitest";
 import { version } from "../../../package.json";
 import {
   CURRENT_FORMAT,
+  supportsFormat,
   versionToFormat,
   unsupportedFormatReason,
 } from "../../../src/protocol/format.ts";
 
 describe("data format numbers", () => {
-  it("are derived from release versions and never exceed the package's version", () => {
+  it("are derived from release versions and are readable by the package's version", () => {
     expect(["2.3.4", "0.9.12-beta", "1.2", "simulated"].map(versionToFormat)).toEqual([
       2_003_004, 9_012, 0, 0,
     ]);
@@ -17,6 +18,6 @@ describe("data format numbers", () => {
     expect(unsupportedFormatReason(1)).toBe(
       "the data has the format of an earlier version of raft",
     );
-    expect(versionToFormat(version)).toBeGreaterThanOrEqual(CURRENT_FORMAT);
+    expect(supportsFormat(version, CURRENT_FORMAT)).toBe(true);
   });
 });

@@ -64,7 +64,7 @@ const IDENTITY: Identity = {
 };
 
 const IDENTITY_TEXT = [
-  '{"format":2000000,"file":"1:1","identity":{"cluster":"test","id":2,',
+  '{"format":2000001,"file":"1:1","identity":{"cluster":"test","id":2,',
   '"incarnation":"22222222222222222222222222222222",',
   '"logIncarnation":"33333333333333333333333333333333","bootCount":4,',
   '"bootstrapRecord":{"cluster":"test","initialMembers":[{"id":2,',
@@ -76,7 +76,7 @@ const IDENTITY_TEXT = [
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
   '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
   '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
-  '"requiresKey":true,"lastUsedMs":1700000000001}}\n2f4183d9\n',
+  '"requiresKey":true,"lastUsedMs":1700000000001}}\n07657ebf\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -178,7 +178,7 @@ const REPORT: NodeReport = {
     corruptHeader: false,
     intactFrom: 30,
     stalledPeers: [{ id: 2, stalledMs: 16 }],
-    format: 2_000_000,
+    format: 2_000_001,
   },
   storeState: undefined,
   lastClientIndex: undefined,
@@ -214,7 +214,7 @@ const REPORT_TEXT = [
   '"member":true,"successor":{"clusterId":"dddddddddddddddddddddddddddddddd",',
   '"userHost":"bia@lab-08","dataDir":"/data/3"}}],"health":{"writePendingMs":15,',
   '"diverged":false,"superseded":true,"corrupt":true,"corruptHeader":false,"intactFrom":30,',
-  '"stalledPeers":[{"id":2,"stalledMs":16}],"format":2000000}}',
+  '"stalledPeers":[{"id":2,"stalledMs":16}],"format":2000001}}',
 ].join("");
 
 describe("the status report", () => {

@@ -12,7 +12,7 @@ const { state } = event;
 /** Decodes a report whose only event has the given fields. Returns that event, or the defect. */
 function decodeEvent(fields: object): unknown {
   const report = { ...TRACE_REPORT, events: [{ ...event, ...fields }] };
-  const response = decodeResponse(pack([12, Buffer.from(JSON.stringify(report))]));
+  const response = decodeResponse(pack([11, Buffer.from(JSON.stringify(report))]));
   return typeof response !== "string" && response.type === "trace"
     ? response.report.events[0]
     : response;

@@ -132,7 +132,7 @@ describe("FragmentAssembler", () => {
   const PIECES = ["00".repeat(13), "11".repeat(12)];
   /** Adds one of the two fragments of a message, in the layout that WIRE.md specifies. */
   function add(assembler: FragmentAssembler, index: number, counter = 2) {
-    const datagram = Buffer.from(`72460406${PREFIX}0019020${index}${PIECES[index]}`, "hex");
+    const datagram = Buffer.from(`72460506${PREFIX}0019020${index}${PIECES[index]}`, "hex");
     return assembler.add(datagram, { ...headerOf(datagram), counter }, 0);
   }
 
@@ -140,7 +140,7 @@ describe("FragmentAssembler", () => {
     const assembler = new FragmentAssembler();
     expect(add(assembler, 1)).toBeNull();
     const message = Buffer.from(add(assembler, 0)!).toString("hex");
-    expect(message).toBe(`72460405${PREFIX}${PIECES.join("")}`);
+    expect(message).toBe(`72460505${PREFIX}${PIECES.join("")}`);
   });
 
   it("retains only the newest 64 incomplete messages", () => {

@@ -368,7 +368,7 @@ const samples: readonly Sample[] = [
     name: "trace report",
     value: { type: "trace", report: TRACE_REPORT },
     written: encodeResponse({ type: "trace", report: TRACE_REPORT }).subarray(REPORT_OFFSET),
-    read: (text) => decodeResponse(pack([12, text])),
+    read: (text) => decodeResponse(pack([11, text])),
     isText: true,
   },
   queriesSample(storeQueries),

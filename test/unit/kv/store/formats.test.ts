@@ -67,7 +67,7 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
   ["03 00 01 04 8102 0161 00", inTxn([op.range("a", "", { keysOnly: true })])],
   ["03 00 01 04 8104 0161 00", inTxn([op.range("a", "", { countOnly: true })])],
   [
-    "0e 3f 02 07 03 09 41 0176",
+    "0d 3f 02 07 03 09 41 0176",
     {
       type: "import",
       request: {
@@ -102,8 +102,8 @@ const GOLDEN_COMMANDS: [hex: string, command: StoreCommand][] = [
     },
   ],
   ["0b 09", { type: "unregister", registrationIndex: 9 }],
-  ["0f 016e 01 0170 07 0007", { type: "revoke", id: 7n, caller: { name: "n", prefixes: ["p"] } }],
-  ["0d a80f", { type: "setQuota", quotaBytes: 1_000 }],
+  ["0e 016e 01 0170 07 0007", { type: "revoke", id: 7n, caller: { name: "n", prefixes: ["p"] } }],
+  ["0c a80f", { type: "setQuota", quotaBytes: 1_000 }],
 ];
 
 /** The fields of a record whose key has one byte. The default is a current version of "a". */
@@ -196,7 +196,7 @@ describe("a command", () => {
 
   it.each([
     ["an unknown code", fromHex("3f")],
-    ["two callers", fromHex("0f 016e 00 0f 016e 00 07 0007")],
+    ["two callers", fromHex("0e 016e 00 0e 016e 00 07 0007")],
     ["an unknown operation", fromHex("03 00 01 05 00 00")],
     ["an unknown field", fromHex("02 09 0161")],
     ["a negative index", fromHex("08 0007 41")],

@@ -37,7 +37,7 @@ function createRecorder(options: CoreFixtureOptions = {}) {
     core.step(identityOf(from), message, node.nowMs);
     recorder.recordReceive(from, message);
   };
-  const append = (texts: readonly string[], kind: 0 | 11 = RECORD_KIND.client): void => {
+  const append = (texts: readonly string[], kind: 0 | 6 = RECORD_KIND.client): void => {
     const firstIndex = log.lastIndex + 1;
     const fields = { firstIndex, term: 1, kind, timeMs: 0, clientId: NO_CLIENT, firstSequence: 1 };
     const payloads = encodePayloads(texts.map((text) => Buffer.from(text)));
