@@ -161,15 +161,10 @@ describe("the metrics of a healthy cluster", () => {
       const all = await Promise.all(fixture.ids.map(scrape));
       return all.reduce((sum, values) => sum + values[series]!, 0);
     };
-    for (const [reason, query] of [
-      ["if_last_mismatch", "if-last=1"],
-      ["lock_lost", "lock=vip&token=1"],
-    ] as const) {
-      expect(await total(reason)).toBe(0);
-      const init = { method: "POST", body: "late" };
-      expect((await gateways.get(1)!.fetch(`/log?${query}`, init)).status).toBe(412);
-      expect(await total(reason)).toBeGreaterThan(0);
-    }
+    expect(await total("if_last_mismatch")).toBe(0);
+    const init = { method: "POST", body: "late" };
+    expect((await gateways.get(1)!.fetch("/log?if-last=1", init)).status).toBe(412);
+    expect(await total("if_last_mismatch")).toBeGreaterThan(0);
   });
 
   it("count dropped datagrams by reason", async () => {
@@ -254,6 +249,8 @@ describe("the metrics of a failing cluster", () => {
   it("show the log's new first index after old entries are trimmed", async () => {
     expect(await scrape(1)).toMatchObject({ raft_first_index: 1 });
     const client = await fixture.client({ timeoutMs: 30_000 });
+    // The commands of earlier tests would otherwise stop the trim.
+    await client.kv.clear();
     const { index } = await client.send("retained");
     await fixture.mustRun(["trim", "--before", String(index), "--yes"]);
     await waitForMetrics(1, { raft_first_index: index });

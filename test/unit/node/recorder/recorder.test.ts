@@ -163,7 +163,7 @@ describe("Recorder", () => {
     expect(events.flatMap(({ entries }) => entries)).toEqual([
       { index: 1, term: 1, kind: "entry", text: "<b>\n" },
       { index: 2, term: 1, kind: "entry", text: `x${"é".repeat(31)}` },
-      { index: 3, term: 1, kind: "command", text: "malformed command" },
+      { index: 3, term: 1, kind: "command", text: "unreadable command" },
     ]);
   });
 
