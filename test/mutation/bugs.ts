@@ -433,7 +433,7 @@ export const BUGS: readonly Bug[] = [
     name: "limits-checked-only-before-proposal",
     description: "The store trusts the server's check of a lease, which may be out of date.",
     file: "src/kv/store/store.ts",
-    find: "this.permits(command) ? this.#execute",
+    find: "isPermitted ? this.#execute",
     replace: "command.type ? this.#execute",
     detectedBy: ["test/unit/kv/store/lease-access.test.ts"],
   },

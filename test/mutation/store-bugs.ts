@@ -85,7 +85,7 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "trim-overtakes-load",
     description: "A trim makes a loading service start again, possibly forever.",
     file: "src/node/store/feed.ts",
-    find: "log.pin(isLoading && log.acceptsEntries ?",
+    find: "log.pin(isPinned ?",
     replace: "log.pin(false ?",
     detectedBy: [FEED_TEST],
   },
@@ -102,7 +102,7 @@ export const STORE_BUGS: readonly Bug[] = [
     description:
       "A starting service loses the commands that lie between the chunks of its snapshot.",
     file: "src/kv/replica/applier.ts",
-    find: "for (let next = deferred.pop(); next !== undefined; next = deferred.pop())\n      this.#applyCommands(this.#state, next.header, next.record);",
+    find: "for (let next = deferred.pop(); next !== undefined; next = deferred.pop())\n      this.#applyRecord(this.#state, next.header, next.record);",
     replace: "",
     detectedBy: [SIMULATOR_WITH_STORE],
   },
