@@ -38,19 +38,16 @@ describe("the example service", () => {
     return { name, client, lines, process, exited, isLeading };
   }
 
-  /** Waits until the latest entry of the log matches `pattern`. */
-  const untilEntry = (cluster: TestCluster, client: RaftClient, pattern: RegExp) =>
-    until(cluster, async () => {
-      const entries = await Array.fromAsync(client.log({ last: 1 }));
-      return entries.some(({ bytes }) => pattern.test(Buffer.from(bytes).toString()));
-    });
+  /** Waits until the value of the key "greeting" matches `pattern`. */
+  const untilGreeting = (cluster: TestCluster, client: RaftClient, pattern: RegExp) =>
+    until(cluster, async () => pattern.test((await client.kv.get("greeting"))?.value ?? ""));
 
   it("has one leader, which another replaces after a partition or a shutdown", async () => {
     await withTestCluster(async (cluster) => {
       const admin = await cluster.connect();
       await admin.kv.put("greeter/text", "hi");
       const first = await startService(cluster, "A");
-      await untilEntry(cluster, admin, /^hi from A$/);
+      await untilGreeting(cluster, admin, /^hi from A$/);
       const second = await startService(cluster, "B");
       await cluster.sleep(2_000);
       expect(second.lines).toEqual(['configuration: {"greeter/text":"hi"}']);
@@ -61,7 +58,7 @@ describe("the example service", () => {
       // The first service cannot resume its watch, because the history is gone.
       await admin.kv.put("greeter/text", "missed");
       await admin.kv.compact((await admin.kv.put("greeter/text", "hey")).revision);
-      await untilEntry(cluster, admin, /^hey from B$/);
+      await untilGreeting(cluster, admin, /^hey from B$/);
       cluster.heal();
       await until(cluster, () =>
         first.lines.some((line) => line.startsWith("retrying after COMPACTED")),
@@ -69,9 +66,9 @@ describe("the example service", () => {
 
       second.process.emit("SIGTERM");
       await second.exited;
-      await untilEntry(cluster, admin, /^hey from A$/);
+      await untilGreeting(cluster, admin, /^hey from A$/);
       await admin.kv.delete("greeter/text");
-      await untilEntry(cluster, admin, /^hello from A$/);
+      await untilGreeting(cluster, admin, /^hello from A$/);
     });
   });
 
@@ -83,7 +80,7 @@ describe("the example service", () => {
       const admin = await cluster.connect({ timeoutMs: 30_000 });
       await admin.kv.put("greeter/text", "before");
       const services = [await startService(cluster, "A"), await startService(cluster, "B")];
-      await untilEntry(cluster, admin, /^before/);
+      await untilGreeting(cluster, admin, /^before/);
       const crashed = cluster.nodes.slice(0, count);
       for (const id of crashed) cluster.crash(id);
       services.push(await startService(cluster, "C"));
@@ -92,7 +89,7 @@ describe("the example service", () => {
 
       for (const id of crashed) cluster.restart(id);
       await admin.kv.put("greeter/text", "after");
-      await untilEntry(cluster, admin, /^after/);
+      await untilGreeting(cluster, admin, /^after/);
       await until(cluster, () => services.every(({ lines }) => lines.join().includes('"after"')));
       expect(services.filter(({ isLeading }) => isLeading())).toHaveLength(1);
       for (const { process } of services) process.emit("SIGTERM");
