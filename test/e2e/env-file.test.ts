@@ -18,6 +18,13 @@ function createMachine(...lines: string[]) {
 }
 
 describe("raft.env", () => {
+  it("does not let a node start empty if the user forgets its --data-dir", async () => {
+    const { fixture } = createMachine();
+    await fixture.up(1, "--size", "1", "--data-dir", "mine").ready();
+    await fixture.node(1).stop();
+    await expectFailure(fixture, ["up", "--id", "1"], 8, /cannot tell[^]*--data-dir \S*mine/);
+  });
+
   it("supplies the options of a node in the background, which names the file", async () => {
     const http = await freePort();
     const lines = ["RAFT_ID=2", "RAFT_VOTERS=2", "RAFT_DETACH=on", `RAFT_HTTP=${http}`];

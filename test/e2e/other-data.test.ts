@@ -58,13 +58,6 @@ describe("raft up with an empty data directory", () => {
     expect(fixture.node(1).lines.join("\n")).not.toContain(WARNING);
   });
 
-  it("refuses if only the directory differs, although a variable names the cluster", async () => {
-    const fixture = createFixture();
-    await fixture.up(1, "--size", "1", "--data-dir", "mine").ready();
-    await fixture.node(1).stop();
-    await expectFailure(fixture, ["up", "--id", "1", "-d"], 8, /cannot tell[^]*--data-dir \S*mine/);
-  });
-
   it("refuses because of a node of the demo only while the other nodes of the demo run", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const demo = fixture.start(["up", "--local", "3"]);

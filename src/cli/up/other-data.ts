@@ -5,6 +5,7 @@ import { CommandSuggestions, SAME_OPTIONS } from "../../diagnostics/command-sugg
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
+import { variableOf } from "../../lookup/variables.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
@@ -44,8 +45,11 @@ export async function checkOtherData(
   // A key file contains the name of its cluster.
   const namesCluster =
     args.text("cluster") !== null || (args.text("key-file") !== null && keyPath !== null);
-  const isChosen = isParent || args.text("data-dir") !== null || args.isOnCommandLine("cluster");
-  // A cluster name from a variable or a key file does not tell two nodes of that cluster apart.
+  // The name in `raft.env` is a default, and does not choose between two nodes of that cluster.
+  const isNameFromFile =
+    !args.isOnCommandLine("cluster") &&
+    context.machine.envFile?.names.includes(variableOf("cluster")) === true;
+  const isChosen = isParent || args.text("data-dir") !== null || (namesCluster && !isNameFromFile);
   const sameId = stopped.filter(
     (node) => node.id === id && (!namesCluster || node.cluster === key.cluster),
   );
