@@ -194,7 +194,7 @@ export class SelfDescription {
       leader: status?.leader ?? null,
       firstIndex: replica?.log.firstReadableIndex ?? 1,
       firstRetainedIndex: replica?.log.firstRetainedIndex ?? 1,
-      lastTrimmedClientIndex: replica?.log.state.summary.trim.lastClientIndex ?? 0,
+      lastTrimmedClientIndex: replica?.log.lastTrimmedClientIndex ?? 0,
       lastIndex: status?.lastIndex ?? 0,
       lastTerm: replica?.core.termAt(status?.lastIndex ?? 0) ?? 0,
       commitIndex: status?.commitIndex ?? 0,

@@ -415,6 +415,25 @@ describe("a trim", () => {
     const later = await fixture.wait(client.replicate("journal", JOURNAL, { saved }));
     expect(await fixture.lines(later)).toEqual(["a", "b"]);
   });
+
+  it("does not stop a replica before it is committed", async () => {
+    const { scenario, admin } = fixture;
+    const { client, replica } = await fixture.replicate();
+    await fixture.propose(replica, "a");
+    const saved = await save(replica);
+    await scenario.replaceLeader();
+    await fixture.propose(replica, "b");
+    await fixture.wait(admin.trim((await save(replica)).position.index));
+    await fixture.propose(replica, "c");
+    const { index } = (await save(replica)).position;
+    for (const follower of scenario.cluster.others(scenario.leader()!))
+      follower.diskQuality = { ...follower.diskQuality, minSyncMs: 2_000, maxSyncMs: 2_000 };
+    const trimming = admin.trim(index);
+    await fixture.runFor(100);
+    const later = await fixture.wait(client.replicate("journal", JOURNAL, { saved }));
+    expect(await fixture.lines(later)).toEqual(["a", "b", "c"]);
+    await fixture.wait(trimming);
+  });
 });
 
 describe("a recovery", () => {

@@ -377,6 +377,16 @@ export class LogStore {
     return Math.min(firstUntrimmedIndexOf(trim, this.predecessor), this.firstRetainedIndex);
   }
 
+  /**
+   * An upper bound for the index of the last user entry that has been trimmed. A trim that is not
+   * in effect yet counts only if no earlier trim explains where the log starts.
+   */
+  get lastTrimmedClientIndex(): LogIndex {
+    const { trim } = this.state.summaryAt(this.effectiveIndex);
+    const explainsStart = trim.firstEntry >= this.firstRetainedIndex;
+    return (explainsStart ? trim : this.state.summary.trim).lastClientIndex;
+  }
+
   /** The size of the copies whose entries have not been trimmed since the last cleaning. */
   get copiedBytes(): number {
     const { firstRetainedIndex } = this;
