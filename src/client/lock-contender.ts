@@ -173,8 +173,8 @@ export class LockContender {
     const { deadlineMs, signal } = options;
     const key = contenderKey(this.#name, lease.id);
     for (;;) {
-      // Read the own key after every wait. It may be gone too, and the predecessor may have been a
-      // contender that gave up.
+      // Read this contender's key after every wait. It may be gone too, and the predecessor may
+      // have been a contender that gave up.
       const { entries, revision } = await this.#readKeys(signal);
       const queue = toQueue(entries);
       const position = queue.findIndex((entry) => entry.key === key);

@@ -68,8 +68,8 @@ export interface ClientOptions {
   /**
    * The default timeout of each call, in milliseconds. If omitted, it is 5,000 for `send` and 2,000
    * for other calls, and a transfer, a trim, a deletion or a change of the members or the retention
-   * policy gets another 15,000 once the leader is found. It does not apply to `renew` or to the
-   * calls that take `JoinOptions`.
+   * policy gets another 15,000 once the leader is found. It does not apply to the calls that take
+   * `JoinOptions`.
    */
   readonly timeoutMs?: number;
   /**

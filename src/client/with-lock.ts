@@ -40,7 +40,7 @@ export interface WithLockOptions {
   /**
    * The time to live of the lock, from 5,000 (the default) to 600,000 ms. The callback survives an
    * outage or a blocked event loop of up to 0.4 TTL. If the holder crashes, the next holder waits
-   * for one TTL. A cluster with long election timeouts may grant a longer TTL.
+   * for one TTL. With long election timeouts, the client uses a longer TTL.
    */
   readonly ttlMs?: number;
   /**

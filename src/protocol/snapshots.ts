@@ -1,6 +1,6 @@
 /** Defines when the store service writes a snapshot, and in pieces of what size. */
 
-/** The limits for snapshots. Programs use `SNAPSHOT_LIMITS`, and simulations use smaller values. */
+/** The limits for snapshots. Simulations use smaller values than `SNAPSHOT_LIMITS`. */
 export interface SnapshotLimits {
   /** The growth of the log since the last snapshot below which no snapshot is due, in bytes. */
   readonly minLogBytes: number;
@@ -12,7 +12,7 @@ export interface SnapshotLimits {
   readonly chunkBytes: number;
 }
 
-/** The limits that a replica uses in production. */
+/** The limits that the store service uses in production. */
 export const SNAPSHOT_LIMITS: SnapshotLimits = {
   minLogBytes: 16e6,
   growthFactor: 4,
@@ -22,8 +22,8 @@ export const SNAPSHOT_LIMITS: SnapshotLimits = {
 };
 
 /**
- * The multiple of a state's estimated size that a new replica may have to read before a snapshot is
- * due. It is below 2, because the log continues to grow until the snapshot is complete.
+ * The multiple of the store's estimated size that a new service may have to read before a snapshot
+ * is due. It is below 2, because the log continues to grow until the snapshot is complete.
  */
 const MAX_STARTUP_FACTOR = 1.75;
 
@@ -36,7 +36,7 @@ export interface SnapshotSizes {
    * idle store and the cleanings would otherwise trigger each other forever.
    */
   readonly logBytes: number;
-  /** The size of the snapshot and of the records that a new replica must process after it. */
+  /** The size of the snapshot and of the records that a new service must process after it. */
   readonly startupBytes: number;
   /** The estimated size of a new snapshot, or Infinity if there is no estimate. */
   readonly stateBytes: number;

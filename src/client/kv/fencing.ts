@@ -21,8 +21,8 @@ export function fence(request: TxnRequest, lock: HeldLock | undefined): TxnReque
   const range = toPrefixRange(lockPrefix(lock.name));
   const comparison = { target: COMPARE_TARGET.create, result: COMPARE_RESULT.notEqual };
   const isLost = { ...EMPTY_COMPARE, ...range, ...comparison, createRevision: lock.token };
-  // A reply lists the operations that ran, but not which branch of a nested transaction they are
-  // from. Their number shows it, because a read without a result keeps the lengths different.
+  // The reply does not say which branch of the nested transaction ran. If both have the same
+  // length, pad the failure branch, so that `unfence` can tell from the number of operations.
   const { compare, success, failure } = request;
   const padding = { requestRange: { ...EMPTY_RANGE, key: range.key, countOnly: true } };
   const padded = failure.length === success.length ? [...failure, padding] : failure;

@@ -44,6 +44,7 @@ export async function startReplica<State extends object, Command, Result>(
   definition: StateMachine<State, Command, Result>,
   options: ReplicateOptions<State>,
 ): Promise<StateMachineReplica<State, Command, Result>> {
+  // The name begins each entry, so it follows the rule of cluster names, which have no spaces.
   checkArgument("name", name, RULES.clusterName);
   checkArgument("definition", definition, DEFINITION_RULE);
   checkOptions(options, OPTION_RULES);

@@ -76,7 +76,7 @@ export function findOriginalRecord(
  * kind of entry. Returns false if the record cannot be read now.
  *
  * The kind matters because any client can append in another client's session. A user entry with the
- * bytes of a replica's next chunk must not count as that chunk, or the snapshot would lack it.
+ * bytes of the store's next chunk must not count as that chunk, or the snapshot would lack it.
  *
  * @param offset - The position of the request's first entry among the entries of the record.
  */

@@ -28,20 +28,20 @@ const MIN_URGENT_CLEANING_FACTOR = 1.25;
 /** The part of the headroom that does not depend on earlier snapshots. It covers the first one. */
 const BASE_HEADROOM_BYTES = 128e6;
 /**
- * The factor by which a state can grow between two snapshots. A replica writes a snapshot once the
- * commands are four times as large as the last one, and all of those commands may add to the state.
+ * The factor by which the store can grow between two snapshots. Its service writes one once the
+ * commands are four times as large as the last, and all of those commands may add to the store.
  */
 const MAX_STATE_GROWTH = 5;
-/** Twice the growth of the log after which a replica writes the snapshot of a small state. */
+/** Twice the growth of the log after which the service writes the snapshot of a small store. */
 const OVERDUE_MARGIN_BYTES = 32e6;
 /** The allowance for the headers of chunks, as a multiple of the size of their contents. */
 const CHUNK_OVERHEAD_FACTOR = 1.1;
 /** The smallest amount of log whose release justifies a snapshot on a nearly full disk. */
 const MIN_GAIN_BYTES = 65_536;
-/** The bounds of the wait for a snapshot. A running replica begins to write within about 20 s. */
+/** The bounds of the wait for a snapshot. A running service begins to write within about 20 s. */
 const MIN_GRACE_MS = 60_000;
 const MAX_GRACE_MS = 600_000;
-/** The speed at which a slow replica writes a snapshot, which is 5 MB/s. */
+/** The speed at which a slow service writes a snapshot, which is 5 MB/s. */
 const SLOW_BYTES_PER_MS = 5_000;
 
 type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;

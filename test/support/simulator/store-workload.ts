@@ -57,7 +57,7 @@ const PAST_REVISIONS = 12;
 /** The time that the store has to settle after the faults. It exceeds any grace period. */
 const FINAL_DEADLINE_MS = 400_000;
 
-/** Callers, watchers and lease holders. The store must be the only state machine of the run. */
+/** Callers, watchers and lease holders. */
 export class StoreWorkload {
   /** The number of times that each interesting event has happened. */
   readonly counts = new Map<StoreEvent, number>();

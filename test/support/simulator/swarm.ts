@@ -21,7 +21,7 @@ export interface SeedOptions {
   readonly quiet?: boolean;
   /** Whether to run replicas of state machines even if the seed's plan has none. */
   readonly stateMachines?: boolean;
-  /** Whether to run the key-value store, in place of any other state machines. */
+  /** Whether to run the key-value store, instead of replicas. */
   readonly store?: boolean;
 }
 
