@@ -65,7 +65,7 @@ import { formatLostCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
 import {
-  clearAdvice,
+  withClearAdvice,
   formatComplete,
   formatIncompleteSummary,
   SNAPSHOT_STEP,
@@ -420,7 +420,7 @@ function formatDiscardAdvice(
       suggestions.command(`trim --before ${nextFileFrom}`),
     ),
     isLost &&
-      clearAdvice(
+      withClearAdvice(
         "Without the corrupt entries, the log is incomplete for the key-value store, so no node can load the store. The trim is refused until you empty the store.",
         suggestions,
       ),

@@ -29,13 +29,13 @@ export function formatIncompleteSummary({ store, firstIndex }: StoreInLog, place
 }
 
 /** Returns `sentence`, followed by a pointer to the steps that empty the store. */
-export function clearAdvice(sentence: string, { executable }: CommandSuggestions): string {
+export function withClearAdvice(sentence: string, { executable }: CommandSuggestions): string {
   return `${sentence} To give up the keys and leases, see '${executable} help etcd empty-the-store'.`;
 }
 
 /** Explains what to do if the running cluster lacks the same parts as a backup or a node's log. */
 export function runningClusterAdvice(suggestions: CommandSuggestions): string {
-  return clearAdvice(
+  return withClearAdvice(
     "If no node can load the store in the running cluster either, only an older backup can help.",
     suggestions,
   );
@@ -43,7 +43,7 @@ export function runningClusterAdvice(suggestions: CommandSuggestions): string {
 
 /** Explains what an incomplete store means for a restored or recovered cluster. */
 export function successorAdvice(suggestions: CommandSuggestions): string {
-  return clearAdvice(
+  return withClearAdvice(
     "In the new cluster, no node can load the store, and the log cannot be trimmed. You can change that after you start the node.",
     suggestions,
   );

@@ -35,13 +35,13 @@ export function formatLeaseEvent(event: LeaseEvent, file: string): string {
   }
 }
 
-/** Returns the message for a report about the processes that run under the lease `leaseName`. */
-export function formatProcessEvent(event: ProcessEvent, file: string, leaseName: string): string {
+/** Returns the message for a report about the processes that run under the lease `lockName`. */
+export function formatProcessEvent(event: ProcessEvent, file: string, lockName: string): string {
   switch (event.type) {
     case "background running":
       return labeled(
         "note",
-        `the command "${file}" has exited, but its background processes are still running (PID ${event.pids.join(", ")})\nThe lock "${leaseName}" is held until they exit.`,
+        `the command "${file}" has exited, but its background processes are still running (PID ${event.pids.join(", ")})\nThe lock "${lockName}" is held until they exit.`,
       );
     case "background terminated":
       return labeled(

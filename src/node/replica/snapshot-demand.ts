@@ -9,7 +9,7 @@ import { incompleteReasonOf, lastIncludedIndexOf } from "../../protocol/store-lo
 import type { LogCleanerDependencies } from "./log-cleaner.ts";
 import {
   isSnapshotOverdue,
-  snapshotGraceMs,
+  snapshotTimeoutMs,
   snapshotHeadroomBytes,
   storeRetentionOf,
   wouldSnapshotShrinkLog,
@@ -24,7 +24,7 @@ interface Demand {
   /** The term in which this leader made the demand. */
   readonly term: Term;
   readonly sinceMs: MonotonicMs;
-  /** Whether the leader has waited for `snapshotGraceMs` without getting the snapshot. */
+  /** Whether the leader has waited for `snapshotTimeoutMs` without getting the snapshot. */
   readonly isIgnored: boolean;
 }
 
@@ -64,7 +64,7 @@ export class SnapshotDemand {
     const sinceMs = this.isOpen ? this.#demand!.sinceMs : nowMs;
     this.#demand = null;
     if (firstByLimits <= firstNeededByStore(log) || !this.#isUrgent(wallMs)) return;
-    const isIgnored = nowMs - sinceMs >= snapshotGraceMs(log.recordBytes);
+    const isIgnored = nowMs - sinceMs >= snapshotTimeoutMs(log.recordBytes);
     const lastIncludedIndex = lastIncludedIndexOf(log.state.summary.store);
     this.#demand = { lastIncludedIndex, term: core.term, sinceMs, isIgnored };
   }

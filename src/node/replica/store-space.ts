@@ -124,7 +124,7 @@ export function defaultLimitBytes(log: Log, availableBytes: number): number {
  * Returns the time for which the leader waits for a snapshot before it warns the operator. The
  * state may be as large as the log, and a snapshot of gigabytes takes minutes.
  */
-export function snapshotGraceMs(logBytes: number): number {
+export function snapshotTimeoutMs(logBytes: number): number {
   return Math.min(Math.max(logBytes / SLOW_BYTES_PER_MS, MIN_GRACE_MS), MAX_GRACE_MS);
 }
 

@@ -9,7 +9,7 @@ import {
 } from "../../../../src/node/replica/log-trimmer.ts";
 import {
   isWorthCleaning,
-  snapshotGraceMs,
+  snapshotTimeoutMs,
   snapshotHeadroomBytes,
 } from "../../../../src/node/replica/store-space.ts";
 import { type StoreState, UNUSED_STORE } from "../../../../src/protocol/store-log.ts";
@@ -171,8 +171,8 @@ describe("LogTrimmer with a store that keeps the log above its policy", () => {
   });
 });
 
-describe("snapshotGraceMs", () => {
+describe("snapshotTimeoutMs", () => {
   it("allows for the time that a large snapshot takes, but for no more than ten minutes", () => {
-    expect([256e6, 2e9, 1e12].map(snapshotGraceMs)).toEqual([60_000, 400_000, 600_000]);
+    expect([256e6, 2e9, 1e12].map(snapshotTimeoutMs)).toEqual([60_000, 400_000, 600_000]);
   });
 });
