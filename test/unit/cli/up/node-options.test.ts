@@ -2,18 +2,16 @@
 
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { FLAGS } from "../../../../src/cli/args/options.ts";
 import { upCommand } from "../../../../src/cli/commands/up.ts";
 import { formatCommandHelp } from "../../../../src/cli/help/usage.ts";
-import { lockDataDirectory } from "../../../../src/cli/host/local-nodes.ts";
 import { readLogSettings } from "../../../../src/cli/output/logger.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";
 import { withVariables } from "../../../../src/cli/up/option-variables.ts";
 import { recordCustomDirectory } from "../../../../src/lookup/custom-directories.ts";
 import { OPTIONS_WITH_VARIABLES } from "../../../../src/lookup/variables.ts";
-import { systemClock } from "../../../../src/os/clock.ts";
 import { formatKeyFile } from "../../../../src/transport/key-file.ts";
 import { generateKey } from "../../../../src/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
@@ -146,14 +144,11 @@ describe("the data of a node", () => {
     expect((await machine.resolve(`${line} --listen 10.0.0.2`)).node.loopbackOnly).toBe(false);
   });
 
-  it("keeps a new node on loopback while it joins running nodes of --local", async () => {
+  it("keeps a new node on loopback if its cluster was created with --local", async () => {
     const machine = new Machine();
-    const directory = await machine.start("--local 3");
-    const line = "--id 4 --cluster local";
-    expect((await machine.resolve(line)).node.loopbackOnly).toBe(false);
-    const lock = lockDataDirectory(directory, systemClock);
-    onTestFinished(() => lock.release());
-    expect((await machine.resolve(line)).node.loopbackOnly).toBe(true);
+    await machine.start("--local 3");
+    expect((await machine.resolve("--id 4 --cluster local")).node.loopbackOnly).toBe(true);
+    expect((await machine.resolve("--id 4 --cluster other")).node.loopbackOnly).toBe(false);
   });
 });
 
