@@ -290,24 +290,6 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(code).not.toBe(0);
   });
 
-  // This test must be the last, because it takes two servers away.
-  it("no longer lists a node that runs without --etcd, or that was removed", async () => {
-    const waitForMembers = (names: string) =>
-      until(
-        `the members are ${names}`,
-        async () =>
-          (await output(1, "member list"))
-            .match(/node-\d/g)!
-            .sort()
-            .join() === names,
-      );
-    await fixture.node(2).stop("SIGTERM");
-    fixture.up(2);
-    await waitForMembers("node-1,node-3");
-    await fixture.mustRun(["members", "remove", "3"]);
-    await waitForMembers("node-1");
-  });
-
   it.skipIf(process.platform === "win32")("and raft lock exclude each other", async () => {
     const args = ["lock", "shared", "--ttl", "60s", "--", "sleep", "600"];
     const first = fixture.start(args);
@@ -327,5 +309,23 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     await etcdctl.stop();
     await last.waitForLine(/^Acquired lock/);
     await last.stop();
+  });
+
+  // This test must be the last, because it takes two servers away.
+  it("no longer lists a node that runs without --etcd, or that was removed", async () => {
+    const waitForMembers = (names: string) =>
+      until(
+        `the members are ${names}`,
+        async () =>
+          (await output(1, "member list"))
+            .match(/node-\d/g)!
+            .sort()
+            .join() === names,
+      );
+    await fixture.node(2).stop("SIGTERM");
+    fixture.up(2);
+    await waitForMembers("node-1,node-3");
+    await fixture.mustRun(["members", "remove", "3"]);
+    await waitForMembers("node-1");
   });
 });

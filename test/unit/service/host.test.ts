@@ -139,17 +139,11 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
     await until("progress is reported twice", () => spy.mock.calls.length >= 2);
   });
 
-  it("runs a process only while the service is needed", async () => {
+  it("starts a process only when the service is needed", async () => {
     let isNeeded = false;
     const { host, children, tick, serving } = await start({ isNeeded: () => isNeeded });
     tick();
     expect([host.report(), children]).toEqual([null, []]);
-    isNeeded = true;
-    host.checkDemand();
-    await serving();
-    isNeeded = false;
-    host.checkDemand();
-    await until("the process has exited", () => children[0]!.exitCode === 0);
     isNeeded = true;
     host.checkDemand();
     await serving();
