@@ -47,7 +47,7 @@ export const kvCommand: RaftCommand = {
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {
-    usage: "put|get|list|delete|watch|quota|import|defrag|clear [ARGS]",
+    usage: "put|get|list|delete|watch|... [ARGS]",
     min: 1,
     max: Infinity,
     choices: Object.keys(KV_ARGUMENTS),
