@@ -371,6 +371,17 @@ describe("RaftClient.replicate", () => {
   });
 });
 
+describe("the option saved", () => {
+  it("is refused if an earlier replica has mutated it", async () => {
+    const { client, replica } = await fixture.replicate();
+    const saved = await save(replica);
+    await fixture.propose(replica, "a");
+    const start = () => fixture.wait(client.replicate("journal", JOURNAL, { saved }));
+    (await start()).close();
+    await expect(start()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+});
+
 describe("a trim", () => {
   it("stops a new replica, which can start from a saved state or begin again", async () => {
     const { client, replica } = await fixture.replicate();

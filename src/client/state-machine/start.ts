@@ -36,6 +36,14 @@ const OPTION_RULES: Rules<ReplicateOptions<object>> = {
   timeoutMs: RULES.duration,
 };
 
+/** The states that replicas have mutated, and that therefore no longer match their positions. */
+const usedStates = new WeakSet<object>();
+
+const UNUSED_STATE_RULE: Rule = {
+  expected: "a newly loaded state, and not one that an earlier replica has mutated",
+  accepts: (value) => !usedStates.has(value as object),
+};
+
 /** Implements `RaftClient.replicate`. */
 export async function startReplica<State extends object, Command, Result>(
   group: SessionGroup,
@@ -61,6 +69,12 @@ export async function startReplica<State extends object, Command, Result>(
     assert(clusterId !== null, "a client has a read index, but no cluster");
     const start = { state, position: saved?.position ?? { clusterId, index: from - 1 } };
     checkPosition(name, start, clusterId, commitIndex);
+    checkArgument(
+      saved ? "options.saved.state" : "the result of initial()",
+      state,
+      UNUSED_STATE_RULE,
+    );
+    usedStates.add(state);
     const replica = new StateMachineReplica(name, definition, start, log);
     await replica.catchUp(commitIndex, Infinity);
     return replica;

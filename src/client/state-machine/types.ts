@@ -54,6 +54,7 @@ export interface ReplicateOptions<State extends object> {
   /**
    * A state that the program has saved. The replica applies only the commands after its position,
    * and uses neither `initial` nor `from`. The replica mutates this state, and does not copy it.
+   * Load it again for each call of `replicate`, which rejects a state that a replica has used.
    */
   readonly saved?: SavedState<State> | undefined;
   /**
