@@ -235,6 +235,15 @@ describe("the grace period of an old lease", () => {
     await runFor(20_000);
     expect(await listKeys()).toEqual(["old"]);
   });
+
+  it("is not canceled if the leader's service restarts while it lasts", async () => {
+    await holdOldLease();
+    await OUTAGES["a freeze of all services"](30_000);
+    await runFor(8_000);
+    await OUTAGES["a restart of all services"](0);
+    await runFor(22_000);
+    expect(await listKeys()).toEqual(["old"]);
+  });
 });
 
 describe("leases under faults that never end", () => {

@@ -172,7 +172,8 @@ export class StoreLeases {
       this.#lessor?.isAvailable === true;
     this.#lastTick = { term: node.term, atMs: nowMs };
     if (!isStable) this.#stableSinceMs = nowMs;
-    else if (nowMs - this.#stableSinceMs >= STABLE_MS)
+    // A grace period that only this lessor knows of must look like an outage to the next one.
+    else if (nowMs - this.#stableSinceMs >= STABLE_MS && this.#lessor?.isInGracePeriod === false)
       this.#servedAtMs = Math.max(0, Math.floor(this.#clock.wallMs()));
   }
 }

@@ -77,6 +77,8 @@ export class Lessor {
   #checkpointMs = 0;
   /** The time on the lease clock until which a large command may be stalling another server. */
   #stallEndMs = 0;
+  /** The time on the lease clock until which holders may still be reconnecting after an outage. */
+  #graceEndMs = 0;
   #isBusy = false;
   #hasWriteFailed = false;
   #hasConfirmationFailed = false;
@@ -108,6 +110,11 @@ export class Lessor {
   /** False while the leases do not age, because this leader cannot serve their renewals. */
   get isAvailable(): boolean {
     return this.#leaseClock.isRunning;
+  }
+
+  /** True during the grace period after an outage that no checkpoint has recorded. */
+  get isInGracePeriod(): boolean {
+    return this.#leaseClock.nowMs() < this.#graceEndMs;
   }
 
   /**
@@ -209,9 +216,15 @@ export class Lessor {
   #advance(): number {
     const nowMs = this.#leaseClock.nowMs();
     const outageMs = this.#leaseClock.isRunning ? this.#leaseClock.takeOutageMs() : null;
-    if (outageMs !== null) this.#timers.grantGrace(graceAfter(outageMs));
+    if (outageMs !== null) this.#grantGraceAfter(outageMs);
     this.#timers.advanceTo(nowMs);
     return nowMs;
+  }
+
+  #grantGraceAfter(outageMs: number): void {
+    const graceMs = graceAfter(outageMs);
+    this.#graceEndMs = Math.max(this.#graceEndMs, this.#leaseClock.nowMs() + graceMs);
+    this.#timers.grantGrace(graceMs);
   }
 
   #hasExpiries(): boolean {
@@ -272,8 +285,7 @@ export class Lessor {
     this.#hasConfirmationFailed = error !== null;
     if (error === null) this.#leaseClock.handleSuccess("confirmation");
     const waitedMs = this.#clock.monotonicMs() - startedMs;
-    if (error !== null || waitedMs > SLOW_CONFIRMATION_MS)
-      this.#timers.grantGrace(graceAfter(waitedMs));
+    if (error !== null || waitedMs > SLOW_CONFIRMATION_MS) this.#grantGraceAfter(waitedMs);
     this.#advance();
     return error === null;
   }
