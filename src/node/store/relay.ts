@@ -70,7 +70,9 @@ export class StoreRelay {
       const confirm = (): Response => {
         const store = committedStoreOf(replica);
         const reply = { type: "unused", revision: store.firstRevision } as const;
-        const replies = isStoreUsed(store) ? null : encodeReplies(slots, () => reply);
+        // The store's records may be in a corrupt part of the log that is still being repaired.
+        const isUnused = replica.log.isStateKnown && !isStoreUsed(store);
+        const replies = isUnused ? encodeReplies(slots, () => reply) : null;
         return replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies };
       };
       return reads.respondWhenCurrent(confirm, respond, nowMs, from);
