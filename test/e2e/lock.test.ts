@@ -167,6 +167,9 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     const refusal = /token 1 no longer holds lock "vip"\n.*started by 'raft lock'/;
     await expectFailure(fixture, ["kv", "put", "owner", "late"], 8, refusal, { env });
     await expectFailure(fixture, ["kv", "delete", "owner"], 8, refusal, { env });
+    // A user may pass only the lock's variables on, for example to a container.
+    const put = ["kv", "put", "owner", "late", "--cluster", fixture.cluster];
+    await expectFailure(fixture, put, 8, refusal, { env: { ...env, RAFT_CLUSTER: "" } });
     expect(await fixture.mustRun(["kv", "get", "owner"], { env })).toBe("mine\n");
     await fixture.mustRun(["send", "not fenced"], { env });
   });

@@ -38,7 +38,8 @@ export function clusterVariables(
  * @throws {LookupError} If RAFT_CLUSTER_ID is malformed.
  */
 export function inheritedLock(name: string, environment: Environment): string | null {
-  const cluster = parseClusterId(environment)?.name ?? environment["RAFT_CLUSTER"];
+  // If no variable names the lock's cluster, ignoring the lock would leave a write unprotected.
+  const cluster = parseClusterId(environment)?.name ?? (environment["RAFT_CLUSTER"] || name);
   return cluster === name ? environment["RAFT_LOCK"] || null : null;
 }
 
