@@ -58,6 +58,8 @@ describe.skipIf(process.platform !== "linux")("the scripts in raft help locks", 
     const results = await Promise.all([run("monday"), run("monday"), run("monday")]);
     const outcomes = results.map(({ code, stdout, stderr }) => `${code} ${stdout}${stderr}`);
     expect(outcomes.toSorted()).toEqual(["0 ", "0 ", "3 ran\n"]);
+    // A mistake in the command must not use up the key.
+    expect((await fixture.run(["tuesday", "--", "true"], { program })).code).toBe(2);
     expect((await run("tuesday")).stdout).toBe("ran\n");
   });
 
