@@ -166,6 +166,7 @@ describe.skipIf(library === null)("raft restore and raft recover with a wrong cl
     await fixture.up(2).ready();
     expect(await fixture.mustRun(["send", "a", "--timeout", "20s"])).toMatch(/^1000000002 /);
     const put = await fixture.mustRun(["kv", "put", "a", "1", "--json", "--timeout", "20s"]);
-    expect(JSON.parse(put)).toMatchObject({ revision: 1_000_000_002 });
+    // An unused store skips a billion revisions, plus a share of the billion skipped indexes.
+    expect(JSON.parse(put)).toMatchObject({ revision: 1_012_500_001 });
   });
 });
