@@ -111,13 +111,14 @@ export const lockCampaign = defineClusterCampaign({
      */
     return async () => {
       const holder = await until("a process holds the lock", findHolder, RECOVERY_TIMEOUT_MS);
+      // Read the token now, because a long pause of the cluster can already end this holder.
+      const token = lastToken();
       const sinceNs = nowNs();
       const roll = random();
       let kills = 0;
       if (roll < 0.6) kills += await disturbCluster(nodes, random);
       if (roll > 0.25) {
         const { victim, positions, signal } = pick(random, HOLDER_FAULTS);
-        const token = lastToken();
         signalProcessChain(holder.pid, positions, signal);
         await until(
           `a new holder writes after ${victim} received ${signal}`,
