@@ -45,7 +45,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
     file: "src/node/replica/log-trimmer.ts",
     find: "stopAtStore(wanted.before, this.#deps.log)",
     replace: "wanted.before",
-    detectedBy: ["simulator with replicas"],
+    detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],
   },
   {
     name: "backup-drops-previous-state",

@@ -38,7 +38,7 @@ export const STORE_BUGS: readonly Bug[] = [
     file: "src/client/kv/errors.ts",
     find: "if (REFUSALS.has(cause.code))",
     replace: "if (REFUSALS.has(cause.code) || cause.isRetryable)",
-    detectedBy: [SIMULATOR_WITH_STORE],
+    detectedBy: ["test/simulation/scenarios-kv-failover.test.ts"],
   },
   {
     name: "feed-sends-uncommitted",
