@@ -57,7 +57,7 @@ export async function measureRates(context: ScenarioContext): Promise<RunResult>
       replica.read((state) => ({ index: state.commands }), { timeoutMs: options?.timeoutMs }),
     );
     checkAgreement([await replica.read(summarize)], proposed);
-    saved = await replica.read((state, position) => ({ state, position }));
+    saved = await replica.read((state, position) => structuredClone({ state, position }));
     replica.close();
     return { send, propose, read };
   };
