@@ -1,6 +1,6 @@
 /** Runs one node with a cluster key, whose etcd port requires mutual TLS. */
 
-import { mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Credentials } from "../../../src/service/tls/credentials.ts";
 import type { CredentialPaths } from "../../../src/service/tls/files.ts";
@@ -20,6 +20,21 @@ export interface IssuedCertificate extends CredentialPaths {
   readonly credentials: Credentials;
 }
 
+/** Runs `raft key cert` with further options, and writes the files into a new directory. */
+export async function issueCertificate(
+  fixture: ProcessFixture,
+  name: string,
+  ...flags: string[]
+): Promise<IssuedCertificate> {
+  const out = join(mkdtempSync(join(fixture.directory, "certificate-")), "out");
+  const args = ["key", "cert", name, "--json", "--out", out, ...flags];
+  const issued = JSON.parse(await fixture.mustRun(args)) as IssuedCertificate;
+  const [ca, cert, key] = [issued.ca, issued.cert, issued.key].map((path) =>
+    readFileSync(path, "utf8"),
+  );
+  return { ...issued, credentials: { ca: ca!, cert: cert!, key: key! } };
+}
+
 /** The node, which is stopped when the test ends. */
 export class SecureNode {
   readonly directory = temporaryDirectory("secure");
@@ -27,7 +42,6 @@ export class SecureNode {
   readonly fixture: ProcessFixture = createFixture({ env: { XDG_CONFIG_HOME: this.directory } });
   port = 0;
   process!: RunningProcess;
-  #certificateCount = 0;
 
   /** Creates the key, and waits until the store is loaded. */
   static async start(...flags: string[]): Promise<SecureNode> {
@@ -47,14 +61,8 @@ export class SecureNode {
   }
 
   /** Runs `raft key cert` with further options. */
-  async issue(name: string, ...flags: string[]): Promise<IssuedCertificate> {
-    const out = join(this.directory, `certificate-${++this.#certificateCount}`);
-    const args = ["key", "cert", name, "--json", "--out", out, ...flags];
-    const issued = JSON.parse(await this.fixture.mustRun(args)) as IssuedCertificate;
-    const [ca, cert, key] = [issued.ca, issued.cert, issued.key].map((path) =>
-      readFileSync(path, "utf8"),
-    );
-    return { ...issued, credentials: { ca: ca!, cert: cert!, key: key! } };
+  issue(name: string, ...flags: string[]): Promise<IssuedCertificate> {
+    return issueCertificate(this.fixture, name, ...flags);
   }
 
   async #waitForStore(process: RunningProcess): Promise<void> {
