@@ -1,13 +1,14 @@
 /** Tests `raft key cert` with limits, with the executable and real clients. */
 
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { mustRun, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { GrpcClient } from "../support/etcd/grpc-client.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
 import { type IssuedCertificate, SecureNode } from "../support/etcd/secure-node.ts";
+import { readDocument, sectionOf } from "../support/guides.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { freePort } from "../support/sockets.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -91,6 +92,16 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     await waitForText(node.process, new RegExp(`${name} asked to delete prefix /shop/`));
     await root.ctl("compact", "2");
     await waitForText(node.process, /certificate "root" .* asked to compact the history/);
+  });
+
+  it("shows its limits with the command from the guide's key rotation", async () => {
+    const node = await SecureNode.start();
+    const { cert } = await node.issue("app", "--prefix", "/app/", "--read-only");
+    const guide = sectionOf(readDocument("src/docs/operations.md"), "Rotate the cluster key");
+    const args = /^ *openssl (.*)$/m.exec(guide)![1]!.split(" ");
+    const output = await node.fixture.mustRun(args, { program: "openssl", cwd: dirname(cert) });
+    expect(output).toMatch(/^notAfter=/m);
+    expect(output).toContain(/`(raft:limits\S+)`/.exec(guide)![1]);
   });
 
   it("keeps the leases of its name through a reissue, a snapshot and a restart", async () => {
