@@ -52,11 +52,14 @@ export interface DiskFile {
 
 /** One directory of files. Paths are relative to it, and failures throw a `DiskFailure`. */
 export interface Disk {
-  /** Opens a file for reading and writing. If `create` is true, a missing file is created. */
+  /**
+   * Opens a file for reading and writing. If `create` is true, a missing file is created. Anything
+   * but a regular file is refused, including a symbolic link.
+   */
   open(path: string, create: boolean): DiskFile;
   /** Returns the names of all entries in the directory. */
   list(): readonly string[];
-  /** Reports whether a file exists. */
+  /** Reports whether the directory has an entry of this name, which need not be a regular file. */
   exists(path: string): boolean;
   /** Deletes a file. The deletion is durable after the next sync of the directory. */
   remove(path: string): void;

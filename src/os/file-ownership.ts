@@ -1,11 +1,11 @@
 /**
- * Sets the owner and permissions of new files, and protects root from malicious links when it works
- * in another user's directory.
+ * Opens files safely in directories that other users can change, and sets the owner and permissions
+ * of new files.
  */
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
-import { orNull, toDiskError } from "./disk.ts";
+import { DiskFailure, orNull, toDiskError } from "./disk.ts";
 
 /** The permissions of a new directory, which give access only to its owner. */
 export const DIRECTORY_MODE = 0o700;
@@ -45,28 +45,65 @@ export function maybeSetOwner(fd: number, owner: Owner | null): boolean {
   }
 }
 
-/** Opens an existing file. Refuses a symbolic link if root writes in another user's directory. */
-export function openExisting(path: string, flags: number): number {
-  const { O_RDONLY, O_NOFOLLOW } = fs.constants;
-  const mayFollow = flags === O_RDONLY || inheritedOwner(dirname(path)) === null;
-  return fs.openSync(path, mayFollow ? flags : flags | O_NOFOLLOW);
-}
-
-/** Opens a file, creating it with mode 0600 and the inherited owner if it is missing. */
-export function openOrCreate(path: string, flags: number): number {
-  const { O_CREAT, O_EXCL, O_NOFOLLOW } = fs.constants;
-  const owner = inheritedOwner(dirname(path));
-  if (owner === null) return fs.openSync(path, flags | O_CREAT, FILE_MODE);
-  // The directory's owner may have planted a link. Root must therefore neither write through a
-  // symbolic link nor change the owner of a file that it did not create.
+/**
+ * Opens an existing regular file. Another user may have put something else in its place: a link
+ * could lead anywhere, and a named pipe would block this process.
+ *
+ * @param options - `followsLink` allows `path` to be a symbolic link to a regular file.
+ * @throws {DiskFailure} With code EINVAL if `path` is not a regular file, or with EFBIG if the file
+ *   is larger than `maxBytes`.
+ */
+export function openRegularFile(
+  path: string,
+  flags: number,
+  { followsLink = false, maxBytes = Infinity },
+): number {
+  const { O_NOFOLLOW, O_NONBLOCK } = fs.constants;
+  const check = (stat: fs.Stats): void => {
+    if (stat.isSymbolicLink())
+      throw new DiskFailure("EINVAL", path, "a symbolic link, and not a regular file");
+    if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
+    if (stat.size > maxBytes)
+      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);
+  };
+  check(followsLink ? fs.statSync(path) : fs.lstatSync(path));
+  // The file may be replaced after that check, so open it without risk, and check it again.
+  const fd = fs.openSync(path, flags | O_NONBLOCK | (followsLink ? 0 : O_NOFOLLOW));
   try {
-    const fd = fs.openSync(path, flags | O_CREAT | O_EXCL, FILE_MODE);
-    maybeSetOwner(fd, owner);
+    check(fs.fstatSync(fd));
     return fd;
   } catch (thrown) {
-    if (toDiskError(thrown, path).code !== "EEXIST") throw thrown;
-    return fs.openSync(path, flags | O_NOFOLLOW);
+    fs.closeSync(fd);
+    throw thrown;
   }
+}
+
+/**
+ * Creates a file with mode 0600 and the inherited owner. Returns null if the name exists, even as a
+ * link that leads nowhere.
+ */
+export function createExclusively(path: string, flags: number): number | null {
+  const { O_CREAT, O_EXCL } = fs.constants;
+  try {
+    const fd = fs.openSync(path, flags | O_CREAT | O_EXCL, FILE_MODE);
+    maybeSetOwner(fd, inheritedOwner(dirname(path)));
+    return fd;
+  } catch (thrown) {
+    if (toDiskError(thrown, path).code === "EEXIST") return null;
+    throw thrown;
+  }
+}
+
+/**
+ * Opens a path that the user has chosen, which may be a pipe or a device, or creates a file there
+ * as `createExclusively` does.
+ */
+export function openOrCreate(path: string, flags: number): number {
+  const { O_CREAT, O_NOFOLLOW } = fs.constants;
+  if (inheritedOwner(dirname(path)) === null) return fs.openSync(path, flags | O_CREAT, FILE_MODE);
+  // The directory's owner may have planted a link. Root must therefore neither write through a
+  // symbolic link nor change the owner of a file that it did not create.
+  return createExclusively(path, flags) ?? fs.openSync(path, flags | O_NOFOLLOW);
 }
 
 /** Sets the owner of the new directories from `top` down to `directory` (see `inheritedOwner`). */

@@ -15,6 +15,7 @@ import {
   inheritedOwner,
   maybeSetOwner,
   openOrCreate,
+  openRegularFile,
   setDirectoryOwners,
 } from "./file-ownership.ts";
 
@@ -105,6 +106,12 @@ export function isRegularFile(path: string): boolean {
   return orNull(() => fs.statSync(path).isFile()) ?? false;
 }
 
+/** Returns the size of `path` in bytes, or null if it is missing, a link or not a regular file. */
+export function regularFileSize(path: string): number | null {
+  const stat = orNull(() => fs.lstatSync(path));
+  return stat?.isFile() ? stat.size : null;
+}
+
 /**
  * Checks that this user may read a path and, if `write` is true, also write to it. Ignores other
  * problems, such as a missing file, because they are reported when the path is used.
@@ -161,12 +168,13 @@ export function readSmallFile(
   maxBytes: number,
 ): { readonly bytes: Uint8Array; readonly mode: number } | null {
   return withDiskErrors(path, () => {
-    const stat = fs.statSync(path, { throwIfNoEntry: false });
-    if (stat === undefined) return null;
-    if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
-    if (stat.size > maxBytes)
-      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);
-    return { bytes: new Uint8Array(fs.readFileSync(path)), mode: stat.mode & 0o777 };
+    if (fs.statSync(path, { throwIfNoEntry: false }) === undefined) return null;
+    const fd = openRegularFile(path, fs.constants.O_RDONLY, { followsLink: true, maxBytes });
+    try {
+      return { bytes: new Uint8Array(fs.readFileSync(fd)), mode: fs.fstatSync(fd).mode & 0o777 };
+    } finally {
+      fs.closeSync(fd);
+    }
   });
 }
 

@@ -2,7 +2,7 @@
 
 import * as fs from "node:fs";
 import { dlopen } from "bun:ffi";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import type { CallbackRunner } from "../base/types.ts";
 import {
   type Disk,
@@ -13,10 +13,15 @@ import {
   toDiskError,
 } from "./disk.ts";
 import { withDiskErrors } from "./file-errors.ts";
-import { openExisting, openOrCreate } from "./file-ownership.ts";
+import { createExclusively, openRegularFile } from "./file-ownership.ts";
 import { retryWhileFileBusy, syncDirectoryAt, makeDirectory, isDirectory } from "./file-system.ts";
 
 const F_FULLFSYNC = 51;
+/**
+ * The size of the largest file that a `Disk` opens, because its callers read whole files into
+ * memory. It is eight times the size at which a segment of the log or of a backup is closed.
+ */
+const MAX_FILE_BYTES = 268_435_456;
 
 /**
  * Opens a node's data directory.
@@ -40,7 +45,8 @@ export function openRealDisk(
  * may be on a network share, so this disk differs from `openRealDisk` in two ways:
  *
  * - A sync that the file system does not implement is skipped. A sync that fails is still an error.
- * - Existing files are opened read-only, because a share may protect them from modification.
+ * - Existing files are opened read-only, because a share may protect them from modification, and
+ *   because another user of the share may have linked them to files elsewhere.
  *
  * Never use it for a node's data, because a node must not acknowledge what it could not sync.
  *
@@ -49,6 +55,18 @@ export function openRealDisk(
 export function openOfflineDisk(directory: string): Disk {
   if (!isDirectory(directory)) throw new DiskFailure("ENOENT", directory, "no such directory");
   return new RealDisk(directory, (run) => run(), true);
+}
+
+/**
+ * Opens a file of any size that the user has named, for reading. `path` may be a symbolic link.
+ *
+ * @throws {DiskFailure} If the file is unreadable, or is not a regular file.
+ */
+export function openInputFile(path: string): DiskFile {
+  const fd = withDiskErrors(path, () =>
+    openRegularFile(path, fs.constants.O_RDONLY, { followsLink: true }),
+  );
+  return new RealFile(basename(path), path, fd, (run) => run(), true);
 }
 
 /** Error codes with which a file system reports that it does not implement a sync. */
@@ -125,8 +143,9 @@ class RealDisk implements Disk {
         const { O_RDWR, O_RDONLY } = fs.constants;
         const { runCallback, isOffline } = this;
         // Fall back to read-only access, so that data on a read-only disk can still be verified.
-        const flags = !create && (isOffline || isReadOnly(fullPath)) ? O_RDONLY : O_RDWR;
-        const fd = create ? openOrCreate(fullPath, flags) : openExisting(fullPath, flags);
+        const flags = isOffline || (!create && isReadOnly(fullPath)) ? O_RDONLY : O_RDWR;
+        const created = create ? createExclusively(fullPath, O_RDWR) : null;
+        const fd = created ?? openRegularFile(fullPath, flags, { maxBytes: MAX_FILE_BYTES });
         return new RealFile(path, fullPath, fd, runCallback, isOffline);
       },
       this.directory,
@@ -138,7 +157,7 @@ class RealDisk implements Disk {
   }
 
   exists(path: string): boolean {
-    return fs.existsSync(this.fullPathOf(path));
+    return orNull(() => fs.lstatSync(this.fullPathOf(path))) !== null;
   }
 
   remove(path: string): void {

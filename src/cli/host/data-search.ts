@@ -5,6 +5,7 @@ import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { isDirectory, isRegularFile, listDirectories } from "../../os/file-system.ts";
+import { inspect } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import {
@@ -22,6 +23,7 @@ import {
  * @param cluster - The cluster whose data to return, or null for all clusters.
  * @throws {CommandError} With exit code 2 if no data is found, or 8 if the data has a format that
  *   this version cannot read.
+ * @throws {DiskFailure} If the directory, or one of its files, cannot be opened.
  */
 export function findNodesWithData(
   path: string | null,
@@ -45,6 +47,8 @@ export function findNodesWithData(
   if (nodes.length > 0) return nodes;
   const searchedDirectory = absolute ?? defaultSearchDirectory(machine, cluster);
   if (searchedDirectory !== null) checkTreeAccess(searchedDirectory, 2);
+  // The search has skipped a directory with a file that cannot be opened. This throws the reason.
+  if (absolute !== null && found.length === 0) inspect(absolute);
   if (absolute !== null && isRegularFile(absolute))
     throw new CommandError(
       `"${path}" is a file, but a data directory or a backup is a directory`,

@@ -1,6 +1,6 @@
 /** Implements `raft kv import`. */
 
-import { basename, dirname } from "node:path";
+import { dirname } from "node:path";
 import { printableJson, shellQuote } from "../../base/text.ts";
 import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
 import { randomSenderId } from "../../os/entropy.ts";
@@ -13,7 +13,7 @@ import { absolutePath } from "../../lookup/paths.ts";
 import type { DiskFile } from "../../os/disk.ts";
 import { systemEntropy } from "../../os/entropy.ts";
 import { isDirectory, isRegularFile, realPath, checkAccess } from "../../os/file-system.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
+import { openInputFile } from "../../os/real-disk.ts";
 import { requiredQuotaBytes, type RevisionRange } from "../../protocol/kv/import.ts";
 import { MAX_QUOTA_BYTES } from "../../protocol/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -119,8 +119,7 @@ class Progress {
 function openFile(path: string, context: CommandContext): DiskFile {
   const absolute = absolutePath(context.machine, path);
   checkAccess(absolute, false);
-  if (isRegularFile(absolute))
-    return openOfflineDisk(dirname(absolute)).open(basename(absolute), false);
+  if (isRegularFile(absolute)) return openInputFile(absolute);
   const isMissing = path !== "-" && !path.startsWith("/dev/") && realPath(absolute) === null;
   const reason = isDirectory(absolute)
     ? "it is a directory, and not a snapshot file"

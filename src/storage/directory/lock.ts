@@ -17,6 +17,7 @@ import {
   fileIdentity,
   makeDirectory,
   maybeRemoveDirectory,
+  regularFileSize,
   removeFile,
   writeFileAtomically,
 } from "../../os/file-system.ts";
@@ -26,6 +27,8 @@ import { openRealDisk } from "../../os/real-disk.ts";
 import { HOLDER_FILE, holderFields, type LockHolder, readStoredHolder } from "./lock-holder.ts";
 
 const LOCK_FILE = "lock";
+/** The lock file stays empty, except that SQLite writes one byte to it on a FAT disk of macOS. */
+const MAX_LOCK_FILE_BYTES = 1;
 
 /** The locks that this process holds, each with the `fileIdentity` of its file. The reference also
  *  keeps the garbage collector from closing the database, which would release the lock. */
@@ -134,6 +137,9 @@ export function lockHolder(directory: string): { readonly holder: LockHolder | n
  * because closing any other descriptor for it would release this process's locks on it.
  */
 function openExistingDatabase(directory: string): Database | null {
+  // In an untrusted directory, SQLite would wait for a named pipe, and would open further files
+  // beside a real database.
+  if ((regularFileSize(join(directory, LOCK_FILE)) ?? Infinity) > MAX_LOCK_FILE_BYTES) return null;
   try {
     return new Database(join(directory, LOCK_FILE), { readonly: true });
   } catch (thrown) {
