@@ -188,7 +188,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     onTestFinished(() => flood.close());
     for (let count = 0; count < 5_000; count++) flood.stream("Watch/Watch");
     await expect(flood.call("Maintenance/Status", {})).rejects.toThrow(/too many requests/);
-    await waitForText(node.process, /"monitor" .* its name already has 5000 open calls/);
+    await waitForText(node.process, /"monitor", which holds 5000 of at most 5000 open calls/);
     await clientOf(node, await node.issue("shop", "--prefix", "/shop/")).grant();
   });
 

@@ -42,6 +42,7 @@ import type {
   WatchResponse,
 } from "../../protocol/kv/messages.ts";
 import type { StoreUsage } from "../../protocol/status-report.ts";
+import type { PoolUser } from "../../service/pool.ts";
 import type { CertifiedClient } from "../../service/tls/clients.ts";
 
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
@@ -58,6 +59,8 @@ export interface EtcdCall {
    * its limits, and the server must check the leases.
    */
   readonly client?: Pick<CertifiedClient, "name" | "limits"> | undefined;
+  /** The user whose part of each pool the call occupies. Undefined if no port has received it. */
+  readonly user?: PoolUser | undefined;
   /** Returns the IP address of this server to which the client has connected, if it is known. */
   readonly serverHost?: () => string | undefined;
   /** A signal that aborts when the call ends, for example because the client has canceled it. */

@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "../../os/clock.ts";
+import { Pool } from "../../service/pool.ts";
 import {
   type EtcdApi,
   type EtcdCall,
@@ -30,6 +31,7 @@ export class ApiGate {
   readonly api: EtcdApi;
   readonly #clock: Clock;
   readonly #waiting = new Set<(server: EtcdApi) => void>();
+  readonly #places = new Pool(MAX_WAITING_CALLS, "calls that wait for the store to load");
   #server: EtcdApi | null = null;
   /** The reason why no server can start before an operator acts, or null if there is none. */
   #lastingRefusal: EtcdError | null = null;
@@ -115,7 +117,7 @@ export class ApiGate {
     return new Promise((resolve, reject) => {
       // Fail before the client gives up, so that it learns the reason and that nothing was changed.
       const waitMs = Math.min(MAX_GATE_WAIT_MS, (call.timeoutMs ?? Infinity) * 0.9);
-      this.#wait(waitMs, (server) => resolve(invoke(server)), reject);
+      this.#wait(call, waitMs, (server) => resolve(invoke(server)), reject);
     });
   }
 
@@ -135,6 +137,7 @@ export class ApiGate {
       void (handler === null ? held.push(event) : event(handler));
     stream.setPaused(true);
     const cancel = this.#wait(
+      call,
       call.requiresLeader ? MAX_GATE_WAIT_MS : null,
       (server) => {
         // Resume first, because the server may pause the stream again.
@@ -165,14 +168,14 @@ export class ApiGate {
    * @param waitMs - The timeout, or null to wait until a problem occurs that needs an operator.
    */
   #wait(
+    { user }: EtcdCall,
     waitMs: number | null,
     onOpen: (server: EtcdApi) => void,
     onFailure: (error: EtcdError) => void,
   ): () => void {
-    if (this.#waiting.size >= MAX_WAITING_CALLS)
-      return this.#clock.after(0, () => onFailure(this.#refusal));
+    if (!this.#places.hasRoom(user, 1)) return this.#clock.after(0, () => onFailure(this.#refusal));
     const cancel = (): void => {
-      this.#waiting.delete(proceed);
+      if (this.#waiting.delete(proceed)) this.#places.remove(user, 1);
       cancelTimer();
     };
     const proceed = (server: EtcdApi): void => {
@@ -189,6 +192,7 @@ export class ApiGate {
     };
     let cancelTimer = this.#clock.after(waitMs ?? MAX_GATE_WAIT_MS, handleTimeout);
     this.#waiting.add(proceed);
+    this.#places.add(user, 1);
     return cancel;
   }
 }

@@ -5,9 +5,16 @@
 
 import { connect, type Socket } from "node:net";
 import type { Address } from "../../base/hosts.ts";
+import { connectionBudget } from "../descriptors.ts";
 import { listenTcp } from "../listen.ts";
+import { describeShortage, Pool, poolUserOf } from "../pool.ts";
 import type { CertifiedClient } from "./clients.ts";
 import type { TlsTerminator } from "./terminator.ts";
+
+/** The number of connections that all limited certificates together may have. */
+const MAX_LIMITED_CONNECTIONS = 4_096;
+/** The descriptors of a relayed connection: the client's, and both ends of the inner one. */
+const DESCRIPTORS_PER_CONNECTION = 3;
 
 /** An open TLS port, as returned by {@link openRelay}. */
 export interface Relay {
@@ -36,7 +43,18 @@ export async function openRelay(
   makeRoom: () => boolean,
 ): Promise<Relay> {
   const byLocalPort = new Map<number, { upstream: Socket; certified: CertifiedClient | null }>();
+  const budget = Math.floor(connectionBudget() / DESCRIPTORS_PER_CONNECTION);
+  // Only the descriptors limit the other clients.
+  const limited = new Pool(Math.min(MAX_LIMITED_CONNECTIONS, budget), "limited connections");
   const relay = (client: Socket, certified: CertifiedClient | null): void => {
+    if (certified?.limits) {
+      const user = poolUserOf(certified, "", (shortage) =>
+        certified.report("refused", "connection", () => describeShortage(shortage)),
+      );
+      if (client.destroyed || !limited.hasRoom(user, 1)) return void client.destroy();
+      limited.add(user, 1);
+      client.once("close", () => limited.remove(user, 1));
+    }
     if (!makeRoom()) return void client.destroy();
     const upstream = connect({ ...target, noDelay: true }, () => {
       const port = upstream.localPort!;

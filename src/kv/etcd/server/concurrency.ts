@@ -13,7 +13,8 @@
  * second version of the key, and the call that created the key deletes only the first version.
  */
 
-import type { Clock } from "../../../os/clock.ts";
+import { type Clock, sleep } from "../../../os/clock.ts";
+import { Pool } from "../../../service/pool.ts";
 import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../protocol/kv/commands.ts";
 import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
 import {
@@ -52,7 +53,7 @@ import {
 import type { ConcurrencyApi, EtcdApi, EtcdCall } from "../api.ts";
 import type { Store } from "../../store/store.ts";
 import type { RevisionEvents } from "../../store/writes.ts";
-import { DEFAULT_CALL } from "./failures.ts";
+import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "./failures.ts";
 import { IntervalIndex } from "../../server/interval-index.ts";
 import { TurnBudget } from "../../server/turn-budget.ts";
 
@@ -63,6 +64,10 @@ import { TurnBudget } from "../../server/turn-budget.ts";
 const DEFAULT_TTL_SECONDS = 60;
 /** The number of changes that an observer may leave unread. Beyond that, it misses the oldest. */
 export const MAX_UNREAD_CHANGES = 64;
+/** The bytes of all unread changes above which an observer keeps only the latest. */
+const MAX_UNREAD_BYTES = 256_000_000;
+/** The pause before the server tries again to delete the key of an abandoned call. */
+const WITHDRAWAL_RETRY_DELAY_MS = 250;
 /**
  * The total size of the names and values of the pending calls of Lock, Campaign and Observe, in
  * bytes. Each call holds several copies of its name.
@@ -115,7 +120,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
    * same lease can reuse it without writing it again.
    */
   readonly #granted = new Set<number>();
-  #waiterBytes = 0;
+  readonly #waiterBytes = new Pool(MAX_WAITER_BYTES, "bytes in Lock, Campaign and Observe calls");
+  readonly #unreadBytes = new Pool(MAX_UNREAD_BYTES, "bytes that observers have not read");
 
   constructor(api: KeyApi, store: LocalStore, clock: Clock) {
     this.#api = api;
@@ -174,6 +180,10 @@ export class ConcurrencyServices implements ConcurrencyApi {
     let latest: KeyValue | undefined;
     let isSearchDue = false;
     let unsubscribe = (): void => {};
+    const takeOldest = (): ElectionLeaderResponse => {
+      this.#unreadBytes.remove(call.user, bytesOf(unread[0]!.kv));
+      return unread.shift()!;
+    };
     try {
       // This linearizable read keeps a lagging server from reporting a former leader.
       const { header } = await this.#api.range(oneKey(first.key), call);
@@ -186,20 +196,24 @@ export class ConcurrencyServices implements ConcurrencyApi {
         const kv = isSameLeader ? current : this.#find(first);
         if (kv === undefined || (latest !== undefined && isSameVersion(kv, latest))) return;
         latest = kv;
+        while (unread.length > 0 && !this.#unreadBytes.hasRoom(call.user, bytesOf(kv)))
+          takeOldest();
+        this.#unreadBytes.add(call.user, bytesOf(kv));
         unread.push({ header: { ...header, revision: this.#store.revision }, kv });
-        if (unread.length > MAX_UNREAD_CHANGES) unread.shift();
+        if (unread.length > MAX_UNREAD_CHANGES) takeOldest();
         waiter.wake();
       };
       unsubscribe = this.#subscribe([first], onChange);
       onChange();
       while (waiter.failure === null) {
-        if (unread.length > 0) yield unread.shift()!;
+        if (unread.length > 0) yield takeOldest();
         else if (!isSearchDue) await untilWoken(waiter);
         else await Promise.resolve(this.#budget.nextTurn).then(onChange);
       }
       throw waiter.failure;
     } finally {
       unsubscribe();
+      while (unread.length > 0) takeOldest();
       waiter.close();
     }
   }
@@ -232,7 +246,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
     const waiter = this.#openWaiter(call, name.length + (value?.length ?? 0));
     // Do not apply the client's deadline to the writes below. If the client gives up, the server
     // must still learn whether the client's key was created, in order to delete it.
-    const innerCall = { ...DEFAULT_CALL, requiresLeader: call.requiresLeader, client: call.client };
+    const { requiresLeader, client, user } = call;
+    const innerCall = { ...DEFAULT_CALL, requiresLeader, client, user };
     try {
       const lease = await this.#ensureLease(requestedLease, innerCall);
       const { leader, joined } = await this.#join({ name, lease }, value, waiter, innerCall);
@@ -240,7 +255,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
       // The lease may have expired, also in a command that this server has not applied yet.
       const needsCheck = waiter.failure === null && (hasWaited || !this.#exists(leader));
       const check = needsCheck ? await this.#ifCreatedAt(leader, [], innerCall) : null;
-      if (waiter.isAbandoned) await this.#withdraw(leader, joined.succeeded);
+      if (waiter.isAbandoned)
+        await this.#withdraw(leader, joined.succeeded, { ...DEFAULT_CALL, user });
       if (waiter.failure !== null) throw waiter.failure;
       if (check?.succeeded === false) throw value === null ? KEY_LOST : NOT_LEADER;
       const own = this.#find(oneKey(leader.key));
@@ -288,7 +304,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
    * through it. If this call created the key, that is possible once the key has been written again.
    * Otherwise it is possible once the key is the first in the queue.
    */
-  async #withdraw(own: LeaderKey, isCreator: boolean): Promise<void> {
+  async #withdraw(own: LeaderKey, isCreator: boolean, call: EtcdCall): Promise<void> {
     const { key, rangeEnd } = firstContender(own.name);
     const isTakenOver = { key: own.key, target: COMPARE_TARGET.version, version: 1 };
     const isFirst = { key, rangeEnd, target: COMPARE_TARGET.create, createRevision: own.rev - 1 };
@@ -298,7 +314,16 @@ export class ConcurrencyServices implements ConcurrencyApi {
       result: COMPARE_RESULT.greater,
     };
     const requestTxn = { compare: [mayBeGranted], success: [], failure: [deleteOp(own.key)] };
-    await this.#ifCreatedAt(own, [{ requestTxn }], DEFAULT_CALL);
+    // A client can abandon more calls at once than it may have writes in flight.
+    for (let waitedMs = 0; ; waitedMs += WITHDRAWAL_RETRY_DELAY_MS) {
+      try {
+        return void (await this.#ifCreatedAt(own, [{ requestTxn }], call));
+      } catch (error) {
+        const isRefused = (error as Error).message === etcdError("tooManyRequests").message;
+        if (!isRefused || waitedMs >= MAX_CLUSTER_WAIT_MS) throw error;
+      }
+      await sleep(this.#clock, WITHDRAWAL_RETRY_DELAY_MS);
+    }
   }
 
   /**
@@ -329,8 +354,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
   }
 
   #openWaiter(call: EtcdCall, bytes: number): Waiter {
-    if (this.#waiterBytes + bytes > MAX_WAITER_BYTES) throw etcdError("tooManyRequests");
-    this.#waiterBytes += bytes;
+    if (!this.#waiterBytes.hasRoom(call.user, bytes)) throw etcdError("tooManyRequests");
+    this.#waiterBytes.add(call.user, bytes);
     const { signal, timeoutMs } = call;
     const cancel = (): void => fail(waiter, signal!.reason as EtcdError, true);
     const expire = (): void => fail(waiter, deadlineError(), true);
@@ -339,7 +364,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
       cancelTimer?.();
       signal?.removeEventListener("abort", cancel);
       this.#waiters.delete(waiter);
-      this.#waiterBytes -= bytes;
+      this.#waiterBytes.remove(call.user, bytes);
     };
     const waiter: Waiter = { call, failure: null, isAbandoned: false, wake: () => {}, close };
     this.#waiters.add(waiter);
@@ -410,6 +435,10 @@ function rethrowLikeEtcd(error: unknown): never {
 function firstContender(name: Uint8Array): RangeRequest {
   const order = { sortTarget: SORT_TARGET.create, sortOrder: SORT_ORDER.ascend };
   return { ...EMPTY_RANGE, ...contenderRange(name), ...order, limit: 1 };
+}
+
+function bytesOf({ key, value }: KeyValue): number {
+  return key.length + value.length;
 }
 
 function isSameVersion(a: KeyValue, b: KeyValue): boolean {

@@ -13,16 +13,23 @@ export const MAX_PENDING_RENEWALS = 1_000;
 export class KeepAliveStream implements StreamHandler<LeaseIdRequest> {
   readonly #stream: ResponseStream<LeaseTtlResponse>;
   readonly #renew: (id: LeaseId) => Promise<LeaseTtlResponse>;
+  readonly #hasRoom: () => boolean;
   /** Resolves when all requests so far have been answered. */
   #answered: Promise<void> = Promise.resolve();
   #pendingCount = 0;
   #isBlocked = false;
   #isPaused = false;
 
+  /**
+   * @param hasRoom - Reports whether the server has room for a further renewal of this client. If
+   *   not, the stream renews one lease at a time.
+   */
   constructor(
     stream: ResponseStream<LeaseTtlResponse>,
     renew: (id: LeaseId) => Promise<LeaseTtlResponse>,
+    hasRoom: () => boolean,
   ) {
+    this.#hasRoom = hasRoom;
     this.#stream = stream;
     this.#renew = renew;
   }
@@ -55,7 +62,10 @@ export class KeepAliveStream implements StreamHandler<LeaseIdRequest> {
   }
 
   #updatePause(): void {
-    const isPaused = this.#isBlocked || this.#pendingCount >= MAX_PENDING_RENEWALS;
+    const isPaused =
+      this.#isBlocked ||
+      this.#pendingCount >= MAX_PENDING_RENEWALS ||
+      (this.#pendingCount > 0 && !this.#hasRoom());
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
     this.#stream.setPaused(isPaused);

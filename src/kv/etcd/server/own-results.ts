@@ -3,6 +3,7 @@
 import { runToCompletion } from "../../../base/steps.ts";
 import { EtcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
 import type { Revision } from "../../../protocol/kv/messages.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import type { EtcdCall } from "../api.ts";
 import type { DeferredResult, ReadingResponse } from "../../store/deferred-result.ts";
 import { READ_BYTES_PER_KEY } from "./large-reads.ts";
@@ -25,8 +26,8 @@ const RESULT_LOST = new EtcdError(
  */
 export class OwnResults {
   /** The results that are not complete, and whether a compaction has forced their evaluation. */
-  readonly #pending = new Map<DeferredResult, boolean>();
-  #forcedKeys = 0;
+  readonly #pending = new Map<DeferredResult, { user: PoolUser | undefined; isForced: boolean }>();
+  readonly #forcedKeys = new Pool(MAX_FORCED_KEYS, "keys in results that a compaction has forced");
 
   /**
    * Resolves with the complete response. Call it before the store applies the next command.
@@ -34,7 +35,8 @@ export class OwnResults {
    * @throws {EtcdError} If the call ends, or if the result is lost to a compaction.
    */
   async evaluate(result: DeferredResult, call: EtcdCall): Promise<ReadingResponse> {
-    this.#pending.set(result, false);
+    const pending = { user: call.user, isForced: false };
+    this.#pending.set(result, pending);
     try {
       const steps = result.evaluate();
       const response = await (call.runLarge?.(result.cost * READ_BYTES_PER_KEY, steps) ??
@@ -42,7 +44,7 @@ export class OwnResults {
       if (response === null) throw RESULT_LOST;
       return response;
     } finally {
-      if (this.#pending.get(result) === true) this.#forcedKeys -= result.cost;
+      if (pending.isForced) this.#forcedKeys.remove(call.user, Math.ceil(result.cost));
       this.#pending.delete(result);
       // The recent results refer to it too.
       result.discard();
@@ -51,11 +53,11 @@ export class OwnResults {
 
   /** Completes the results that a compaction at `revision` is about to make impossible. */
   handleCompacting(revision: Revision): void {
-    for (const [result, isForced] of this.#pending) {
-      if (this.#forcedKeys >= MAX_FORCED_KEYS) return;
-      if (isForced || result.oldestRevision >= revision) continue;
-      this.#pending.set(result, true);
-      this.#forcedKeys += result.cost;
+    for (const [result, pending] of this.#pending) {
+      if (pending.isForced || result.oldestRevision >= revision) continue;
+      if (!this.#forcedKeys.hasRoom(pending.user, 1)) continue;
+      pending.isForced = true;
+      this.#forcedKeys.add(pending.user, Math.ceil(result.cost));
       result.finish();
     }
   }

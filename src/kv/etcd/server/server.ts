@@ -2,6 +2,7 @@
 
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../os/clock.ts";
+import { Pool } from "../../../service/pool.ts";
 import {
   ETCD_VERSION,
   type EtcdApi,
@@ -90,6 +91,8 @@ import { WatchStream } from "./watch-stream.ts";
 export const MAX_PENDING_CALLS = 10_000;
 /** The maximum total size of the writes in flight. */
 const MAX_PENDING_BYTES = 60_000_000;
+/** The number of renewals in flight at which each stream waits for its previous one. */
+const MAX_SERVER_RENEWALS = 40_000;
 /** The time within which a healthy server completes a linearizable read. */
 const HEALTH_TIMEOUT_MS = 2_000;
 /** The values of `AlarmRequest.alarm`. */
@@ -132,8 +135,9 @@ export class EtcdServer implements EtcdApi {
   readonly #ownResults = new OwnResults();
   readonly #onProgress: () => void;
   readonly #streams = new Set<OpenStream>();
-  #pendingCalls = 0;
-  #pendingBytes = 0;
+  readonly #pendingCalls = new Pool(MAX_PENDING_CALLS, "reads and writes in flight");
+  readonly #pendingBytes = new Pool(MAX_PENDING_BYTES, "bytes of writes in flight");
+  readonly #renewals = new Pool(MAX_SERVER_RENEWALS, "lease renewals in flight");
   #isStopped = false;
 
   constructor({ server, clock, identity, onProgress, meter }: EtcdServerDependencies) {
@@ -237,7 +241,7 @@ export class EtcdServer implements EtcdApi {
   }
 
   watch(stream: ResponseStream<WatchResponse>, call: EtcdCall): StreamHandler<WatchRequest> {
-    return this.#open(stream, call, () => new WatchStream(this.#watches, stream));
+    return this.#open(stream, call, () => new WatchStream(this.#watches, stream, call.user));
   }
 
   leaseGrant({ id, ttl }: LeaseGrantRequest, call: EtcdCall): Promise<LeaseTtlResponse> {
@@ -253,32 +257,38 @@ export class EtcdServer implements EtcdApi {
     call: EtcdCall,
   ): StreamHandler<LeaseIdRequest> {
     // The client's timeout is for the whole stream. Renewals bypass the queued writes and their
-    // limit, because an overloaded server must not let leases expire, and each stream has its own
-    // limit.
+    // limit, because an overloaded server must not let leases expire, and a stream waits instead
+    // of failing.
     const renewalCall = { ...call, timeoutMs: null };
     const renew = (id: bigint): Promise<LeaseTtlResponse> => {
       const record = this.#meter.start("etcd", "LeaseKeepAlive");
-      const renewal = this.#askLeader("renew", id, renewalCall).then(({ ttl, revision }) => ({
-        header: this.#header(revision),
-        id,
-        ttl,
-      }));
+      this.#renewals.add(call.user, 1);
+      const renewal = this.#askLeader("renew", id, renewalCall)
+        .finally(() => this.#renewals.remove(call.user, 1))
+        .then(({ ttl, revision }) => ({
+          header: this.#header(revision),
+          id,
+          ttl,
+        }));
       renewal.then(
         () => record(null),
         (error) => record(error instanceof EtcdError ? error.status : GRPC_STATUS.internal),
       );
       return renewal;
     };
-    return this.#open(stream, call, () => new KeepAliveStream(stream, renew));
+    const hasRoom = (): boolean => this.#renewals.hasRoom(call.user, 1);
+    return this.#open(stream, call, () => new KeepAliveStream(stream, renew, hasRoom));
   }
 
   async leaseTimeToLive(
     { id, keys }: LeaseTimeToLiveRequest,
     call: EtcdCall,
   ): Promise<LeaseTimeToLiveResponse> {
-    if (this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
-    this.#pendingCalls++;
-    const reply = await this.#askLeader("lease", id, call).finally(() => this.#pendingCalls--);
+    if (!this.#pendingCalls.hasRoom(call.user, 1)) throw etcdError("tooManyRequests");
+    this.#pendingCalls.add(call.user, 1);
+    const reply = await this.#askLeader("lease", id, call).finally(() =>
+      this.#pendingCalls.remove(call.user, 1),
+    );
     const missing = { header: this.#header(reply.revision), id, ttl: -1, grantedTtl: 0, keys: [] };
     if (reply.ttl === 0) return missing;
     const found = { ...missing, ttl: Math.floor(reply.remainingMs / 1_000), grantedTtl: reply.ttl };
@@ -416,8 +426,8 @@ export class EtcdServer implements EtcdApi {
   ): Promise<Response> {
     this.#throwIfRefusing(call);
     // A stale read never waits, so an overloaded server still reports its status.
-    if (!stale && this.#pendingCalls >= MAX_PENDING_CALLS) throw etcdError("tooManyRequests");
-    this.#pendingCalls++;
+    if (!stale && !this.#pendingCalls.hasRoom(call.user, 1)) throw etcdError("tooManyRequests");
+    this.#pendingCalls.add(call.user, 1);
     try {
       if (!stale) await this.#replica.catchUp(timeoutOf(call));
       if (this.#isStopped) throw etcdError("stopped");
@@ -427,7 +437,7 @@ export class EtcdServer implements EtcdApi {
     } catch (error) {
       throw toEtcdError(error, call);
     } finally {
-      this.#pendingCalls--;
+      this.#pendingCalls.remove(call.user, 1);
     }
   }
 
@@ -502,7 +512,7 @@ export class EtcdServer implements EtcdApi {
     const encoded = encodeCommand(command);
     const { length } = encoded;
     if (length > MAX_REQUEST_BYTES) return Promise.reject(etcdError("requestTooLarge"));
-    if (this.#pendingCalls >= MAX_PENDING_CALLS || this.#pendingBytes + length > MAX_PENDING_BYTES)
+    if (!this.#pendingCalls.hasRoom(call.user, 1) || !this.#pendingBytes.hasRoom(call.user, length))
       return Promise.reject(etcdError("tooManyRequests"));
     return this.#propose<Type>(encoded, call);
   }
@@ -513,20 +523,20 @@ export class EtcdServer implements EtcdApi {
     call: EtcdCall,
   ): Promise<StoreResponses[Type]> {
     const { length } = command;
-    this.#pendingCalls++;
-    this.#pendingBytes += length;
+    this.#pendingCalls.add(call.user, 1);
+    this.#pendingBytes.add(call.user, length);
     return new Promise((resolve, reject) => {
       const onError = (error: unknown): void => {
-        this.#pendingCalls--;
-        this.#pendingBytes -= length;
+        this.#pendingCalls.remove(call.user, 1);
+        this.#pendingBytes.remove(call.user, length);
         reject(error instanceof ReplicaError ? toEtcdError(error, call) : error);
       };
       const onResult = (result: AppliedResult): void => {
         if (result instanceof DeferredResult)
           return void this.#ownResults.evaluate(result, call).then(onResult, onError);
         if (typeof result === "string") return onError(etcdError(result));
-        this.#pendingCalls--;
-        this.#pendingBytes -= length;
+        this.#pendingCalls.remove(call.user, 1);
+        this.#pendingBytes.remove(call.user, length);
         resolve(this.#respond(result as StoreResult<Type>));
       };
       this.#replica.propose(command, timeoutOf(call), { onResult, onError });

@@ -1,6 +1,7 @@
 /** Holds what the watch streams of one server share: the index of watches, and the timers. */
 
 import type { Clock } from "../../../os/clock.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import type {
   KeyRange,
   ResponseHeader,
@@ -42,6 +43,7 @@ export interface Watch extends KeyInterval {
 
 /** The stream of a watch, as the hub sees it. */
 export interface WatchOwner {
+  readonly user: PoolUser | undefined;
   /**
    * Receives the newest revision, which has events in the range of a watch.
    *
@@ -68,8 +70,8 @@ export class WatchHub {
   readonly #waiting = new Set<WatchOwner>();
   /** The large revision that was published or read last. The progress timer frees it. */
   #shared: { readonly revision: Revision; readonly events: RevisionEvents } | null = null;
-  #watchCount = 0;
-  #keyBytes = 0;
+  readonly #watches = new Pool(MAX_WATCHES, "watches");
+  readonly #keyBytes = new Pool(MAX_WATCH_KEY_BYTES, "bytes in the keys of watches");
   #isStepScheduled = false;
   #cancelProgressTimer: (() => void) | null = null;
 
@@ -85,18 +87,18 @@ export class WatchHub {
 
   /** The number of watches. */
   get size(): number {
-    return this.#watchCount;
+    return this.#watches.used;
   }
 
   /** Returns true if one more watch fits within the limits on their number and their keys. */
-  hasRoomFor(range: KeyRange): boolean {
-    return this.#watchCount < MAX_WATCHES && this.#keyBytes + bytesOf(range) <= MAX_WATCH_KEY_BYTES;
+  hasRoomFor(user: PoolUser | undefined, range: KeyRange): boolean {
+    return this.#watches.hasRoom(user, 1) && this.#keyBytes.hasRoom(user, bytesOf(range));
   }
 
   /** Starts to pass new events to a watch. */
   add(watch: Watch): void {
-    this.#watchCount++;
-    this.#keyBytes += bytesOf(watch.request);
+    this.#watches.add(watch.owner.user, 1);
+    this.#keyBytes.add(watch.owner.user, bytesOf(watch.request));
     this.#index.add(watch);
     if (!watch.request.progressNotify) return;
     this.#wantingProgress.add(watch);
@@ -105,15 +107,15 @@ export class WatchHub {
 
   /** Removes a watch that has been added. */
   delete(watch: Watch): void {
-    this.#watchCount--;
-    this.#keyBytes -= bytesOf(watch.request);
+    this.#watches.remove(watch.owner.user, 1);
+    this.#keyBytes.remove(watch.owner.user, bytesOf(watch.request));
     this.#index.delete(watch);
     this.#wantingProgress.delete(watch);
   }
 
   /** Delivers the events of one command. Call it before the store applies the next command. */
   publish(events: RevisionEvents): void {
-    if (this.#watchCount === 0) return;
+    if (this.size === 0) return;
     const { revision } = this.history;
     if (events.length > MAX_IMMEDIATE_EVENTS) this.#share(revision, events);
     let budget = MAX_PUBLISHED_EVENTS;

@@ -11,6 +11,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
+import type { PoolUser } from "../../../service/pool.ts";
 import { DENIED_WATCH, type ResponseStream, type StreamHandler } from "../api.ts";
 import { etcdError } from "../../../protocol/kv/errors.ts";
 import {
@@ -49,6 +50,7 @@ const DENIAL_REASON = `rpc error: code = PermissionDenied desc = ${etcdError("pe
 
 /** The watches of one call. Each reports every matching event once, in the order of revisions. */
 export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
+  readonly user: PoolUser | undefined;
   readonly #hub: WatchHub;
   readonly #stream: ResponseStream<WatchResponse>;
   readonly #watches = new Map<bigint, Watch>();
@@ -62,7 +64,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   /** True if a request for progress is waiting for the lagging watches. */
   #isProgressRequested = false;
 
-  constructor(hub: WatchHub, stream: ResponseStream<WatchResponse>) {
+  constructor(hub: WatchHub, stream: ResponseStream<WatchResponse>, user?: PoolUser) {
+    this.user = user;
     this.#hub = hub;
     this.#stream = stream;
   }
@@ -174,7 +177,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
     if (isEmpty) return "mvcc: watcher range is empty";
     if (request.watchId !== 0n && this.#watches.has(request.watchId))
       return "mvcc: duplicate watch ID provided on the WatchStream";
-    return this.#hub.hasRoomFor(request) ? null : etcdError("tooManyRequests").message;
+    return this.#hub.hasRoomFor(this.user, request) ? null : etcdError("tooManyRequests").message;
   }
 
   #chooseId(): bigint {

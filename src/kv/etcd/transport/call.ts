@@ -6,6 +6,7 @@
 import type { Readable, Writable } from "node:stream";
 import type { Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../os/clock.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import type { CertifiedClient } from "../../../service/tls/clients.ts";
 import { authorize, reportRefusal } from "../access.ts";
 import {
@@ -55,11 +56,6 @@ const STALL_TIMEOUT_MS = 5_000;
 /** The time after which a large unary response is dropped unread, because it retains old values. */
 const UNREAD_TIMEOUT_MS = 60_000;
 
-/**
- * The share of the open calls that one limited name may have. With all of them, it could keep the
- * other clients from renewing their leases.
- */
-const LIMITED_CALL_SHARE = 1 / 4;
 /** The only reason for which the server itself denies a call. */
 const LEASE_REFUSAL = "the lease was not granted under its name, or has keys outside its prefixes";
 
@@ -71,6 +67,13 @@ const TIMEOUT_UNITS_MS: Readonly<Record<string, number>> = {
   u: 1e-3,
   n: 1e-6,
 };
+
+/** The client on one connection. */
+export interface PortClient {
+  /** Null if the port is plain. */
+  readonly certified: CertifiedClient | null;
+  readonly user: PoolUser;
+}
 
 /** The parts of a call that differ between gRPC and JSON. */
 export interface Channel extends ResponseChannel {
@@ -111,22 +114,19 @@ export class CallRegistry {
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
   readonly reportOverload: ReportOverload;
-  /**
-   * The client on each `Channel.connection`, or null if that has no certificate. A call on any
-   * other connection is denied.
-   */
-  readonly clients = new WeakMap<object, CertifiedClient | null>();
-  /** The total size of the unfinished or unanswered requests, and of the unread responses. */
-  bufferedBytes = 0;
-  /** The values of the responses that wait for admission. They count like `bufferedBytes`. */
-  readonly waitingResponses = new PinnedBuffers();
+  /** The client on each `Channel.connection`. A call on any other connection is denied. */
+  readonly clients = new WeakMap<object, PortClient>();
+  /** The size of the unfinished or unanswered requests, and of the unread responses. */
+  readonly bufferedBytes: Pool;
+  /** The values of the responses that wait for admission. They count in `bufferedBytes`. */
+  readonly waitingResponses: PinnedBuffers;
   readonly meter: RequestMeter;
-  readonly #limits: Limits;
-  /** The number of open calls of each limited client, by its name. */
-  readonly #limitedCalls = new Map<string, number>();
+  readonly #openCalls: Pool;
   readonly #onInternalError: (error: unknown) => void;
   /** True if a message has been refused for lack of memory since the last `expireCalls`. */
   #hasRefused = false;
+  /** The labels of the users for which that has happened only because their own share was full. */
+  readonly #refusedShares = new Set<string>();
   #isStopping = false;
 
   constructor(
@@ -141,7 +141,9 @@ export class CallRegistry {
     this.reportOverload = reportOverload;
     this.meter = meter;
     this.clock = clock;
-    this.#limits = limits;
+    this.#openCalls = new Pool(limits.maxCalls, "open calls");
+    this.bufferedBytes = new Pool(limits.maxBufferedBytes, "bytes of requests and responses");
+    this.waitingResponses = new PinnedBuffers(this.bufferedBytes);
     this.admission = new AdmissionQueue(limits.maxAdmittedBytes);
     this.scheduler = new StepScheduler(clock);
     this.#onInternalError = onInternalError;
@@ -151,20 +153,17 @@ export class CallRegistry {
   start(method: Method, channel: Channel, options: EtcdCall): void {
     const record = method.kind === "unary" ? this.meter.start("etcd", method.name) : null;
     const client = this.clients.get(channel.connection);
-    const refusal = this.#findRefusal(method, channel, client);
+    const refusal = this.#findRefusal(client);
     if (refusal === null) return new Call(this, method, channel, options, client!, record).start();
     record?.(refusal.status);
     channel.fail(refusal);
   }
 
   /** Counts a call that begins (1) or has ended (-1). */
-  countCall(call: Call, client: CertifiedClient | null, change: 1 | -1): void {
+  countCall(call: Call, change: 1 | -1): void {
     if (change === 1) this.calls.add(call);
     else if (!this.calls.delete(call)) return;
-    if (!client?.limits) return;
-    const count = (this.#limitedCalls.get(client.name) ?? 0) + change;
-    if (count === 0) this.#limitedCalls.delete(client.name);
-    else this.#limitedCalls.set(client.name, count);
+    this.#openCalls.add(call.user, change);
   }
 
   /**
@@ -172,25 +171,33 @@ export class CallRegistry {
    *
    * @param countedBytes - The part of the message that `bufferedBytes` already includes.
    */
-  admit(messageBytes: number, countedBytes = 0): boolean {
-    const { maxBufferedBytes } = this.#limits;
-    const otherBytes = this.bufferedBytes + this.waitingResponses.bytes - countedBytes;
-    const isAdmitted =
-      messageBytes <= SMALL_MESSAGE_BYTES || otherBytes + messageBytes <= maxBufferedBytes;
-    this.#hasRefused ||= !isAdmitted;
-    return isAdmitted;
+  admit(user: PoolUser, messageBytes: number, countedBytes = 0): boolean {
+    const bytes = messageBytes - countedBytes;
+    if (messageBytes <= SMALL_MESSAGE_BYTES || this.bufferedBytes.hasRoom(user, bytes)) return true;
+    if (this.bufferedBytes.findExceeded(user, bytes) === "pool") this.#hasRefused = true;
+    else this.#refusedShares.add(user.label);
+    return false;
   }
 
   /** Ends the calls whose clients have stalled. Call this method about once per second. */
   expireCalls(): void {
     const nowMs = this.clock.monotonicMs();
-    const { maxBufferedBytes } = this.#limits;
-    // An unread response retains its values, even after the store has discarded them.
-    let retainedBytes = this.bufferedBytes + this.waitingResponses.bytes;
-    for (const call of this.calls) retainedBytes += call.stalledBytes(nowMs);
-    const isFull = this.#hasRefused || retainedBytes > maxBufferedBytes;
+    const { bufferedBytes } = this;
+    const calls = [...this.calls];
+    // An unread response retains its values, even after the store has discarded them. Count those
+    // only for this decision.
+    const retained = calls.map((call) => call.stalledBytes(nowMs));
+    calls.forEach(({ user }, at) => bufferedBytes.add(user, retained[at]!));
+    const isFull = calls.map(
+      ({ user }) =>
+        this.#hasRefused ||
+        this.#refusedShares.has(user.label) ||
+        bufferedBytes.findExceeded(user, 0) !== null,
+    );
+    calls.forEach(({ user }, at) => bufferedBytes.remove(user, retained[at]!));
     this.#hasRefused = false;
-    for (const call of this.calls) call.maybeExpire(nowMs, isFull);
+    this.#refusedShares.clear();
+    calls.forEach((call, at) => this.calls.has(call) && call.maybeExpire(nowMs, isFull[at]!));
   }
 
   /** Rejects new calls and ends the streams. Pending unary calls continue. */
@@ -209,25 +216,16 @@ export class CallRegistry {
   /**
    * Returns the error for a call that must not start, and logs its cause. Otherwise returns null.
    */
-  #findRefusal(
-    method: Method,
-    channel: Channel,
-    client: CertifiedClient | null | undefined,
-  ): EtcdError | null {
-    const { maxCalls } = this.#limits;
+  #findRefusal(client: PortClient | undefined): EtcdError | null {
     if (this.#isStopping) return etcdError("stopped");
     if (client === undefined) return etcdError("permissionDenied");
-    const ownCalls = client?.limits ? (this.#limitedCalls.get(client.name) ?? 0) : 0;
-    if (ownCalls >= maxCalls * LIMITED_CALL_SHARE)
-      reportRefusal(client!, method.qualifiedName, `its name already has ${ownCalls} open calls`);
-    else if (this.calls.size >= maxCalls) this.reportOverload("calls", channel.client);
-    else return null;
-    return etcdError("tooManyRequests");
+    return this.#openCalls.hasRoom(client.user, 1) ? null : etcdError("tooManyRequests");
   }
 }
 
 /** One call of a supported method. */
 class Call implements ResponseStream<object> {
+  readonly user: PoolUser;
   readonly #registry: CallRegistry;
   readonly #method: Method;
   readonly #channel: Channel;
@@ -257,15 +255,16 @@ class Call implements ResponseStream<object> {
     method: Method,
     channel: Channel,
     options: EtcdCall,
-    client: CertifiedClient | null,
+    { certified: client, user }: PortClient,
     record: RecordResult | null,
   ) {
+    this.user = user;
     this.#client = client;
     this.#record = record;
     this.#registry = registry;
     this.#method = method;
     this.#channel = channel;
-    this.#writer = new ResponseWriter(registry, channel, method.response, () =>
+    this.#writer = new ResponseWriter(registry, user, channel, method.response, () =>
       this.#handler?.handleDrain(),
     );
     const getSignal = (): AbortSignal =>
@@ -274,6 +273,7 @@ class Call implements ResponseStream<object> {
       requiresLeader: options.requiresLeader,
       timeoutMs: options.timeoutMs,
       client: client ?? undefined,
+      user,
       serverHost: () => channel.serverHost,
       // A stream would keep the reserved memory for as long as it is open.
       runLarge: this.isStreaming
@@ -292,7 +292,7 @@ class Call implements ResponseStream<object> {
   start(): void {
     const { input, output } = this.#channel;
     const { api, clock } = this.#registry;
-    this.#registry.countCall(this, this.#client, 1);
+    this.#registry.countCall(this, 1);
     output.on("close", () => this.#handleClose());
     input.on("data", (chunk: Buffer) => this.#handleData(chunk));
     input.on("end", () => {
@@ -347,7 +347,7 @@ class Call implements ResponseStream<object> {
     return this.#writer.stalledMs(nowMs) >= STALL_TIMEOUT_MS ? this.#writer.largeBytes : 0;
   }
 
-  /** Ends the call if its client has stalled. `isFull` is true if the buffers are full. */
+  /** Ends the call if its client has stalled. `isFull` is true if its user has no buffers left. */
   maybeExpire(nowMs: number, isFull: boolean): void {
     const isReceiving =
       this.#inputState === "open" &&
@@ -358,7 +358,7 @@ class Call implements ResponseStream<object> {
     const responseAgeMs = this.#writer.stalledMs(nowMs);
     const { hasReservation } = this.#writer;
     const { admission } = this.#registry;
-    const blocksOthers = isFull || (hasReservation && admission.isFull);
+    const blocksOthers = isFull || (hasReservation && admission.isFullFor(this.user));
     const isStalled = blocksOthers && Math.max(requestAgeMs, responseAgeMs) >= STALL_TIMEOUT_MS;
     const mayStayUnread = this.isStreaming && !admission.hasWaitingCalls(this.#channel.connection);
     const isUnread = hasReservation && !mayStayUnread && responseAgeMs >= UNREAD_TIMEOUT_MS;
@@ -372,7 +372,7 @@ class Call implements ResponseStream<object> {
   #handleData(chunk: Buffer): void {
     if (this.#inputState === "done") return;
     if (this.#request !== null && this.#channel.isLenient) return;
-    if (!this.#registry.admit(this.#requestBytes + chunk.length, this.#requestBytes))
+    if (!this.#registry.admit(this.user, this.#requestBytes + chunk.length, this.#requestBytes))
       return this.#fail(etcdError("tooManyRequests"));
     this.#setRequestBytes(this.#requestBytes + chunk.length);
     this.#channel.reader.push(chunk);
@@ -401,7 +401,8 @@ class Call implements ResponseStream<object> {
       if (this.#request !== null) {
         // A compressed request, or one with many operations, is far larger once it is decoded.
         const bytes = reader.messageBytes + countItems(this.#request) * ITEM_BYTES;
-        if (!this.#registry.admit(bytes, this.#requestBytes)) throw etcdError("tooManyRequests");
+        if (!this.#registry.admit(this.user, bytes, this.#requestBytes))
+          throw etcdError("tooManyRequests");
         this.#setRequestBytes(bytes);
       }
     }
@@ -417,14 +418,14 @@ class Call implements ResponseStream<object> {
     this.#stopReading();
     const outcome = method.invoke(registry.api, request, this.#options);
     // The server holds the request until it has a response, even if the client cancels the call.
-    registry.bufferedBytes += heldBytes;
+    registry.bufferedBytes.add(this.user, heldBytes);
     outcome.then(
       (response) => {
-        registry.bufferedBytes -= heldBytes;
+        registry.bufferedBytes.remove(this.user, heldBytes);
         this.#respond(response);
       },
       (error) => {
-        registry.bufferedBytes -= heldBytes;
+        registry.bufferedBytes.remove(this.user, heldBytes);
         this.#fail(error);
       },
     );
@@ -483,7 +484,7 @@ class Call implements ResponseStream<object> {
   #handleClose(): void {
     this.#markEnded(GRPC_STATUS.canceled);
     this.#writer.close();
-    this.#registry.countCall(this, this.#client, -1);
+    this.#registry.countCall(this, -1);
   }
 
   /** Stops all work for the call. Returns false if the call had already ended. */
@@ -511,7 +512,7 @@ class Call implements ResponseStream<object> {
   }
 
   #setRequestBytes(bytes: number): void {
-    this.#registry.bufferedBytes += bytes - this.#requestBytes;
+    this.#registry.bufferedBytes.add(this.user, bytes - this.#requestBytes);
     this.#requestBytes = bytes;
   }
 }

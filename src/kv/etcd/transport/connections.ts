@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import type { Clock } from "../../../os/clock.ts";
 import type { AccessCheck } from "../../../service/access.ts";
 import { ConnectionCounts } from "../../../service/connection-counts.ts";
+import { Pool, type PoolUser, poolUserOf } from "../../../service/pool.ts";
 import type { CertifiedClient } from "../../../service/tls/clients.ts";
 import { type CallRegistry, REQUEST_TIMEOUT_MS } from "./call.ts";
 import { createGrpcServer } from "./grpc.ts";
@@ -36,6 +37,7 @@ interface Connection {
   readonly socket: Socket;
   /** The IP address of the client. */
   readonly client: string;
+  readonly user: PoolUser;
   /** Cancels the timer that closes the connection if it stays silent. */
   readonly cancelTimer: () => void;
   session: ServerHttp2Session | null;
@@ -56,6 +58,7 @@ export class Connections {
   /** The connections, oldest first. */
   readonly #open = new Map<Socket, Connection>();
   readonly #counts = new ConnectionCounts();
+  readonly #places: Pool;
   #callCount = 0;
 
   constructor(
@@ -67,6 +70,7 @@ export class Connections {
     this.#clock = registry.clock;
     this.#clients = registry.clients;
     this.#maxConnections = maxConnections;
+    this.#places = new Pool(maxConnections, "connections");
     this.#resets = resets;
     this.#report = registry.reportOverload;
     this.#grpc = createGrpcServer(registry, checkAccess);
@@ -86,20 +90,12 @@ export class Connections {
    * @param certified - The client, or null if the port is plain.
    */
   accept(socket: Socket, certified: CertifiedClient | null): void {
-    this.#clients.set(socket, certified);
     socket.on("error", () => {});
     const client = socket.remoteAddress ?? "an unknown address";
-    if (this.#open.size >= this.#maxConnections) {
-      const victims = this.#rankVictims(client);
-      if (victims.length === 0) {
-        this.#report("connections", client);
-        return void socket.destroy();
-      }
-      for (const victim of victims.slice(0, Math.ceil(this.#maxConnections * EVICTED_SHARE))) {
-        this.#report("connections", victim.client);
-        this.#destroy(victim);
-      }
-    }
+    const user = poolUserOf(certified, client, (shortage) => this.#report(shortage, client));
+    this.#clients.set(socket, { certified, user });
+    if (!this.#places.hasRoom(user, 1) && !this.#makeRoom(user, client))
+      return void socket.destroy();
     const cancelTimer = this.#clock.after(REQUEST_TIMEOUT_MS, () => {
       this.#report("silent", client);
       this.#destroy(connection);
@@ -107,6 +103,7 @@ export class Connections {
     const connection: Connection = {
       socket,
       client,
+      user,
       cancelTimer,
       session: null,
       openCalls: 0,
@@ -114,6 +111,7 @@ export class Connections {
     };
     this.#open.set(socket, connection);
     this.#counts.add(client);
+    this.#places.add(user, 1);
     socket.on("close", () => this.#destroy(connection));
     this.#selectProtocol(connection, Buffer.alloc(0));
   }
@@ -138,6 +136,23 @@ export class Connections {
   }
 
   /**
+   * Closes some connections for a new one from the address `client`, or else returns false.
+   * A user whose share is full loses only idle connections of its own.
+   */
+  #makeRoom(user: PoolUser, client: string): boolean {
+    const isShareFull = this.#places.findExceeded(user, 1) === "share";
+    const victims = isShareFull
+      ? rankIdle([...this.#open.values()].filter((each) => each.user.label === user.label))
+      : this.#rankVictims(client);
+    const closed = victims.slice(0, Math.ceil(this.#places.limitOf(user) * EVICTED_SHARE));
+    for (const victim of closed) this.#destroy(victim);
+    if (!isShareFull)
+      for (const loser of closed.length > 0 ? closed : [{ client }])
+        this.#report("connections", loser.client);
+    return closed.length > 0;
+  }
+
+  /**
    * Returns the connections that can make room for one from `newClient`, in order. If one
    * address has most of the connections, only its own are closed, if necessary even with open
    * calls.
@@ -149,13 +164,9 @@ export class Connections {
     const candidates = [...this.#open.values()].filter(
       ({ client }) => client === (dominant ?? client),
     );
-    const unused = candidates.filter(({ lastCall }) => lastCall === 0);
-    const idle = candidates.filter(({ lastCall, openCalls }) => lastCall > 0 && openCalls === 0);
-    // Close either idle connections or those that have never made a call, whichever are more
-    // numerous, because a flood of connections most likely forms the larger group.
-    if (idle.length > unused.length) return idle.sort((a, b) => a.lastCall - b.lastCall);
-    const sparesBusy = unused.length > 0 || dominant === undefined || dominant === newClient;
-    return sparesBusy ? unused : candidates.slice(-1);
+    const idle = rankIdle(candidates);
+    const sparesBusy = idle.length > 0 || dominant === undefined || dominant === newClient;
+    return sparesBusy ? idle : candidates.slice(-1);
   }
 
   #selectProtocol(connection: Connection, received: Buffer): void {
@@ -207,10 +218,20 @@ export class Connections {
     connection.lastCall = ++this.#callCount;
   }
 
-  #destroy({ socket, client, cancelTimer }: Connection): void {
+  #destroy({ socket, client, user, cancelTimer }: Connection): void {
     if (!this.#open.delete(socket)) return;
     this.#counts.remove(client);
+    this.#places.remove(user, 1);
     cancelTimer();
     socket.destroy();
   }
+}
+
+/** Returns connections without open calls, in the order in which they should be closed. */
+function rankIdle(candidates: readonly Connection[]): Connection[] {
+  const unused = candidates.filter(({ lastCall }) => lastCall === 0);
+  const idle = candidates.filter(({ lastCall, openCalls }) => lastCall > 0 && openCalls === 0);
+  // Close either idle connections or those that have never made a call, whichever are more
+  // numerous, because a flood of connections most likely forms the larger group.
+  return idle.length > unused.length ? idle.sort((a, b) => a.lastCall - b.lastCall) : unused;
 }

@@ -19,7 +19,7 @@ import type { EtcdApi } from "../api.ts";
 import { RequestMeter } from "../../request-meter.ts";
 import { CallRegistry, type Limits } from "./call.ts";
 import { Connections, type Crowding } from "./connections.ts";
-import { describeOverload, type Overload, type ReportOverload } from "./overload.ts";
+import { describeOverload, kindOf, type Overload, type ReportOverload } from "./overload.ts";
 import { ResetGuard } from "./reset-guard.ts";
 
 const DEFAULT_LIMITS: Limits = {
@@ -33,7 +33,7 @@ const DEFAULT_LIMITS: Limits = {
 
 const TOO_MANY_CALLS: Finding = {
   isFailure: true,
-  text: "its port refuses new requests, because too many calls are open\nCheck for a program that leaks watch streams. The node's log names its address.",
+  text: "its port refuses new requests, because too many calls are open\nCheck for a program that leaks watch streams. The node's log names it.",
 };
 
 const EXPIRY_INTERVAL_MS = 1_000;
@@ -95,8 +95,10 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
   const limits = { ...DEFAULT_LIMITS, maxConnections, ...options.limits };
   const meter = options.meter ?? new RequestMeter(clock);
   const limiter = new ReportLimiter(clock);
-  const report: ReportOverload = (reason, client) =>
-    limiter.add(reason, (count) => options.onOverload?.(describeOverload(reason, client, count)));
+  const report: ReportOverload = (cause, client) =>
+    limiter.add(kindOf(cause), (count) =>
+      options.onOverload?.(describeOverload(cause, client, count)),
+    );
   const registry = new CallRegistry(api, meter, clock, limits, onInternalError, report);
   const resets = new ResetGuard(clock, limits.maxResets, report);
   const connections = new Connections(

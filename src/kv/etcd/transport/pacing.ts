@@ -2,6 +2,7 @@
 
 import type { Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../os/clock.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 
 /** The time for which large calls may run before the event loop serves other requests. */
 const SLICE_MS = 2;
@@ -67,6 +68,7 @@ export interface Reservation {
 }
 
 interface WaitingCall {
+  readonly user: PoolUser | undefined;
   readonly bytes: number;
   readonly admit: () => void;
 }
@@ -76,20 +78,21 @@ interface WaitingCall {
  * client with thousands of waiting calls delays another client by only one of them.
  */
 export class AdmissionQueue {
-  readonly #maxBytes: number;
+  readonly #memory: Pool;
   /** The waiting calls of each connection, oldest first. The next connection comes first. */
   readonly #waiting = new Map<object, Set<WaitingCall>>();
   readonly #bytesByConnection = new WeakMap<object, number>();
-  #reservedBytes = 0;
+  /** The labels of the users that have a call which waits for room in their own share. */
+  readonly #fullShares = new Set<string>();
   #isFull = false;
 
   constructor(maxBytes: number) {
-    this.#maxBytes = maxBytes;
+    this.#memory = new Pool(maxBytes, "bytes for large calls");
   }
 
-  /** True if a call waits for memory that other connections hold. */
-  get isFull(): boolean {
-    return this.#isFull;
+  /** Reports whether a call waits for memory that other connections hold, or this user's share. */
+  isFullFor(user: PoolUser): boolean {
+    return this.#isFull || this.#fullShares.has(user.label);
   }
 
   /** Reports whether any call of `connection` waits for memory. */
@@ -98,14 +101,17 @@ export class AdmissionQueue {
   }
 
   /** Queues a call of `connection` that needs about `estimatedBytes` of memory. */
-  reserve(connection: object, estimatedBytes: number): Reservation {
+  reserve(connection: object, estimatedBytes: number, user?: PoolUser): Reservation {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const call = { bytes: Math.min(estimatedBytes, this.#maxBytes * MAX_SHARE), admit: resolve };
+    const maxBytes = Math.min(this.#memory.capacity * MAX_SHARE, this.#memory.limitOf(user));
+    const call = { user, bytes: Math.ceil(Math.min(estimatedBytes, maxBytes)), admit: resolve };
     const calls = this.#waiting.get(connection) ?? new Set();
     this.#waiting.set(connection, calls.add(call));
     this.#admitWaiting();
+    // Log the largest user once for each call that has to wait.
+    if (calls.has(call)) this.#memory.hasRoom(user, call.bytes);
     const release = (): void => {
-      if (!calls.delete(call)) this.#addReserved(connection, -call.bytes);
+      if (!calls.delete(call)) this.#addReserved(connection, user, -call.bytes);
       else if (calls.size === 0) this.#waiting.delete(connection);
       resolve();
       this.#admitWaiting();
@@ -113,20 +119,28 @@ export class AdmissionQueue {
     return { admitted: promise, isWaiting: () => calls.has(call), release };
   }
 
-  #addReserved(connection: object, bytes: number): void {
-    this.#reservedBytes += bytes;
+  #addReserved(connection: object, user: PoolUser | undefined, bytes: number): void {
+    this.#memory.add(user, bytes);
     this.#bytesByConnection.set(connection, (this.#bytesByConnection.get(connection) ?? 0) + bytes);
   }
 
   #admitWaiting(): void {
     this.#isFull = false;
+    this.#fullShares.clear();
     for (const [connection, calls] of this.#waiting) {
       const call = calls.values().next().value!;
       const ownBytes = this.#bytesByConnection.get(connection) ?? 0;
-      if (ownBytes + call.bytes > this.#maxBytes * MAX_CONNECTION_SHARE) continue;
-      this.#isFull = this.#reservedBytes + call.bytes > this.#maxBytes;
+      if (ownBytes + call.bytes > this.#memory.capacity * MAX_CONNECTION_SHARE) continue;
+      // Later calls of a user must not overtake one that waits for more of the same share.
+      if (call.user !== undefined && this.#fullShares.has(call.user.label)) continue;
+      const exceeded = this.#memory.findExceeded(call.user, call.bytes);
+      if (exceeded === "share") {
+        this.#fullShares.add(call.user!.label);
+        continue;
+      }
+      this.#isFull = exceeded === "pool";
       if (this.#isFull) return;
-      this.#addReserved(connection, call.bytes);
+      this.#addReserved(connection, call.user, call.bytes);
       calls.delete(call);
       this.#waiting.delete(connection);
       if (calls.size > 0) this.#waiting.set(connection, calls);

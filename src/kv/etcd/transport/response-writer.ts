@@ -6,6 +6,7 @@
 import type { DescMessage } from "@bufbuild/protobuf";
 import type { Steps } from "../../../base/steps.ts";
 import { EtcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
+import type { Pool, PoolUser } from "../../../service/pool.ts";
 import { mappingOf, type MessageMapping } from "./conversion.ts";
 import { divide, type DividedMessage, measure, PART_BYTES } from "./large-messages.ts";
 import type { AdmissionQueue, Reservation, StepScheduler } from "./pacing.ts";
@@ -60,8 +61,8 @@ export interface WriterResources {
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
   readonly waitingResponses: PinnedBuffers;
-  bufferedBytes: number;
-  admit(messageBytes: number): boolean;
+  readonly bufferedBytes: Pool;
+  admit(user: PoolUser, messageBytes: number): boolean;
   toEtcdError(error: unknown): EtcdError;
 }
 
@@ -75,6 +76,7 @@ interface QueuedWrite {
 /** The output of one call. A response must stay unchanged after it has been passed in. */
 export class ResponseWriter {
   readonly #shared: WriterResources;
+  readonly #user: PoolUser;
   readonly #channel: ResponseChannel;
   readonly #mapping: MessageMapping;
   readonly #onDrain: () => void;
@@ -95,11 +97,13 @@ export class ResponseWriter {
   /** @param onDrain - Called when all responses have been written, after `send` returned false. */
   constructor(
     shared: WriterResources,
+    user: PoolUser,
     channel: ResponseChannel,
     schema: DescMessage,
     onDrain: () => void,
   ) {
     this.#shared = shared;
+    this.#user = user;
     this.#channel = channel;
     this.#mapping = mappingOf(schema);
     this.#onDrain = onDrain;
@@ -181,7 +185,7 @@ export class ResponseWriter {
 
   #isSmall(response: object): boolean {
     const bytes = measure(this.#mapping, response);
-    return bytes <= PART_BYTES && this.#shared.admit(bytes);
+    return bytes <= PART_BYTES && this.#shared.admit(this.#user, bytes);
   }
 
   /** True if the last write in the queue has no memory yet. */
@@ -192,7 +196,7 @@ export class ResponseWriter {
   #enqueueResponse(response: object): void {
     const queued = this.#enqueue(() => this.#writeLarge(response));
     // The store may discard the values while the response waits, so they count as buffered.
-    if (this.#isLastWaiting) queued.unpin = this.#shared.waitingResponses.add(response);
+    if (this.#isLastWaiting) queued.unpin = this.#shared.waitingResponses.add(this.#user, response);
   }
 
   #enqueue(write: QueuedWrite["write"]): QueuedWrite {
@@ -278,7 +282,11 @@ export class ResponseWriter {
   /** Waits for admission, but never while holding memory, because two such calls could deadlock. */
   #reserve(bytes: number): Promise<void> {
     if (this.#isClosed) throw CANCELED;
-    this.#reservation ??= this.#shared.admission.reserve(this.#channel.connection, bytes);
+    this.#reservation ??= this.#shared.admission.reserve(
+      this.#channel.connection,
+      bytes,
+      this.#user,
+    );
     return this.#reservation.admitted;
   }
 
@@ -295,7 +303,7 @@ export class ResponseWriter {
 
   #addUnread(bytes: number): void {
     this.#unreadBytes += bytes;
-    this.#shared.bufferedBytes += bytes;
+    this.#shared.bufferedBytes.add(this.#user, bytes);
   }
 }
 

@@ -14,8 +14,10 @@ const HEADER = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 let client: FakeResponseStream<LeaseTtlResponse>;
 let stream: KeepAliveStream;
 let renewals: ((error?: Error) => void)[];
+let hasRoom: boolean;
 
 beforeEach(() => {
+  hasRoom = true;
   renewals = [];
   client = new FakeResponseStream();
   stream = new KeepAliveStream(
@@ -24,6 +26,7 @@ beforeEach(() => {
       new Promise((resolve, reject) =>
         renewals.push((error) => (error ? reject(error) : resolve({ header: HEADER, id, ttl: 5 }))),
       ),
+    () => hasRoom,
   );
 });
 

@@ -45,7 +45,8 @@ describe("a flood of connections", () => {
     const excess = await fixture.connect(WATCH, "127.0.0.2");
     await vi.waitUntil(() => excess.isClosed, WAIT);
     expect((await fixture.callGrpc("KV/Put", grpcMessage())).status).toBe(0);
-    expect(fixture.overloads[0]).toMatchObject({ client: "127.0.0.2" });
+    expect(fixture.overloads[0]!.message).toContain("largest user is the address 127.0.0.2");
+    expect(fixture.overloads[1]).toMatchObject({ reason: "connections", client: "127.0.0.2" });
   });
 });
 
