@@ -8,6 +8,7 @@ import {
 } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../os/clock.ts";
+import { MAX_REQUEST_WORK, workOf } from "../protocol/kv/work.ts";
 import { payloadBytes } from "../protocol/record.ts";
 import type { AppendKind } from "../protocol/requests.ts";
 import { RaftError } from "./errors.ts";
@@ -151,7 +152,7 @@ export class SendQueue {
   }
 }
 
-type Mergeable = Pick<Submission, "payloads" | "bytes"> & BatchConditions;
+type Mergeable = Pick<Submission, "kind" | "payloads" | "bytes"> & BatchConditions;
 type BatchConditions = Partial<Pick<Submission, "requestId" | "ifLast">>;
 
 /**
@@ -163,15 +164,23 @@ export function batchLength(submissions: readonly Mergeable[], from: number): nu
   if (needsOwnRequest(first)) return 1;
   let entries = first.payloads.length;
   let { bytes } = first;
+  let work = submissionWork(first);
   let end = from + 1;
   for (; end < submissions.length; end++) {
     const next = submissions[end]!;
     entries += next.payloads.length;
     bytes += next.bytes;
-    const fits = entries <= MAX_BATCH_ENTRIES && bytes <= MAX_BATCH_BYTES;
+    work += submissionWork(next);
+    const fits =
+      entries <= MAX_BATCH_ENTRIES && bytes <= MAX_BATCH_BYTES && work <= MAX_REQUEST_WORK;
     if (!fits || needsOwnRequest(next)) break;
   }
   return end - from;
+}
+
+/** Returns the work that a submission causes in the key-value store. */
+function submissionWork({ kind, payloads }: Mergeable): number {
+  return kind === "command" ? payloads.reduce((sum, payload) => sum + workOf(payload), 0) : 0;
 }
 
 /**

@@ -280,9 +280,13 @@ export class StoreRunner {
   }
 
   #sendStatus(): void {
+    const replica = this.#instance?.replica;
+    const isReady = replica?.isLoaded === true;
     this.#send({
       type: "status",
-      isReady: this.#instance?.replica.isLoaded === true,
+      isReady,
+      // A replica that loads a snapshot passes commands without applying them yet.
+      appliedIndex: isReady ? replica.appliedIndex : 0,
       leasesServedAtMs: this.#instance?.servers?.store.leases.servedAtMs ?? 0,
     });
   }

@@ -4,6 +4,10 @@
  * The commands that arrive together form a *batch*, which becomes one record. The results come from
  * the log and not from the leader's response: the replica recognizes the record by its session and
  * content. A late or lost response therefore does not matter.
+ *
+ * Costly commands (protocol/kv/work.ts) wait in a queue of their own, and one batch of them is in
+ * flight at a time. Whatever clients send, the log therefore has little work that this service has
+ * proposed and not applied, and ordinary commands pass the costly ones.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -11,6 +15,7 @@ import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
 import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
+import { MAX_ORDINARY_WORK, MAX_UNAPPLIED_WORK, workOf } from "../../protocol/kv/work.ts";
 import { PAYLOADS_OFFSET, type RecordHeader } from "../../protocol/record.ts";
 import type { Rejection, Response } from "../../protocol/responses.ts";
 import type { AppliedResult } from "../store/store.ts";
@@ -22,6 +27,16 @@ import type { SessionAppend, SessionPool } from "./sessions.ts";
 /** The number of batches in flight at which further commands wait, and so form larger batches. */
 const MAX_BATCHES_IN_FLIGHT = 4;
 const MAX_BATCH_COMMANDS = 1_000;
+/**
+ * The time for which a costly batch stays in flight although its calls have ended. A client could
+ * otherwise make room for its next batch with a short timeout.
+ */
+const MIN_COSTLY_FLIGHT_MS = 10_000;
+/**
+ * The pause after a costly batch, as a multiple of the time that applying it has taken. It lets
+ * slower services keep up, and leaves time for other requests.
+ */
+const COSTLY_PAUSE_FACTOR = 2;
 
 /** The callbacks of one command, of which exactly one is called. Neither may throw. */
 export interface ProposalHandlers {
@@ -33,6 +48,7 @@ export interface ProposalHandlers {
 interface Proposal {
   readonly payload: Uint8Array;
   readonly deadlineMs: MonotonicMs;
+  readonly client: string;
   /** Null once the call has ended. */
   handlers: ProposalHandlers | null;
 }
@@ -40,8 +56,10 @@ interface Proposal {
 interface Batch {
   readonly request: SessionAppend;
   readonly proposals: readonly Proposal[];
-  /** True if the leader must append the batch in one term. It then does not count as in flight. */
-  readonly isInTerm: boolean;
+  /** The leader must append a batch "in term" in one term. Only "ordinary" ones are counted. */
+  readonly kind: "ordinary" | "costly" | "in term";
+  /** The time before which the batch does not end merely because its calls have. */
+  readonly minEndMs: MonotonicMs;
   cancelDelivery: () => void;
 }
 
@@ -50,8 +68,13 @@ export class StoreProposals {
   readonly #link: NodeLink;
   readonly #sessions: SessionPool;
   readonly #timer: CallTimer;
+  readonly #priceOf: (payload: Uint8Array) => number;
   /** The commands that no leader has appended, and that are in no request in flight. */
   #queue: Proposal[] = [];
+  /** The same for costly commands. */
+  #costlyQueue: Proposal[] = [];
+  /** The time from which the next costly batch may be sent. Infinity while one is in flight. */
+  #nextCostlyMs: MonotonicMs = 0;
   /** The batches that may be in the log, by the ID of their session. */
   readonly #batches = new Map<string, Batch>();
   /** The batch whose record is being applied. */
@@ -63,15 +86,18 @@ export class StoreProposals {
   #retries = 0;
   #rejection: Rejection | null = null;
 
-  constructor(link: NodeLink, sessions: SessionPool) {
+  /** @param priceOf - Estimates the work of a command on the store as it is now. */
+  constructor(link: NodeLink, sessions: SessionPool, priceOf: (payload: Uint8Array) => number) {
+    this.#priceOf = priceOf;
     this.#link = link;
     this.#sessions = sessions;
     this.#timer = new CallTimer(link.clock, (nowMs) => this.#expire(nowMs));
   }
 
   /** Proposes an encoded command to whichever node leads. */
-  add(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): void {
-    this.#queue.push(this.#createProposal(command, timeoutMs, handlers));
+  add(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers, client: string): void {
+    const queue = workOf(command) > MAX_ORDINARY_WORK ? this.#costlyQueue : this.#queue;
+    queue.push(this.#createProposal(command, timeoutMs, handlers, client));
     this.scheduleFlush();
   }
 
@@ -83,12 +109,12 @@ export class StoreProposals {
     handlers: ProposalHandlers,
   ): void {
     const proposals = commands.map((command) => this.#createProposal(command, timeoutMs, handlers));
-    this.#send(proposals, term);
+    this.#send(proposals, "in term", term);
   }
 
   /** Sends the queued commands once the input that has already arrived has been handled. */
   scheduleFlush(): void {
-    if (this.#isFlushScheduled || this.#queue.length === 0) return;
+    if (this.#isFlushScheduled || this.#queue.length + this.#costlyQueue.length === 0) return;
     this.#isFlushScheduled = true;
     this.#link.clock.defer(() => this.#flush());
   }
@@ -106,12 +132,19 @@ export class StoreProposals {
     this.#applying = batch;
     this.#retries = 0;
     this.#rejection = null;
-    return (position, result) => takeHandlers(batch.proposals[position]!)?.onResult(result);
+    const { clock } = this.#link;
+    const startedMs = clock.monotonicMs();
+    return (position, result) => {
+      takeHandlers(batch.proposals[position]!)?.onResult(result);
+      if (batch.kind !== "costly") return;
+      const nowMs = clock.monotonicMs();
+      this.#nextCostlyMs = nowMs + Math.floor(COSTLY_PAUSE_FACTOR * (nowMs - startedMs));
+    };
   }
 
   /** Fails all calls, because the replica has stopped. */
   stop(): void {
-    fail(this.#queue.splice(0), "stopped");
+    fail([...this.#queue.splice(0), ...this.#costlyQueue.splice(0)], "stopped");
     fail(this.#applying?.proposals ?? [], "unknown outcome");
     for (const batch of this.#batches.values()) {
       this.#remove(batch);
@@ -120,10 +153,15 @@ export class StoreProposals {
     this.#timer.cancel();
   }
 
-  #createProposal(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): Proposal {
+  #createProposal(
+    command: Uint8Array,
+    timeoutMs: number,
+    handlers: ProposalHandlers,
+    client = "",
+  ): Proposal {
     const deadlineMs = this.#link.clock.monotonicMs() + timeoutMs;
     this.#timer.fireBy(deadlineMs);
-    return { payload: command, deadlineMs, handlers };
+    return { payload: command, deadlineMs, client, handlers };
   }
 
   #flush(): void {
@@ -132,7 +170,23 @@ export class StoreProposals {
     if (!this.#link.hasLeader) return;
     if (this.#rejection?.code === "disk full") this.#sendShrinking();
     while (this.#queue.length > 0 && this.#inFlight < MAX_BATCHES_IN_FLIGHT)
-      this.#send(this.#queue.splice(0, batchLength(this.#queue)), null);
+      this.#send(this.#queue.splice(0, batchLength(this.#queue)), "ordinary");
+    if (this.#costlyQueue.length > 0) this.#maybeSendCostly();
+  }
+
+  /** Sends costly commands of the client whose turn it is, and moves its others to the end. */
+  #maybeSendCostly(): void {
+    if (this.#link.clock.monotonicMs() < this.#nextCostlyMs)
+      return this.#timer.fireBy(this.#nextCostlyMs);
+    const queue = this.#costlyQueue;
+    const own = queue.filter(({ client }) => client === queue[0]!.client);
+    const others = queue.filter(({ client }) => client !== queue[0]!.client);
+    const maxCount = batchLength(own);
+    let count = 0;
+    for (let work = 0; count < maxCount && work < MAX_UNAPPLIED_WORK; count++)
+      work += this.#priceOf(own[count]!.payload);
+    this.#costlyQueue = [...others, ...own.slice(count)];
+    this.#send(own.slice(0, count), "costly");
   }
 
   /** Sends the commands that may use the headroom, which a put in their batch would prevent. */
@@ -142,16 +196,18 @@ export class StoreProposals {
     if (all.length === 0) return;
     const batch = new Set(all.slice(0, batchLength(all)));
     this.#queue = this.#queue.filter((proposal) => !batch.has(proposal));
-    this.#send([...batch], null);
+    this.#send([...batch], "ordinary");
   }
 
-  #send(proposals: readonly Proposal[], term: Term | null): void {
+  #send(proposals: readonly Proposal[], kind: Batch["kind"], term: Term | null = null): void {
     const payloads = proposals.map(({ payload }) => payload);
     const request = this.#sessions.createRequest("command", payloads);
-    const batch: Batch = { request, proposals, isInTerm: term !== null, cancelDelivery() {} };
+    const minEndMs = kind === "costly" ? this.#link.clock.monotonicMs() + MIN_COSTLY_FLIGHT_MS : 0;
+    const batch: Batch = { request, proposals, kind, minEndMs, cancelDelivery() {} };
     assert(!this.#batches.has(request.clientId), "a session has two requests in flight");
     this.#batches.set(request.clientId, batch);
-    if (!batch.isInTerm) this.#inFlight++;
+    if (kind === "ordinary") this.#inFlight++;
+    if (kind === "costly") this.#nextCostlyMs = Infinity;
     assert(this.#inFlight <= MAX_BATCHES_IN_FLIGHT, "too many batches are in flight");
     // The batch ends with the last of its calls, in `#expire`.
     const limits = { term, deadlineMs: Infinity };
@@ -163,13 +219,14 @@ export class StoreProposals {
   /** Handles the end of a delivery. A batch that may be in the log waits for its record. */
   #handleOutcome(batch: Batch, outcome: Response | null): void {
     if (outcome !== null && outcome.type !== "rejected") return;
-    if (outcome === null || batch.isInTerm) {
+    if (outcome === null || batch.kind === "in term") {
       if (outcome !== null) this.#sessions.handleRejection(outcome);
       this.#remove(batch);
       return fail(batch.proposals, outcome === null ? "unknown outcome" : codeOf(outcome));
     }
     this.#sessions.handleRejection(outcome);
-    this.#queue = [...batch.proposals.filter(isPending), ...this.#queue];
+    const queue = batch.kind === "costly" ? this.#costlyQueue : this.#queue;
+    queue.unshift(...batch.proposals.filter(isPending));
     this.#rejection = outcome;
     if (!this.#isFlushScheduled) {
       this.#isFlushScheduled = true;
@@ -181,7 +238,8 @@ export class StoreProposals {
   #remove(batch: Batch): void {
     batch.cancelDelivery();
     this.#batches.delete(batch.request.clientId);
-    if (!batch.isInTerm) this.#inFlight--;
+    if (batch.kind === "ordinary") this.#inFlight--;
+    if (batch.kind === "costly") this.#nextCostlyMs = 0;
     this.scheduleFlush();
   }
 
@@ -196,8 +254,15 @@ export class StoreProposals {
     };
     const code = codeOf(this.#link.hasLeader ? this.#rejection : null);
     this.#queue = [...expire(this.#queue.splice(0), code), ...this.#queue];
-    for (const batch of this.#batches.values())
-      if (expire(batch.proposals, "unknown outcome").length === 0) this.#remove(batch);
+    const costlyCode = this.#link.hasLeader && this.#rejection === null ? "busy" : code;
+    this.#costlyQueue = [...expire(this.#costlyQueue.splice(0), costlyCode), ...this.#costlyQueue];
+    for (const batch of this.#batches.values()) {
+      if (expire(batch.proposals, "unknown outcome").length > 0) continue;
+      if (nowMs < batch.minEndMs) this.#timer.fireBy(batch.minEndMs);
+      else this.#remove(batch);
+    }
+    // The pause after a costly batch may have ended.
+    if (this.#costlyQueue.length > 0) this.scheduleFlush();
   }
 }
 

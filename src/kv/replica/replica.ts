@@ -67,7 +67,7 @@ export class StoreReplica {
     this.#lastContactMs = link.clock.monotonicMs();
     this.#readTimer = new CallTimer(link.clock, (nowMs) => this.#expireReads(nowMs));
     const sessions = new SessionPool(entropy, () => this.appliedIndex);
-    const proposals = new StoreProposals(link, sessions);
+    const proposals = new StoreProposals(link, sessions, (payload) => this.store.workOf(payload));
     const onRecord = proposals.handleRecord.bind(proposals);
     this.#proposals = proposals;
     this.#applier = new StoreApplier(start, options.limits, { onRecord, onApplied, onCompacting });
@@ -116,10 +116,12 @@ export class StoreReplica {
   /**
    * Appends the result of `encodeCommand`, through whichever node leads. The command is applied at
    * most once. Concurrent commands are applied in any order.
+   *
+   * @param client - The name in the client's certificate. Names take turns with costly commands.
    */
-  propose(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers): void {
+  propose(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers, client = ""): void {
     if (this.#isStopped) handlers.onError(new ReplicaError("stopped"));
-    else this.#proposals.add(command, timeoutMs, handlers);
+    else this.#proposals.add(command, timeoutMs, handlers, client);
   }
 
   /**

@@ -50,7 +50,7 @@ import {
   selectKeys,
   SMALL_READ_KEYS,
 } from "./range.ts";
-import { isTooCostly, txnCost } from "./txn-cost.ts";
+import { isTooCostly, txnCost, workOn } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
 import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
 
@@ -269,6 +269,11 @@ export class Store {
   /** Returns an upper bound on the work of a transaction, as a number of keys. */
   txnCost(request: TxnRequest): number {
     return txnCost(this.#keys, request);
+  }
+
+  /** Estimates the work of an encoded command if it were applied now. See `workOf`. */
+  workOf(payload: Uint8Array): number {
+    return workOn(this.#keys, payload);
   }
 
   /** Evaluates a transaction that has passed `validateTxn` and `isReadOnlyTxn`. */

@@ -13,6 +13,7 @@ import {
   type TxnRequest,
 } from "../../protocol/kv/messages.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_SCANS, MIN_TXN_KEYS } from "../../protocol/kv/limits.ts";
+import { KEYS_PER_WORK, workOf } from "../../protocol/kv/work.ts";
 import type { KeySpace } from "./key-space.ts";
 import { hasFilter, scanCost, sortedBytesOf } from "./range.ts";
 
@@ -44,6 +45,11 @@ export function conditionCost(keys: KeySpace, condition: Compare): number {
   if (condition.rangeEnd.length === 0) return 0;
   const comparedBytes = condition.target === COMPARE_TARGET.value ? condition.value.length : 0;
   return scanCost(keys, keys.countRetained(condition), comparedBytes);
+}
+
+/** Returns the result of `workOf` for a command that is applied to these keys. */
+export function workOn(keys: KeySpace, payload: Uint8Array): number {
+  return workOf(payload, (condition) => conditionCost(keys, condition) / KEYS_PER_WORK);
 }
 
 /** Returns true if a transaction of this cost must be rejected. */

@@ -8,9 +8,10 @@
  *     append     The request is the client's next one. Respond when its record is committed, or
  *                with "unknown" if this node loses leadership first.
  *     duplicate  The request is already in the log. Respond when the original is committed.
- *     hold       The request is early or large, or its condition cannot be evaluated yet.
- *                Decide again later. At the deadline, append a request that was held only for its
- *                size, and reject any other as "out of order" or "busy".
+ *     hold       The request is early or large, its condition cannot be evaluated yet, or the store
+ *                service lags (store-backlog.ts). Decide again later. At the deadline, append a
+ *                request that was held only for its size, and reject any other as "out of order" or
+ *                "busy".
  *     reject     Respond immediately, for example with "disk full".
  *
  * Entries commit in log order, so a small entry waits for all earlier entries. The leader therefore
@@ -40,8 +41,15 @@ import { mayUseHeadroom, validateAppend } from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
-import { type HeldRequest, HeldRequests, isLarge, isConditional } from "./held-requests.ts";
+import {
+  type EstimatedRequest,
+  type HeldRequest,
+  HeldRequests,
+  isLarge,
+  isConditional,
+} from "./held-requests.ts";
 import type { ReadQueue } from "./read-queue.ts";
+import { estimateRequest, StoreBacklog } from "./store-backlog.ts";
 
 /** The number of records awaiting a commit at which the leader rejects appends as "busy". */
 export const MAX_PENDING_RECORDS = 262_144;
@@ -79,6 +87,7 @@ interface PendingRecord extends Pick<RecordHeader, "firstIndex" | "lastIndex" | 
 type Decision = "append" | "duplicate" | "hold" | Response;
 
 const AWAITING_COMMIT_TEXT = "the leader is still waiting for an earlier entry to be committed";
+const STORE_LAGS_TEXT = "the leader's store service has not applied the earlier writes yet";
 
 /** The dependencies of `AppendQueue`. */
 export interface AppendQueueDependencies {
@@ -116,6 +125,7 @@ export class AppendQueue {
   #pending: PendingRecord[] = [];
   #pendingStart = 0;
   readonly #held = new HeldRequests();
+  #storeBacklog = new StoreBacklog();
 
   /** The times from appending a record to committing it, in milliseconds. */
   readonly commitLatency = new Histogram(LATENCY_BOUNDS_MS);
@@ -134,6 +144,19 @@ export class AppendQueue {
     const defect = validateAppend(request);
     if (defect !== null)
       return respond(rejection("bad request", `the request is malformed (${defect})`));
+    if (request.type !== "storeAppend") return this.#handleValid(request, respond, nowMs);
+    const estimate = estimateRequest(request.payloads);
+    if (estimate === null)
+      return respond(rejection("bad request", "the request has too many costly commands"));
+    this.#handleValid({ ...request, estimate }, respond, nowMs);
+  }
+
+  /** Notes that this node's store service has applied the log up to `index`. */
+  handleStoreApplied(index: LogIndex, nowMs: MonotonicMs): void {
+    this.#storeBacklog.handleApplied(index, nowMs);
+  }
+
+  #handleValid(request: EstimatedRequest, respond: Respond, nowMs: MonotonicMs): void {
     const decision = this.#decide(request, null);
     if (decision === "hold") this.#hold(request, respond, nowMs);
     else if (this.#applyDecision(decision, request, respond, nowMs))
@@ -183,6 +206,8 @@ export class AppendQueue {
     for (const { respond } of this.#held.takeExpired(Infinity)) respond(rejection("not leader"));
     const records = this.#pending.splice(0).slice(this.#pendingStart);
     this.#pendingStart = 0;
+    // The next leader may replace these records, so that no service ever reports their indexes.
+    this.#storeBacklog = new StoreBacklog();
     for (const { attempts } of records)
       for (const { respond } of attempts) respond(rejection("unknown"));
   }
@@ -229,7 +254,7 @@ export class AppendQueue {
   /** Carries out a decision on a request. Returns true if the request was appended to the log. */
   #applyDecision(
     decision: Exclude<Decision, "hold">,
-    request: AppendRequest,
+    request: EstimatedRequest,
     respond: Respond,
     nowMs: MonotonicMs,
   ): boolean {
@@ -243,7 +268,7 @@ export class AppendQueue {
    * Holds a request for a later decision. For a conditional request, also starts confirming this
    * node's leadership, because the leader may report a failed condition only after that.
    */
-  #hold(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): void {
+  #hold(request: EstimatedRequest, respond: Respond, nowMs: MonotonicMs): void {
     const held = this.#held.add(request, respond, nowMs);
     if (held === null) this.#rejectHeld({ request, respond });
     else if (isConditional(request)) this.#requestReadIndex(held);
@@ -282,8 +307,8 @@ export class AppendQueue {
    *   if there is no confirmation yet.
    * @param isHoldExpired - True if the request has been held until its deadline.
    */
-  #decide(request: AppendRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
-    const { core, log, diskQuorum } = this.#deps;
+  #decide(request: EstimatedRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
+    const { core, log, diskQuorum, clock } = this.#deps;
     const session = log.state.sessions.get(request.clientId);
     const sequence = checkSequence(request, session, log.state.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
@@ -309,6 +334,8 @@ export class AppendQueue {
     const isBusy =
       log.unflushedBytes > MAX_UNFLUSHED_BYTES || this.#pending.length >= MAX_PENDING_RECORDS;
     if (isBusy || buggify("busy append")) return rejection("busy");
+    if (request.estimate && !this.#storeBacklog.hasRoom(request.estimate, clock.monotonicMs()))
+      return isHoldExpired ? rejection("busy", STORE_LAGS_TEXT) : "hold";
     if (
       isLarge(request) &&
       !isHoldExpired &&
@@ -343,7 +370,7 @@ export class AppendQueue {
    *
    * @returns False if the Raft core rejected the proposal.
    */
-  #append(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): boolean {
+  #append(request: EstimatedRequest, respond: Respond, nowMs: MonotonicMs): boolean {
     const { core, log, clusterClock, recorder } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
     const lastSequence = log.state.sessions.get(clientId)?.lastSequence ?? 0;
@@ -358,20 +385,15 @@ export class AppendQueue {
     const kind = RECORD_KIND[appendKindOf(request)];
     log.appendNew({ firstIndex, term, kind, timeMs, clientId, firstSequence }, payloads);
     recorder.recordAppend(firstIndex);
+    const lastIndex = firstIndex + request.count - 1;
+    if (request.estimate) this.#storeBacklog.add(request.estimate, lastIndex, nowMs);
     const previous = this.#pending.at(-1);
     assert(
       previous === undefined || previous.lastIndex < firstIndex,
       () => `new entry ${firstIndex} is not after pending entry ${previous?.lastIndex}`,
     );
     const attempts = [{ respond, offset: 0, count: request.count, duplicate: false }];
-    this.#pending.push({
-      firstIndex,
-      lastIndex: firstIndex + request.count - 1,
-      term,
-      timeMs,
-      attempts,
-      appendedMs: nowMs,
-    });
+    this.#pending.push({ firstIndex, lastIndex, term, timeMs, attempts, appendedMs: nowMs });
     return true;
   }
 

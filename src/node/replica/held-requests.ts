@@ -2,14 +2,16 @@
  * Stores the append requests that the leader can neither append nor reject yet.
  *
  * The leader holds a request if an earlier request of the same client is missing, if the request is
- * large and the backlog is high, or if its condition depends on an uncommitted entry. The number,
- * size and waiting time of held requests are limited. append-queue.ts makes the decisions.
+ * large and the backlog is high, if its condition depends on an uncommitted entry, or if it has
+ * commands for a store service that lags. The number, size and waiting time of held requests are
+ * limited. append-queue.ts makes the decisions.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { AppendRequest } from "../../protocol/requests.ts";
 import type { Respond } from "../responses.ts";
+import type { RequestWork } from "./store-backlog.ts";
 
 /** The maximum number of append requests that the leader holds for one client. */
 const MAX_HELD_PER_CLIENT = 16;
@@ -27,9 +29,12 @@ const HOLD_TIMEOUT_MS = 200;
  */
 const LARGE_REQUEST_INTERVAL_MS = 100;
 
+/** An append request. If it has commands of `client.kv`, it also has an estimate of their work. */
+export type EstimatedRequest = AppendRequest & { readonly estimate?: RequestWork };
+
 /** An append request that the leader is holding for a later decision. */
 export interface HeldRequest {
-  readonly request: AppendRequest;
+  readonly request: EstimatedRequest;
   readonly respond: Respond;
   /** The time at which the leader stops holding the request, and appends or rejects it. */
   readonly deadlineMs: MonotonicMs;
@@ -54,7 +59,7 @@ export class HeldRequests {
   /**
    * Holds a copy of an append request. Returns null if a limit on held requests has been reached.
    */
-  add(request: AppendRequest, respond: Respond, nowMs: MonotonicMs): HeldRequest | null {
+  add(request: EstimatedRequest, respond: Respond, nowMs: MonotonicMs): HeldRequest | null {
     const queue = this.#byClient.get(request.clientId) ?? [];
     const isRetransmission = ({ request: { firstSequence } }: HeldRequest): boolean =>
       firstSequence === request.firstSequence && isLarge(request);
@@ -100,12 +105,13 @@ export class HeldRequests {
   }
 
   /**
-   * Returns the IDs of the clients whose first held request is large or conditional. Such a request
-   * can become ready without another request from its client.
+   * Returns the IDs of the clients whose first held request is large, is conditional or has
+   * commands. Such a request can become ready without another request from its client.
    */
   clientsToRecheck(): readonly string[] {
     return [...this.#byClient].flatMap(([clientId, [first]]) =>
-      first !== undefined && (isLarge(first.request) || isConditional(first.request))
+      first !== undefined &&
+      (isLarge(first.request) || isConditional(first.request) || "estimate" in first.request)
         ? clientId
         : [],
     );
@@ -118,7 +124,9 @@ export class HeldRequests {
     const position = queue.indexOf(held);
     assert(position >= 0, "a held request was released twice");
     queue.splice(position, 1);
-    if (queue.length === 0) this.#byClient.delete(clientId);
+    // Move the client to the end, so that the clients take turns.
+    this.#byClient.delete(clientId);
+    if (queue.length > 0) this.#byClient.set(clientId, queue);
     this.count--;
     this.bytes -= held.request.payloads.length;
     assert(this.count > 0 || this.bytes === 0, "no request is held, but some bytes still count");

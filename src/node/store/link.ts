@@ -210,11 +210,20 @@ export class StoreLink {
   /** Fetches the results of `count` committed commands from `index` on. Calls `onReply` once. */
   fetchResults(index: LogIndex, count: number, onReply: ReplyHandler): void {
     if (!this.isReady) return onReply(null);
+    const onResults: ReplyHandler = (body) => {
+      if (body !== null) this.#handleApplied(index + count - 1);
+      onReply(body);
+    };
     this.afterCommitted((isFed) =>
       isFed
-        ? this.#call({ type: "results", id: this.#nextCallId++, index, count }, onReply)
+        ? this.#call({ type: "results", id: this.#nextCallId++, index, count }, onResults)
         : onReply(null),
     );
+  }
+
+  #handleApplied(index: LogIndex): void {
+    const { replica, clock } = this.#deps;
+    replica()?.appends.handleStoreApplied(index, clock.monotonicMs());
   }
 
   #call(message: NodeMessage<"queries" | "results">, onReply: ReplyHandler): void {
@@ -240,6 +249,7 @@ export class StoreLink {
       case "status":
         service.silentSinceMs = Infinity;
         this.leaseAvailability.handleReport(message.leasesServedAtMs);
+        this.#handleApplied(message.appliedIndex);
         this.#hasBeenReady ||= message.isReady;
         if (message.isReady) this.#unreadySinceMs = null;
         else this.#handleUnready(nowMs);

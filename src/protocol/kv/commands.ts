@@ -316,6 +316,12 @@ export function tryDecodeCommand(encoded: Uint8Array): StoreCommand | null {
   }
 }
 
+/** Recognizes, without decoding it, a put that has no caller and keeps neither value nor lease. */
+export function isPlainPut(encoded: Uint8Array): boolean {
+  // The second byte is the mask of the fields, in which `ignoreValue` has the fifth bit.
+  return encoded[0] === CODE.put && encoded[1]! < 1 << 4;
+}
+
 /**
  * Reads one command.
  *

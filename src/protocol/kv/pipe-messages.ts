@@ -114,9 +114,10 @@ export const serviceMessages = variants({
   subscribe: [0, {}],
   /**
    * Reports whether the service has loaded the store, and could serve it as the leader's. It also
-   * has the last time at which this service has served the leases as the leader's, or 0.
+   * has the last time at which this service has served the leases as the leader's, or 0, and the
+   * index up to which it has applied the log.
    */
-  status: [1, { isReady: bool, leasesServedAtMs: uint }],
+  status: [1, { isReady: bool, leasesServedAtMs: uint, appliedIndex: uint }],
   /** Reports that the service has processed this many further bytes of `records`. */
   ack: [2, { bytes: uint }],
   /** The body of a `store` response, or null if the client must ask another node. */

@@ -29,7 +29,7 @@ function connect() {
   });
   const receive = (message: ServiceMessage) =>
     connection.handleMessage(encode(serviceMessages, message));
-  receive({ type: "status", isReady: true, leasesServedAtMs: 0 });
+  receive({ type: "status", isReady: true, leasesServedAtMs: 0, appliedIndex: 0 });
   const replies: (Uint8Array | null)[] = [];
   const query = (size = 1, leaderTerm: number | null = null): void =>
     link.query({ body: new Uint8Array(size), isCurrent: true, leaderTerm }, (reply) =>
@@ -63,7 +63,7 @@ describe("StoreLink", () => {
     const { connection, relayedIds, receive, replies, query } = connect();
     query();
     if (fault === "has exited") connection.close();
-    else receive({ type: "status", isReady: false, leasesServedAtMs: 0 });
+    else receive({ type: "status", isReady: false, leasesServedAtMs: 0, appliedIndex: 0 });
     query();
     expect([relayedIds.length, replies]).toEqual([1, [null, null]]);
   });
