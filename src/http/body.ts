@@ -3,7 +3,7 @@
  * rejected if its headers give the bytes a meaning that would be lost (RFC 9110).
  */
 
-import { MAX_PAYLOADS_BYTES } from "../base/limits.ts";
+import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../base/limits.ts";
 import { splitLines } from "../base/lines.ts";
 import { decodeUtf8 } from "../client/json.ts";
 import { validateEntries } from "../client/send-queue.ts";
@@ -171,6 +171,7 @@ function tooLargeProblem(): Problem {
 
 /** Splits a body into one entry per line. An empty line is an entry too, as in `raft send -`. */
 function splitEntries(body: Uint8Array): readonly Uint8Array[] {
-  const { lines, rest } = splitLines(body);
+  // The rest of a body with too many lines becomes one more entry, so the request is rejected.
+  const { lines, rest } = splitLines(body, MAX_ENTRIES_PER_RECORD);
   return rest.length > 0 ? [...lines, rest] : lines;
 }

@@ -19,4 +19,9 @@ describe("splitLines", () => {
       expect(texts).toEqual([...lines, rest]);
     },
   );
+
+  it("leaves the lines beyond the limit unsplit", () => {
+    const { lines, rest } = splitLines(Buffer.from("a\nb\nc\nd\n"), 2);
+    expect([...lines, rest].map(String)).toEqual(["a", "b", "c\nd\n"]);
+  });
 });
