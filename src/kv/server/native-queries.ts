@@ -81,12 +81,13 @@ export class NativeQueries {
     isCurrent,
     leaderTerm,
   }: Omit<NodeMessage<"queries">, "type" | "id">): Promise<Uint8Array | null> {
-    const queries = decodeQueries(body);
-    if (typeof queries === "string") return null;
+    const batch = decodeQueries(body);
+    if (typeof batch === "string") return null;
+    const { queries, txnBytes } = limitTransactions(batch);
     if (!isCurrent && queries.some(isLinearizableRead)) return null;
     const record = this.#startTiming(queries);
     try {
-      const evaluate = await this.#prepare(queries, leaderTerm);
+      const evaluate = await this.#prepare(queries, txnBytes, leaderTerm);
       const { budget } = this.#deps;
       // A poll has paid for its page when it read it.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
@@ -149,9 +150,10 @@ export class NativeQueries {
   /** Does all the waiting for a batch, and returns the function that replies to its queries. */
   async #prepare(
     queries: readonly StoreQuery[],
+    txnBytes: number,
     leaderTerm: Term | null,
   ): Promise<(query: StoreQuery) => StoreReply | null> {
-    const { replica, results, leases } = this.#deps;
+    const { replica, results, leases, budget } = this.#deps;
     const only = queries.length === 1 ? queries[0] : undefined;
     if (only?.type === "watch" || only?.type === "snapshot") {
       const reply = await (only.type === "watch" ? this.#watch(only) : this.#snapshot());
@@ -166,6 +168,11 @@ export class NativeQueries {
       const reply = isLeaderQuery(query) ? replyForLease!(query) : this.#evaluate(query);
       return typeof reply === "string" ? this.#error(reply) : reply;
     };
+    if (txnBytes > 0) {
+      while (budget.nextTurn !== null) await budget.nextTurn;
+      // Decoding one byte of a dense transaction takes about as long as examining one key.
+      budget.spend(txnBytes);
+    }
     // Evaluate only one large result. The client sends the queries without a reply again.
     const large = queries.find((query) => this.#isLarge(query));
     if (large === undefined) return evaluate;
@@ -279,6 +286,22 @@ export class NativeQueries {
     const { revision, compactRevision } = this.#deps.store;
     return { type: "error", name, revision, oldestRevision: Math.max(0, compactRevision) };
   }
+}
+
+/**
+ * Returns the queries of a batch until their transactions reach `BATCH_BYTES`, and the size of
+ * those transactions. The client sends the other queries again.
+ */
+function limitTransactions(batch: readonly StoreQuery[]): {
+  queries: readonly StoreQuery[];
+  txnBytes: number;
+} {
+  let txnBytes = 0;
+  for (const [position, query] of batch.entries()) {
+    if (txnBytes >= BATCH_BYTES) return { queries: batch.slice(0, position), txnBytes };
+    if (query.type === "txn") txnBytes += query.command.length;
+  }
+  return { queries: batch, txnBytes };
 }
 
 /** Returns the valid transaction without writes in untrusted bytes, or the name of an error. */

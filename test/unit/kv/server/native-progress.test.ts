@@ -1,4 +1,4 @@
-/** Tests that a store service which is busy with the reads of `client.kv` does not look hung. */
+/** Tests that a store service which is busy with the reads of `client.kv` does not hang. */
 
 import { describe, expect, it, vi } from "vitest";
 import {
@@ -8,7 +8,7 @@ import {
 import type { StoreReplica } from "../../../../src/kv/replica/replica.ts";
 import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
 import type { Store } from "../../../../src/kv/store/store.ts";
-import { encodeQueries } from "../../../../src/protocol/kv/query-codec.ts";
+import { decodeReplies, encodeQueries } from "../../../../src/protocol/kv/query-codec.ts";
 import { stub } from "../../../support/stub.ts";
 
 describe("NativeQueries", () => {
@@ -30,5 +30,25 @@ describe("NativeQueries", () => {
       leaderTerm: null,
     });
     expect(onProgress).toHaveBeenCalledTimes(2);
+  });
+
+  it("decodes only one page of transactions from each batch, and pauses between batches", async () => {
+    let turns = 0;
+    const queries = new NativeQueries(
+      stub<NativeQueriesDependencies>({
+        replica: stub<StoreReplica>({}),
+        store: stub<Store>({ revision: 1, compactRevision: 0 }),
+        meter: { start: () => () => {} },
+        leases: stub({}),
+        results: stub({}),
+        budget: new TurnBudget({ defer: (run) => void setImmediate(() => (turns++, run())) }),
+        onProgress: undefined,
+      }),
+    );
+    const body = encodeQueries(Array(200).fill({ type: "txn", command: new Uint8Array(8_192) }));
+    const batch = { body, isCurrent: true, leaderTerm: null };
+    const replies = await Promise.all([1, 2, 3].map(() => queries.handleBatch(batch)));
+    expect(replies.map((each) => decodeReplies(each!).length)).toEqual([32, 32, 32]);
+    expect(turns).toBe(3);
   });
 });
