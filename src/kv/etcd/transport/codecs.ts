@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes plain messages with `@bufbuild/protobuf`, as Protocol Buffers and as the JSON
- * of etcd's gateway. The library accepts some malformed input and any number of nested messages, so
- * each request is checked before the library decodes it.
+ * of etcd's gateway. The library accepts some malformed input and any number of fields, so each
+ * request is checked before the library decodes it.
  */
 
 import {
@@ -19,6 +19,7 @@ import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
 import { MAX_TXN_OPERATIONS } from "../../../protocol/kv/limits.ts";
 import type { Plain } from "../../../protocol/kv/plain.ts";
+import { TxnRequestSchema } from "../../../protocol/kv/proto/etcd_pb.ts";
 import { type AnyMessage, fromPlain, mappingOf, toPlain } from "./conversion.ts";
 
 /** The plain form of the messages that a generated schema describes. */
@@ -29,6 +30,12 @@ export type PlainOf<Schema extends DescMessage> = Plain<MessageShape<Schema>>;
  * transaction needs at most five for each operation: a condition, and two in each branch.
  */
 const MAX_MESSAGES = 1 + 5 * MAX_TXN_OPERATIONS;
+/**
+ * The maximum number of fields and list items in a request, at any depth and whether they are known
+ * or not. Decoding one takes as long as copying hundreds of bytes. A transaction that sets all
+ * fields needs 40 for each operation.
+ */
+const MAX_FIELDS = 64 * MAX_TXN_OPERATIONS;
 
 const BINARY_OPTIONS = { readUnknownFields: false, recursionLimit: MAX_MESSAGES };
 const JSON_INPUT_OPTIONS = { ignoreUnknownFields: true, recursionLimit: MAX_MESSAGES };
@@ -54,14 +61,15 @@ export function encodeJson(schema: DescMessage, message: object): JsonObject {
 /**
  * Decodes a request, and skips unknown fields. The byte arrays of the result are views of `bytes`.
  *
- * @throws {EtcdError} If the bytes are malformed, or contain too many messages.
+ * @throws {EtcdError} If the bytes are malformed, or contain too many messages or fields.
  */
 export function decodeProtobuf<Schema extends DescMessage>(
   schema: Schema,
   bytes: Uint8Array,
 ): PlainOf<Schema> {
   try {
-    checkProtobuf(schema, new BinaryReader(bytes), bytes.length, { messages: 0 });
+    const tally = { request: schema, messages: 0, fields: 0 };
+    checkProtobuf(schema, new BinaryReader(bytes), bytes.length, tally);
     return toPlain(mappingOf(schema), fromBinary(schema, bytes, BINARY_OPTIONS)) as PlainOf<Schema>;
   } catch (error) {
     if (error instanceof EtcdError) throw error;
@@ -72,7 +80,8 @@ export function decodeProtobuf<Schema extends DescMessage>(
 
 /**
  * Decodes a request in JSON. Like etcd, it ignores unknown fields and unknown names in
- * enumerations, and treats null as an omitted field.
+ * enumerations, and treats null as an omitted field. The caller must limit the fields of untrusted
+ * text with {@link checkFieldCount}.
  *
  * @throws {EtcdError} If the text is malformed, or contains too many messages.
  */
@@ -98,9 +107,25 @@ export function invalidJson(reason: string): EtcdError {
   return new EtcdError(GRPC_STATUS.invalidArgument, `invalid JSON: ${reason}`);
 }
 
+/**
+ * Checks the number of fields and list items that have been found in a request so far.
+ *
+ * @throws {EtcdError} If there are too many.
+ */
+export function checkFieldCount(request: DescMessage, count: number): void {
+  if (count > MAX_FIELDS)
+    throw etcdError(request === TxnRequestSchema ? "tooManyOperations" : "requestTooLarge");
+}
+
 /** The number of messages that a check has found so far. */
 interface Tally {
   messages: number;
+}
+
+/** A tally that also counts the fields and list items of a request. */
+interface FieldTally extends Tally {
+  readonly request: DescMessage;
+  fields: number;
 }
 
 function countMessage(tally: Tally): void {
@@ -108,23 +133,36 @@ function countMessage(tally: Tally): void {
 }
 
 /** Rejects a field that has the wrong wire type, or that extends beyond the position `end`. */
-function checkProtobuf(schema: DescMessage, reader: BinaryReader, end: number, tally: Tally): void {
+function checkProtobuf(
+  schema: DescMessage,
+  reader: BinaryReader,
+  end: number,
+  tally: FieldTally,
+): void {
   countMessage(tally);
+  // A group is an obsolete form of a nested message, so all fields in it are unknown.
+  let openGroups = 0;
   while (reader.pos < end) {
+    checkFieldCount(tally.request, ++tally.fields);
     const [number, wireType] = reader.tag();
-    const field = schema.fields.find((each) => each.number === number);
+    const field = openGroups > 0 ? undefined : schema.fields.find((each) => each.number === number);
     if (field !== undefined && !allowsWireType(field, wireType))
       throw new Error(`the field ${field.name} cannot have the wire type ${wireType}`);
     if (wireType === WireType.LengthDelimited) {
       const fieldEnd = reader.uint32() + reader.pos;
       if (field?.message) checkProtobuf(field.message, reader, fieldEnd, tally);
-      else if (field?.enum) while (reader.pos < fieldEnd) reader.int32();
+      else if (field?.enum)
+        for (; reader.pos < fieldEnd; reader.int32())
+          checkFieldCount(tally.request, ++tally.fields);
       if (reader.pos > fieldEnd) throw new Error(`the field ${number} is truncated`);
       reader.pos = fieldEnd;
     } else if (wireType === WireType.Varint) reader.uint32();
+    else if (wireType === WireType.StartGroup) openGroups++;
+    else if (wireType === WireType.EndGroup && openGroups > 0) openGroups--;
     else reader.skip(wireType, number);
   }
-  if (reader.pos > end) throw new Error(`the last field of ${schema.name} is truncated`);
+  if (reader.pos > end || openGroups > 0)
+    throw new Error(`the last field of ${schema.name} is truncated`);
 }
 
 function allowsWireType({ message, scalar, fieldKind }: DescField, wireType: WireType): boolean {

@@ -4,7 +4,13 @@ import type { DescMessage } from "@bufbuild/protobuf";
 import { gunzipSync } from "node:zlib";
 import { MAX_REQUEST_BYTES } from "../../../protocol/kv/limits.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
-import { decodeJson, decodeProtobuf, encodeProtobuf, invalidJson } from "./codecs.ts";
+import {
+  checkFieldCount,
+  decodeJson,
+  decodeProtobuf,
+  encodeProtobuf,
+  invalidJson,
+} from "./codecs.ts";
 import { type DividedMessage, encodeProtobufParts } from "./large-messages.ts";
 
 /** The maximum size of a request in JSON, which leaves space for base64 and field names. */
@@ -129,6 +135,8 @@ function decompress(bytes: Uint8Array): Uint8Array {
 
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
+const OPENING_BRACKET = 0x5b;
+const COMMA = 0x2c;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const WHITESPACE = new Set([0x09, 0x0a, 0x0d, 0x20]);
@@ -139,6 +147,8 @@ export class JsonReader extends MessageReader {
   #position = 0;
   #depth = 0;
   #isInString = false;
+  /** The fields and list items so far. Each follows a comma, or an opening brace or bracket. */
+  #fieldCount = 0;
 
   override read(schema: DescMessage): object | null {
     if (this.#depth === 0) {
@@ -149,7 +159,9 @@ export class JsonReader extends MessageReader {
     }
     const length = this.#findEnd();
     if ((length ?? this.pending.length) > MAX_JSON_BYTES) throw etcdError("requestTooLarge");
+    checkFieldCount(schema, this.#fieldCount);
     if (length === null) return null;
+    this.#fieldCount = 0;
     this.messageBytes = length;
     const message = decodeJson(schema, this.take(length).toString());
     // The limit applies to the size in Protocol Buffers, so that both transports accept the same
@@ -170,8 +182,11 @@ export class JsonReader extends MessageReader {
       const byte = pending[position++];
       if (byte === QUOTE) this.#isInString = !this.#isInString;
       else if (this.#isInString) position += byte === BACKSLASH ? 1 : 0;
-      else if (byte === OPENING_BRACE) this.#depth += 1;
-      else if (byte === CLOSING_BRACE && --this.#depth === 0) {
+      else if (byte === COMMA || byte === OPENING_BRACKET) this.#fieldCount += 1;
+      else if (byte === OPENING_BRACE) {
+        this.#fieldCount += 1;
+        this.#depth += 1;
+      } else if (byte === CLOSING_BRACE && --this.#depth === 0) {
         this.#position = 0;
         return position;
       }

@@ -12,6 +12,8 @@ import {
   encodeJson,
   encodeProtobuf,
 } from "../../../../../src/kv/etcd/transport/codecs.ts";
+import { JsonReader } from "../../../../../src/kv/etcd/transport/framing.ts";
+import { EMPTY_RANGE } from "../../../../../src/protocol/kv/commands.ts";
 import * as schemas from "../../../../../src/protocol/kv/proto/etcd_pb.ts";
 import { definitionOf, type MethodName } from "../../../../support/etcd/grpc-client.ts";
 import { fromHex } from "../../../../support/etcd/transport-fixture.ts";
@@ -107,6 +109,22 @@ describe("both codecs", () => {
     expect(() => decodeJson(schema, `{"compare":[${"{},".repeat(10_000)}{}]}`)).toThrow(error);
   });
 
+  it("accept the widest transaction with all of its fields set", () => {
+    const schema = schemas.TxnRequestSchema;
+    const keys = { key: Uint8Array.of(1), rangeEnd: Uint8Array.of(2) };
+    const range = Object.entries(EMPTY_RANGE).map(([name, zero]) => [
+      name,
+      typeof zero === "boolean" || 1,
+    ]);
+    const operations = Array(128).fill({ requestRange: { ...Object.fromEntries(range), ...keys } });
+    const compare = Array(128).fill({ ...keys, result: 1, target: 1, createRevision: 1 });
+    const widest = { compare, success: operations, failure: operations };
+    const reader = new JsonReader();
+    reader.push(Buffer.from(JSON.stringify(encodeJson(schema, widest))));
+    expect(reader.read(schema)).toMatchObject(widest);
+    expect(decodeProtobuf(schema, encodeProtobuf(schema, widest))).toMatchObject(widest);
+  });
+
   it("accept 128 nested transactions, and reject many more", () => {
     const schema = schemas.TxnRequestSchema;
     const decoders = [
@@ -129,6 +147,20 @@ describe("the Protocol Buffers codec", () => {
     expect(createRequest!.filters).toEqual([1, 0, 1]);
   });
 
+  it.each([
+    ["items of a packed list", `2a904e ${"00".repeat(10_000)}`],
+    ["items of an unpacked list", "2800".repeat(10_000)],
+    ["empty packed lists", "2a00".repeat(10_000)],
+    ["repetitions of one field", "0a00".repeat(10_000)],
+    ["unknown fields", "7800".repeat(10_000)],
+    ["fields in a group", `7b ${"0800".repeat(10_000)} 7c`],
+    ["nested groups", "7b".repeat(10_000)],
+  ])("does not decode 10,000 %s", (_, hex) => {
+    expect(() => decodeProtobuf(schemas.WatchCreateRequestSchema, fromHex(hex))).toThrow(
+      etcdError("requestTooLarge"),
+    );
+  });
+
   it("keeps the last alternative of a oneof, even if it is empty or zero", () => {
     expect(decodeProtobuf(schemas.WatchRequestSchema, fromHex("0a00 1a00"))).toEqual({
       progressRequest: {},
@@ -146,7 +178,8 @@ describe("the Protocol Buffers codec", () => {
     ["a wrong wire type", "0801"],
     ["the field number 0", "0000"],
     ["a field that extends beyond its message", "0a02 1a03 616263"],
-    ["a million nested groups", "7b".repeat(1e6)],
+    ["thousands of nested groups", "7b".repeat(4_000) + "7c".repeat(4_000)],
+    ["a group that extends beyond its message", "0a01 7b 7c"],
   ])("rejects %s", (_, hex) => {
     expect(() => decodeProtobuf(schemas.TxnRequestSchema, fromHex(hex))).toThrow(
       "error unmarshalling",
@@ -189,6 +222,27 @@ describe("the JSON codec", () => {
     '{"success":[{"request_put":{"prev_kv":1}}]}',
   ])("rejects %s", (text) => {
     expect(() => decodeJson(schemas.TxnRequestSchema, text)).toThrow("invalid JSON");
+  });
+
+  it.each([
+    ["list items", `{"filters":[${"0,".repeat(10_000)}0]}`],
+    ["unknown fields", `{${'"a":0,'.repeat(10_000)}"a":0}`],
+    ["nested lists", `{"a":${"[".repeat(10_000)}`],
+    ["nested objects", '{"a":'.repeat(10_000)],
+  ])("does not parse 10,000 %s", (_, text) => {
+    const reader = new JsonReader();
+    reader.push(Buffer.from(text));
+    expect(() => reader.read(schemas.WatchCreateRequestSchema)).toThrow(
+      etcdError("requestTooLarge"),
+    );
+  });
+
+  it("counts the fields of each request separately, and none within a string", () => {
+    const reader = new JsonReader();
+    reader.push(Buffer.from(`{"a":"${",[{".repeat(10_000)}"}${"{}".repeat(10_000)}`));
+    let count = 0;
+    while (reader.read(schemas.WatchRequestSchema) !== null) count++;
+    expect(count).toBe(10_001);
   });
 
   it("omits zero values, but not empty messages", () => {
