@@ -30,6 +30,7 @@ import { type Method, METHODS, type UnaryMethod } from "./methods.ts";
 import type { ReportOverload } from "./overload.ts";
 import { AdmissionQueue, StepScheduler } from "./pacing.ts";
 import { PinnedBuffers } from "./pinned-buffers.ts";
+import { RequestTurns } from "./request-turns.ts";
 import { CANCELED, type ResponseChannel, ResponseWriter } from "./response-writer.ts";
 
 /** The limits that all clients of a listener share. */
@@ -113,6 +114,7 @@ export class CallRegistry {
   readonly calls = new Set<Call>();
   readonly admission: AdmissionQueue;
   readonly scheduler: StepScheduler;
+  readonly turns: RequestTurns;
   readonly reportOverload: ReportOverload;
   /** The client on each `Channel.connection`. A call on any other connection is denied. */
   readonly clients = new WeakMap<object, PortClient>();
@@ -146,6 +148,7 @@ export class CallRegistry {
     this.waitingResponses = new PinnedBuffers(this.bufferedBytes);
     this.admission = new AdmissionQueue(limits.maxAdmittedBytes);
     this.scheduler = new StepScheduler(clock);
+    this.turns = new RequestTurns(clock);
     this.#onInternalError = onInternalError;
   }
 
@@ -241,6 +244,7 @@ class Call implements ResponseStream<object> {
   /** "ended" means that the body is complete, and "done" that all of it has been handled. */
   #inputState: "open" | "ended" | "done" = "open";
   #isPaused = false;
+  /** True while the call handles its requests, or waits for its turn to do so. */
   #isReading = false;
   #hasEnded = false;
   #requestBytes = 0;
@@ -332,14 +336,11 @@ class Call implements ResponseStream<object> {
   }
 
   setPaused(isPaused: boolean): void {
-    if (this.#hasEnded || isPaused === this.#isPaused) return;
+    if (this.#inputState === "done" || isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
     if (isPaused) this.#channel.input.pause();
-    else {
-      this.#channel.input.resume();
-      // The handler does not expect to be called from within this method.
-      queueMicrotask(() => this.#readRequests());
-    }
+    // The handler does not expect to be called from within this method.
+    else queueMicrotask(() => this.#readRequests());
   }
 
   /** Returns the size of a large response whose client has stopped reading, in bytes, or 0. */
@@ -376,15 +377,25 @@ class Call implements ResponseStream<object> {
       return this.#fail(etcdError("tooManyRequests"));
     this.#setRequestBytes(this.#requestBytes + chunk.length);
     this.#channel.reader.push(chunk);
-    this.#readRequests();
+    // Flow control holds back the client until the call has had its turn.
+    if (this.#isReading) this.#channel.input.pause();
+    else this.#readRequests();
   }
 
   #readRequests(): void {
     if (this.#isReading || this.#inputState === "done") return;
     this.#isReading = true;
+    this.#registry.turns.run(this.user.label, this.#channel.connection, () =>
+      this.#readNextRequest(),
+    );
+  }
+
+  /** Handles at most one request. Returns true if another one may have arrived. */
+  #readNextRequest(): boolean {
+    if (this.#inputState === "done") return false;
     try {
       if (this.#method.kind === "unary") this.#readUnaryRequest(this.#method);
-      else this.#readStreamRequests();
+      else if (!this.#isPaused && this.#readStreamRequest()) return true;
     } catch (error) {
       if (error instanceof EtcdError && this.#channel.isLenient && this.#hasReadRequest) {
         this.#stopReading();
@@ -392,6 +403,12 @@ class Call implements ResponseStream<object> {
       } else this.#fail(error);
     }
     this.#isReading = false;
+    if (!this.#isPaused) this.#resumeInput();
+    return false;
+  }
+
+  #resumeInput(): void {
+    if (this.#channel.input.isPaused()) this.#channel.input.resume();
   }
 
   #readUnaryRequest(method: UnaryMethod): void {
@@ -431,23 +448,24 @@ class Call implements ResponseStream<object> {
     );
   }
 
-  #readStreamRequests(): void {
+  /** Handles the next request of a stream. Returns false if none is complete. */
+  #readStreamRequest(): boolean {
     const { reader } = this.#channel;
-    while (!this.#isPaused && !this.#hasEnded) {
-      const request = reader.read(this.#method.request);
-      this.#setRequestBytes(reader.pendingBytes);
-      if (request === null) {
-        if (this.#inputState === "open") return;
-        if (reader.pendingBytes > 0) throw this.#channel.truncationError();
-        this.#stopReading();
-        if (this.#channel.isLenient && !this.#hasReadRequest && this.#method.hasOneRequest)
-          this.#handleStreamRequest(decodeJson(this.#method.request, "{}"));
-        return this.#handler?.handleRequestsEnd();
-      }
-      this.#hasReadRequest = true;
-      this.#requestSinceMs = null;
-      this.#handleStreamRequest(request);
+    const request = reader.read(this.#method.request);
+    this.#setRequestBytes(reader.pendingBytes);
+    if (request === null) {
+      if (this.#inputState === "open") return false;
+      if (reader.pendingBytes > 0) throw this.#channel.truncationError();
+      this.#stopReading();
+      if (this.#channel.isLenient && !this.#hasReadRequest && this.#method.hasOneRequest)
+        this.#handleStreamRequest(decodeJson(this.#method.request, "{}"));
+      this.#handler?.handleRequestsEnd();
+      return false;
     }
+    this.#hasReadRequest = true;
+    this.#requestSinceMs = null;
+    this.#handleStreamRequest(request);
+    return true;
   }
 
   #handleStreamRequest(request: object): void {
@@ -508,7 +526,7 @@ class Call implements ResponseStream<object> {
     this.#request = null;
     this.#channel.reader.clear();
     this.#setRequestBytes(0);
-    if (this.#isPaused) this.#channel.input.resume();
+    this.#resumeInput();
   }
 
   #setRequestBytes(bytes: number): void {

@@ -50,6 +50,7 @@ interface Connection {
 export class Connections {
   readonly #clock: Clock;
   readonly #clients: CallRegistry["clients"];
+  readonly #turns: CallRegistry["turns"];
   readonly #maxConnections: number;
   readonly #resets: ResetGuard;
   readonly #report: ReportOverload;
@@ -69,6 +70,7 @@ export class Connections {
   ) {
     this.#clock = registry.clock;
     this.#clients = registry.clients;
+    this.#turns = registry.turns;
     this.#maxConnections = maxConnections;
     this.#places = new Pool(maxConnections, "connections");
     this.#resets = resets;
@@ -205,7 +207,10 @@ export class Connections {
       });
     };
     const handleSession = (session: ServerHttp2Session): void => {
-      this.#clients.set(session, this.#clients.get(connection.socket)!);
+      const { socket, user } = connection;
+      this.#clients.set(session, this.#clients.get(socket)!);
+      // Opening a call takes time too, so the frames also wait for their turn.
+      if (!isReadNatively(socket)) this.#turns.pace(user.label, session, socket);
       connection.session = session.on("stream", handleStream);
     };
     // The server creates the session within `emit`, and offers no other way to find its socket.
@@ -225,6 +230,14 @@ export class Connections {
     cancelTimer();
     socket.destroy();
   }
+}
+
+/**
+ * Reports whether Bun's HTTP/2 reads a socket without its stream, as it does for plain TCP. New
+ * bytes would then overtake those that wait in the stream.
+ */
+function isReadNatively(socket: Socket): boolean {
+  return Boolean(Reflect.get(socket, "_handle"));
 }
 
 /** Returns connections without open calls, in the order in which they should be closed. */

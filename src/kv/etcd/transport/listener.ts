@@ -117,6 +117,7 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
       : [await listen(host, port, accept)];
   const expire = (): void => {
     registry.expireCalls();
+    registry.turns.expire();
     resets.expire();
     limiter.flush();
     cancelExpiry = clock.after(EXPIRY_INTERVAL_MS, expire);

@@ -45,7 +45,8 @@ describe("NativeQueries", () => {
         onProgress: undefined,
       }),
     );
-    const body = encodeQueries(Array(200).fill({ type: "txn", command: new Uint8Array(8_192) }));
+    const query = { type: "txn", command: new Uint8Array(8_192) } as const;
+    const body = encodeQueries(Array.from({ length: 200 }, () => query));
     const batch = { body, isCurrent: true, leaderTerm: null };
     const replies = await Promise.all([1, 2, 3].map(() => queries.handleBatch(batch)));
     expect(replies.map((each) => decodeReplies(each!).length)).toEqual([32, 32, 32]);

@@ -116,8 +116,9 @@ describe("both codecs", () => {
       name,
       typeof zero === "boolean" || 1,
     ]);
-    const operations = Array(128).fill({ requestRange: { ...Object.fromEntries(range), ...keys } });
-    const compare = Array(128).fill({ ...keys, result: 1, target: 1, createRevision: 1 });
+    const requestRange = { ...Object.fromEntries(range), ...keys };
+    const operations = Array.from({ length: 128 }, () => ({ requestRange }));
+    const compare = operations.map(() => ({ ...keys, result: 1, target: 1, createRevision: 1 }));
     const widest = { compare, success: operations, failure: operations };
     const reader = new JsonReader();
     reader.push(Buffer.from(JSON.stringify(encodeJson(schema, widest))));
