@@ -116,9 +116,9 @@ export const BUGS: readonly Bug[] = [
     name: "ack-before-commit",
     description: "A leader acknowledges an entry as soon as the entry is in its memory.",
     file: "src/node/replica/append-queue.ts",
-    find: "    this.#pending.push({\n      firstIndex,\n      lastIndex: firstIndex + request.count - 1,\n      term,\n      timeMs,\n      attempts,\n      appendedMs: nowMs,\n    });\n    return true;",
+    find: "    this.#pending.push({ firstIndex, lastIndex, term, timeMs, attempts, appendedMs: nowMs });\n    return true;",
     replace:
-      "    this.#acknowledge({ firstIndex, lastIndex: firstIndex + request.count - 1, term, timeMs, attempts, appendedMs: nowMs });\n" +
+      "    this.#acknowledge({ firstIndex, lastIndex, term, timeMs, attempts, appendedMs: nowMs });\n" +
       "    return true;",
     extraEdits: [withoutAssertion("src/node/replica/append-queue.ts", "lastIndex <= commitIndex")],
     detectedBy: [SIMULATOR, "kill", "pause"],

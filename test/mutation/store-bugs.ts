@@ -5,6 +5,7 @@ import { type Bug, withoutAssertion } from "./bug.ts";
 /** The simulator with the key-value store in every run. */
 const SIMULATOR_WITH_STORE = "simulator with the store";
 const FEED_TEST = "test/simulation/scenarios-kv-feed.test.ts";
+const BACKLOG_TEST = "test/simulation/scenarios-kv-backlog.test.ts";
 
 /** The part of `BUGS` that concerns the store. */
 export const STORE_BUGS: readonly Bug[] = [
@@ -23,6 +24,22 @@ export const STORE_BUGS: readonly Bug[] = [
     find: '"unknown outcome": "timeout"',
     replace: '"unknown outcome": "noLeader"',
     detectedBy: [SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "native-backlog-unbounded",
+    description: "The leader appends commands however many its service has not applied.",
+    file: "src/node/replica/store-backlog.ts",
+    find: "work < MAX_UNAPPLIED_WORK && lagMs < MAX_UNAPPLIED_MS && ",
+    replace: "",
+    detectedBy: [BACKLOG_TEST],
+  },
+  {
+    name: "costly-commands-not-queued",
+    description: "A service proposes costly commands as fast as ordinary ones.",
+    file: "src/kv/replica/proposals.ts",
+    find: "workOf(command) > MAX_ORDINARY_WORK ? this.#costlyQueue : this.#queue",
+    replace: "this.#queue",
+    detectedBy: [BACKLOG_TEST],
   },
   {
     name: "native-read-is-stale",
