@@ -84,6 +84,11 @@ export class Pool {
     return user.isLimited ? Math.ceil(this.capacity * LIMITED_SHARE) : this.capacity;
   }
 
+  /** Returns the amount for which a user still has room. It is 0 or less if there is none. */
+  roomOf(user: PoolUser = SERVER): number {
+    return Math.min(this.limitOf(user) - this.#heldBy(user), this.capacity - this.#used);
+  }
+
   /** Returns the limit that a further `amount` would exceed, or null if there is room for it. */
   findExceeded(user: PoolUser | undefined, amount: number): Shortage["scope"] | null {
     if (user?.isLimited && this.#heldBy(user) + amount > this.limitOf(user)) return "share";
@@ -112,6 +117,12 @@ export class Pool {
   /** Reverses {@link add}. */
   remove(user: PoolUser | undefined, amount: number): void {
     this.add(user, -amount);
+  }
+
+  /** Removes what all users hold. */
+  clear(): void {
+    this.#held.clear();
+    this.#used = 0;
   }
 
   #heldBy({ label }: PoolUser): number {

@@ -3,7 +3,10 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { MAX_UNREAD_CHANGES } from "../../src/kv/etcd/server/concurrency.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
+import { EMPTY_RANGE } from "../../src/protocol/kv/commands.ts";
 import { deadlineError } from "../../src/protocol/kv/errors.ts";
+import { poolUserOf } from "../../src/service/pool.ts";
+import { MAX_PENDING_CALLS } from "../../src/kv/etcd/server/server.ts";
 import {
   LEADER_CALL,
   outcomeOf,
@@ -86,6 +89,25 @@ describe("a waiting Lock call", () => {
 
   it("does not release the lock if the holder repeats its call and cancels that", async () => {
     await lock(other, 1n, { ...DEFAULT_CALL, signal: AbortSignal.abort(deadlineError()) });
+    expect(await etcd.list(server)).toEqual(["m/1="]);
+  });
+
+  it("deletes its key if it is canceled while its limited client has no room to write", async () => {
+    const user = poolUserOf(
+      { name: "shop", limits: { prefixes: [""], isReadOnly: false } },
+      "",
+      () => {},
+    );
+    const abort = new AbortController();
+    await lock(other, 2n, { ...DEFAULT_CALL, user, signal: abort.signal });
+    const read = (call: typeof DEFAULT_CALL) =>
+      outcomeOf(other.api.range({ ...EMPTY_RANGE, key: name }, call));
+    for (let count = 0; count < MAX_PENDING_CALLS / 4; count++)
+      void read({ ...DEFAULT_CALL, user });
+    const reads = Promise.all([read({ ...DEFAULT_CALL, user }), read(DEFAULT_CALL)]);
+    abort.abort(deadlineError());
+    expect(await wait(reads)).toEqual([expect.stringContaining("too many requests"), "ok"]);
+    await etcd.sim.runFor(1_000);
     expect(await etcd.list(server)).toEqual(["m/1="]);
   });
 

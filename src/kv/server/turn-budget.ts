@@ -2,6 +2,7 @@
 
 import type { Clock } from "../../os/clock.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
+import { Pool, type PoolUser } from "../../service/pool.ts";
 
 /**
  * The size of the replies at which a turn ends. An examined key counts as `OVERHEAD_BYTES`. The
@@ -15,7 +16,7 @@ export const TURN_BYTES = 16_000_000;
  */
 export class TurnBudget {
   readonly #clock: Pick<Clock, "defer">;
-  #spentBytes = 0;
+  readonly #spentBytes = new Pool(TURN_BYTES, "bytes in a turn");
   #nextTurn: Promise<void> | null = null;
 
   constructor(clock: Pick<Clock, "defer">) {
@@ -24,16 +25,21 @@ export class TurnBudget {
 
   /** Null while queries may run. Otherwise a promise after which the caller must check again. */
   get nextTurn(): Promise<void> | null {
-    return this.#nextTurn;
+    return this.nextTurnOf(undefined);
+  }
+
+  /** Returns {@link nextTurn} for one user. A limited one gets only its share of each turn. */
+  nextTurnOf(user: PoolUser | undefined): Promise<void> | null {
+    return this.#nextTurn === null || this.#spentBytes.roomOf(user) > 0 ? null : this.#nextTurn;
   }
 
   /** Records that a query has examined `keys` keys, and has produced `bytes` bytes. */
-  spend(keys: number, bytes = 0): void {
-    this.#spentBytes += keys * OVERHEAD_BYTES + bytes;
-    if (this.#spentBytes < TURN_BYTES) return;
+  spend(keys: number, bytes = 0, user?: PoolUser): void {
+    this.#spentBytes.add(user, keys * OVERHEAD_BYTES + bytes);
+    if (this.#spentBytes.roomOf(user) > 0) return;
     this.#nextTurn ??= new Promise((resolve) =>
       this.#clock.defer(() => {
-        this.#spentBytes = 0;
+        this.#spentBytes.clear();
         this.#nextTurn = null;
         resolve();
       }),

@@ -14,7 +14,7 @@
  */
 
 import { type Clock, sleep } from "../../../os/clock.ts";
-import { Pool } from "../../../service/pool.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../protocol/kv/commands.ts";
 import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
 import {
@@ -189,11 +189,11 @@ export class ConcurrencyServices implements ConcurrencyApi {
       const { header } = await this.#api.range(oneKey(first.key), call);
       const onChange = (): void => {
         // The oldest key stays the oldest until it is deleted, so only then search all keys.
-        const current = latest && this.#find(oneKey(latest.key));
+        const current = latest && this.#find(oneKey(latest.key), call.user);
         const isSameLeader = current && current.createRevision === latest!.createRevision;
-        isSearchDue = !isSameLeader && this.#budget.nextTurn !== null;
+        isSearchDue = !isSameLeader && this.#budget.nextTurnOf(call.user) !== null;
         if (isSearchDue) return waiter.wake();
-        const kv = isSameLeader ? current : this.#find(first);
+        const kv = isSameLeader ? current : this.#find(first, call.user);
         if (kv === undefined || (latest !== undefined && isSameVersion(kv, latest))) return;
         latest = kv;
         while (unread.length > 0 && !this.#unreadBytes.hasRoom(call.user, bytesOf(kv)))
@@ -208,7 +208,7 @@ export class ConcurrencyServices implements ConcurrencyApi {
       while (waiter.failure === null) {
         if (unread.length > 0) yield takeOldest();
         else if (!isSearchDue) await untilWoken(waiter);
-        else await Promise.resolve(this.#budget.nextTurn).then(onChange);
+        else await Promise.resolve(this.#budget.nextTurnOf(call.user)).then(onChange);
       }
       throw waiter.failure;
     } finally {
@@ -335,9 +335,10 @@ export class ConcurrencyServices implements ConcurrencyApi {
   async #waitForTurn(own: LeaderKey, waiter: Waiter): Promise<boolean> {
     const order = { sortOrder: SORT_ORDER.descend, maxCreateRevision: own.rev - 1 };
     const lastEarlier = { ...firstContender(own.name), ...order };
+    const { user } = waiter.call;
     for (let hasWaited = false; ; hasWaited = true) {
-      while (this.#budget.nextTurn !== null) await this.#budget.nextTurn;
-      const predecessor = this.#find(lastEarlier);
+      while (this.#budget.nextTurnOf(user) !== null) await this.#budget.nextTurnOf(user);
+      const predecessor = this.#find(lastEarlier, user);
       if (predecessor === undefined) return hasWaited;
       if (waiter.failure !== null || !this.#exists(own)) return true;
       const keys = [oneKey(predecessor.key), oneKey(own.key)];
@@ -381,8 +382,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
   }
 
   /** Returns the first result of a range in this server's store, without asking the leader. */
-  #find(request: RangeRequest): KeyValue | undefined {
-    this.#budget.spend(this.#store.estimateKeys(request));
+  #find(request: RangeRequest, user?: PoolUser): KeyValue | undefined {
+    this.#budget.spend(this.#store.estimateKeys(request), 0, user);
     // A range at the current revision cannot fail.
     return (this.#store.range(request) as RangeResponse).kvs[0];
   }

@@ -156,11 +156,13 @@ export class WatchHub {
     if (this.#isStepScheduled) return;
     this.#isStepScheduled = true;
     this.#clock.defer(() => {
-      let budget = CATCH_UP_STEP_EVENTS;
+      const step = new Pool(CATCH_UP_STEP_EVENTS, "events in a step");
       for (const owner of this.#waiting) {
-        if (budget <= 0) break;
+        if (step.roomOf() <= 0) break;
+        const budget = step.roomOf(owner.user);
+        if (budget <= 0) continue;
         this.#waiting.delete(owner);
-        budget -= owner.catchUp(budget);
+        step.add(owner.user, owner.catchUp(budget));
       }
       this.#isStepScheduled = false;
       if (this.#waiting.size > 0) this.#scheduleStep();

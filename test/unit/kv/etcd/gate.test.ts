@@ -4,6 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { EtcdApi, StreamHandler } from "../../../../src/kv/etcd/api.ts";
 import { EtcdError, GRPC_STATUS } from "../../../../src/protocol/kv/errors.ts";
 import { ApiGate, MAX_GATE_WAIT_MS } from "../../../../src/kv/etcd/gate.ts";
+import { poolUserOf } from "../../../../src/service/pool.ts";
 import type { WatchRequest } from "../../../../src/protocol/kv/messages.ts";
 import { FakeTime } from "../../../support/client/fake-time.ts";
 import { stub } from "../../../support/stub.ts";
@@ -35,6 +36,19 @@ describe("ApiGate", () => {
     await expect(time.settled(response, 999)).rejects.toThrow(NO_LEADER);
     gate.open(server);
     expect(status).not.toHaveBeenCalled();
+  });
+
+  it("keeps room for other calls while a limited name has thousands that wait", async () => {
+    const { gate, server, stream } = setUp();
+    const user = poolUserOf(
+      { name: "shop", limits: { prefixes: [""], isReadOnly: false } },
+      "",
+      () => {},
+    );
+    for (let count = 0; count < 2_000; count++) gate.api.watch(stream, { ...CALL, user });
+    const response = gate.api.status({}, CALL);
+    gate.open(server);
+    expect(await response).toEqual({ version: "v" });
   });
 
   it("holds a stream and its requests until a server starts", async () => {

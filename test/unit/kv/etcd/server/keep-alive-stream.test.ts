@@ -61,6 +61,14 @@ describe("KeepAliveStream", () => {
     expect(client.isPaused).toBe(false);
   });
 
+  it("renews one lease at a time while the server has no room", async () => {
+    hasRoom = false;
+    stream.handleRequest({ id: 1n });
+    expect(client.isPaused).toBe(true);
+    expect(await finish(0)).toEqual([1n]);
+    expect(client.isPaused).toBe(false);
+  });
+
   it("pauses the requests while the client does not read", async () => {
     client.room = 0;
     stream.handleRequest({ id: 1n });

@@ -18,6 +18,7 @@ import {
 } from "../../../../../src/kv/etcd/server/watch-stream.ts";
 import { RESPONSE_BYTES } from "../../../../../src/kv/etcd/server/watch-events.ts";
 import { CATCH_UP_STEP_EVENTS } from "../../../../../src/kv/server/watch-history.ts";
+import { poolUserOf } from "../../../../../src/service/pool.ts";
 import { FakeTime } from "../../../../support/client/fake-time.ts";
 import {
   createWatch,
@@ -145,6 +146,27 @@ describe("creating and canceling a watch", () => {
       "#-1 @1: created, canceled, etcdserver: too many requests",
       "#0 @1: created",
     ]);
+  });
+
+  it("gives a limited name a quarter of the watches, and of each step of past events", () => {
+    const limits = { prefixes: [""], isReadOnly: true };
+    const monitor = poolUserOf({ name: "monitor", limits }, "", () => {});
+    for (let count = 0; count < 100; count++) put("a");
+    const steps: (() => void)[] = [];
+    hub = new WatchHub(
+      fixture.store,
+      { ...time.clock, defer: (run) => void steps.push(run) },
+      hub.headerAt,
+    );
+    const request = createWatch("b", "", { startRevision: 1 });
+    for (let streams = 0; streams < 100; streams++) {
+      const greedy = new WatchStream(hub, new FakeResponseStream(), monitor);
+      for (let count = 0; count < 300; count++) greedy.handleRequest(request);
+    }
+    expect(hub.size).toBe(MAX_WATCHES / 4);
+    new WatchStream(hub, client).handleRequest(createWatch("a", "", { startRevision: 101 }));
+    steps[0]!();
+    expect(client.take().map(formatWatchResponse)).toEqual(["#0 @101: created", "#0 @101: put a="]);
   });
 
   it("rejects a watch while the keys of all watches are too large", () => {

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { AdmissionQueue, StepScheduler } from "../../../../../src/kv/etcd/transport/pacing.ts";
 import { ServerStream } from "../../../../../src/kv/etcd/transport/server-stream.ts";
 import { systemClock } from "../../../../../src/os/clock.ts";
+import { poolUserOf } from "../../../../../src/service/pool.ts";
 
 const settle = () => new Promise(setImmediate);
 
@@ -21,6 +22,21 @@ describe("AdmissionQueue", () => {
     for (const call of calls.slice(0, 3)) call.release();
     await settle();
     expect(admitted).toEqual([0, 1, 2, 3, 5, 9, 6]);
+  });
+
+  it("lets a limited name wait for its own share, on however many connections", () => {
+    const queue = new AdmissionQueue(100);
+    const shop = poolUserOf(
+      { name: "shop", limits: { prefixes: [""], isReadOnly: false } },
+      "",
+      () => {},
+    );
+    const other = poolUserOf(null, "10.0.0.1", () => {});
+    const calls = [shop, shop, shop, other].map((user) => queue.reserve({}, 1e9, user));
+    expect(calls.map((call) => call.isWaiting())).toEqual([false, true, true, false]);
+    expect([queue.isFullFor(shop), queue.isFullFor(other)]).toEqual([true, false]);
+    calls[0]!.release();
+    expect(calls.map((call) => call.isWaiting())).toEqual([false, false, true, false]);
   });
 
   it("admits two calls of any size, but only one of them on each connection", () => {
