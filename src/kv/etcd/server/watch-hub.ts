@@ -23,12 +23,14 @@ export const MAX_WATCHES = 100_000;
 /** The total size of the keys and range ends of a server's watches, in bytes. */
 export const MAX_WATCH_KEY_BYTES = 32_000_000;
 /**
- * The number of events that all watches together may receive while one command is applied. The
- * remaining watches catch up in steps.
+ * The number of events that the watches of clients without limits may receive while one command is
+ * applied. The remaining watches catch up in steps.
  */
 export const MAX_PUBLISHED_EVENTS = 200_000;
 /** The number of a watch's events in one revision above which they are created in steps. */
 export const MAX_IMMEDIATE_EVENTS = 1_000;
+/** The cost of finding a position in the history and responding, as a number of examined events. */
+export const BATCH_COST_EVENTS = 20;
 
 /** One watch. It holds no events. */
 export interface Watch extends KeyInterval {
@@ -72,6 +74,11 @@ export class WatchHub {
   #shared: { readonly revision: Revision; readonly events: RevisionEvents } | null = null;
   readonly #watches = new Pool(MAX_WATCHES, "watches");
   readonly #keyBytes = new Pool(MAX_WATCH_KEY_BYTES, "bytes in the keys of watches");
+  /**
+   * The cost of the events that limited clients have been sent in this pass of the event loop. With
+   * a budget for each command, their watches could slow every write of the other clients.
+   */
+  readonly #limitedEvents = new Pool(MAX_PUBLISHED_EVENTS, "published events");
   #isStepScheduled = false;
   #cancelProgressTimer: (() => void) | null = null;
 
@@ -120,8 +127,12 @@ export class WatchHub {
     if (events.length > MAX_IMMEDIATE_EVENTS) this.#share(revision, events);
     let budget = MAX_PUBLISHED_EVENTS;
     for (const watch of this.#index.concernedBy(events)) {
-      if (budget > 0) budget -= watch.owner.handleEvents(watch, events);
-      else watch.owner.handleUnpublished(watch, revision - 1);
+      const { owner } = watch;
+      const isLimited = owner.user?.isLimited === true;
+      if ((isLimited ? this.#limitedEvents.roomOf(owner.user) : budget) <= 0)
+        owner.handleUnpublished(watch, revision - 1);
+      else if (isLimited) this.#countLimited(owner, owner.handleEvents(watch, events));
+      else budget -= owner.handleEvents(watch, events);
     }
   }
 
@@ -145,6 +156,12 @@ export class WatchHub {
   /** Stops the timer. The caller must first close all streams. */
   close(): void {
     this.#cancelProgressTimer?.();
+  }
+
+  #countLimited({ user }: WatchOwner, events: number): void {
+    if (events === 0) return;
+    if (this.#limitedEvents.used === 0) this.#clock.defer(() => this.#limitedEvents.clear());
+    this.#limitedEvents.add(user, BATCH_COST_EVENTS + events);
   }
 
   #share(revision: Revision, events: RevisionEvents): void {

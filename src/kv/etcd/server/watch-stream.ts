@@ -32,12 +32,16 @@ import {
   toFragments,
   toFragmentsInSteps,
 } from "./watch-events.ts";
-import { MAX_IMMEDIATE_EVENTS, type Watch, type WatchHub, type WatchOwner } from "./watch-hub.ts";
+import {
+  BATCH_COST_EVENTS,
+  MAX_IMMEDIATE_EVENTS,
+  type Watch,
+  type WatchHub,
+  type WatchOwner,
+} from "./watch-hub.ts";
 
 /** The number of responses that a client may leave unread before its requests are paused. */
 export const MAX_UNREAD_RESPONSES = 1_000;
-/** The cost of finding a position in the history and responding, as a number of examined events. */
-const BATCH_COST_EVENTS = 20;
 /**
  * The size at which a batch of past events ends with its current revision. It is small, because
  * each of thousands of streams can hold a batch that its client does not read.

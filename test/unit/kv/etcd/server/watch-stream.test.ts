@@ -169,6 +169,26 @@ describe("creating and canceling a watch", () => {
     expect(client.take().map(formatWatchResponse)).toEqual(["#0 @101: created", "#0 @101: put a="]);
   });
 
+  it("lets most watches of a limited name lag if a write concerns thousands of them", async () => {
+    const limits = { prefixes: [""], isReadOnly: true };
+    const reader = new FakeResponseStream<WatchResponse>();
+    const greedy = new WatchStream(
+      hub,
+      reader,
+      poolUserOf({ name: "m", limits }, "", () => {}),
+    );
+    for (let count = 0; count < 10_000; count++) greedy.handleRequest(createWatch("a"));
+    watch("a");
+    reader.take();
+    put("a");
+    put("a");
+    const early = reader.take();
+    expect(early.length).toBeLessThan(2_500);
+    expect(client.take()).toHaveLength(3);
+    await time.run(1_000);
+    expect([...early, ...reader.take()].flatMap(({ events }) => events)).toHaveLength(20_000);
+  });
+
   it("rejects a watch while the keys of all watches are too large", () => {
     const other = new WatchStream(hub, new FakeResponseStream());
     const request = createWatch("a".repeat(500_000), "b".repeat(500_000));
