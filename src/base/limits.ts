@@ -59,3 +59,10 @@ export const CLOCK_WARNING_MS = 300_000;
 
 /** The maximum number of IP addresses that the file `lock.holder` lists besides a node's first. */
 export const MAX_OTHER_HOSTS = 16;
+
+/**
+ * The maximum number of bytes that a client may send in a TLS handshake. The time to check a chain
+ * of certificates can grow with the square of its size. Four certificates with RSA keys of 8,192
+ * bits need about 11 KiB.
+ */
+export const MAX_HANDSHAKE_BYTES = 16 * 1_024;

@@ -1,26 +1,27 @@
 /**
  * Takes a new connection through the TLS handshake. Anyone on the network can reach this code, so
- * it limits the number of handshakes, their duration and their share of the event loop.
+ * it limits the number, the size and the duration of handshakes, and their share of the event loop.
  */
 
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
+import { MAX_HANDSHAKE_BYTES } from "../../base/limits.ts";
 import type { Clock } from "../../os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
 import { connectionBudget } from "../descriptors.ts";
 import type { Credentials } from "./credentials.ts";
 import { diagnoseHandshake, quoteName, readTrustedChain } from "./diagnosis.ts";
 import { parseCertificates } from "./files.ts";
+import type { Attempt, HandshakeBudget } from "./handshake-budget.ts";
 import { parseLimits } from "./limits.ts";
 import type { RejectionLog, RejectionReason } from "./rejections.ts";
+import { DecryptedStream, EncryptedStream } from "./streams.ts";
 
 /** The maximum number of connections that have not completed their handshake. */
 const MAX_HANDSHAKES = 1_024;
 /** The time from the start of a connection within which its handshake must be complete. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** The number of handshakes that start in one iteration of the event loop. */
-const HANDSHAKES_PER_ITERATION = 8;
 /** The first byte of every TLS connection (RFC 8446 §5.1). */
 const HANDSHAKE_RECORD = 22;
 
@@ -32,14 +33,24 @@ export function maxHandshakes(): number {
   return Math.min(MAX_HANDSHAKES, Math.floor(connectionBudget() / 4));
 }
 
-/** Receives a connection and the certificates of its client, from its own up to a trusted CA. */
-type OnAuthenticated = (socket: TLSSocket, chain: readonly X509Certificate[]) => void;
+/**
+ * Receives a decrypted connection and the certificates of its client, from its own up to a trusted
+ * CA. The handshake counts as failed unless the receiver calls `onAdmitted`.
+ */
+type OnAuthenticated = (
+  socket: Socket,
+  chain: readonly X509Certificate[],
+  onAdmitted: () => void,
+) => void;
 
 interface Handshake {
   readonly socket: Socket;
-  readonly host: string;
+  readonly stream: EncryptedStream;
+  readonly attempt: Attempt;
   readonly onAuthenticated: OnAuthenticated;
   readonly cancelTimeout: () => void;
+  /** The number of bytes that were read from the client. */
+  receivedBytes: number;
 }
 
 /** The handshakes of one port that use one set of credentials. */
@@ -48,15 +59,19 @@ export class Handshakes {
   readonly #clock: Clock;
   readonly #rejections: RejectionLog;
   readonly #authorities: readonly X509Certificate[];
-  /** The handshakes in progress by `connectionId`, oldest first. */
-  readonly #pending = new Map<string, Handshake>();
+  readonly #budget: HandshakeBudget;
+  /** The handshakes in progress by their `stream`, oldest first. */
+  readonly #pending = new Map<Socket, Handshake>();
   readonly #counts = new ConnectionCounts();
-  /** The connections whose first message waits to be handled. */
-  readonly #queue = new Set<Socket>();
-  #isScheduled = false;
 
   /** @throws {Error} If the runtime cannot use the credentials. */
-  constructor(credentials: Credentials, clock: Clock, rejections: RejectionLog) {
+  constructor(
+    credentials: Credentials,
+    clock: Clock,
+    rejections: RejectionLog,
+    budget: HandshakeBudget,
+  ) {
+    this.#budget = budget;
     this.#clock = clock;
     this.#rejections = rejections;
     this.#authorities = parseCertificates(credentials.ca);
@@ -80,51 +95,65 @@ export class Handshakes {
 
   /** Starts a handshake. Calls `onAuthenticated` if the client shows a valid certificate. */
   accept(socket: Socket, onAuthenticated: OnAuthenticated): void {
-    const id = connectionId(socket);
     const host = socket.remoteAddress;
-    if (host === undefined || this.#pending.has(id)) return void socket.destroy();
+    if (host === undefined) return void socket.destroy();
     if (this.#pending.size >= maxHandshakes()) this.#evict();
+    const stream = new EncryptedStream(socket);
+    const attempt = this.#budget.open(host);
     // The runtime's own `handshakeTimeout` would leave the socket open.
     const cancelTimeout = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () =>
-      this.#reject(id, "timeout"),
+      this.#reject(stream, this.#budget.cancel(attempt) ? "budget" : "timeout"),
     );
-    this.#pending.set(id, { socket, host, onAuthenticated, cancelTimeout });
+    const handshake = { socket, stream, attempt, onAuthenticated, cancelTimeout, receivedBytes: 0 };
+    this.#pending.set(stream, handshake);
     this.#counts.add(host);
     let hasData = false;
     socket.on("close", () => {
-      if (this.#pending.get(id)?.socket !== socket) return;
       // A load balancer's TCP probe sends nothing, and is not worth a line in the log.
-      if (hasData) this.#reject(id, "aborted");
-      else this.#take(id);
+      if (hasData) this.#reject(stream, "aborted");
+      else this.#take(stream);
     });
     socket.once("data", (chunk: Buffer) => {
       hasData = true;
       if (chunk[0] !== HANDSHAKE_RECORD) {
         socket.write(PLAINTEXT_RESPONSE);
-        return this.#reject(id, "plaintext");
+        return this.#reject(stream, "plaintext");
       }
       socket.pause().unshift(chunk);
-      this.#queue.add(socket);
-      this.#schedule();
+      this.#budget.enqueue(attempt, 0, () => {
+        this.#server.emit("connection", stream);
+        // The runtime starts TLS in a task of its own. It would hold earlier bytes back until then,
+        // and their time would not be charged.
+        this.#clock.defer(() => this.#readNext(handshake));
+      });
     });
   }
 
   /** Closes the connections that have not completed their handshake. */
   close(): void {
-    for (const id of this.#pending.keys()) this.#take(id)?.socket.destroy();
+    for (const stream of this.#pending.keys()) this.#take(stream)?.socket.destroy();
   }
 
-  #schedule(): void {
-    if (this.#isScheduled || this.#queue.size === 0) return;
-    this.#isScheduled = true;
-    this.#clock.defer(() => {
-      this.#isScheduled = false;
-      for (const socket of [...this.#queue].slice(0, HANDSHAKES_PER_ITERATION)) {
-        this.#queue.delete(socket);
-        if (!socket.destroyed) this.#server.emit("connection", socket);
-      }
-      this.#schedule();
+  /** Passes the client's next bytes to TLS when the budget allows it, until the handshake ends. */
+  #readNext(handshake: Handshake): void {
+    const { socket, stream, attempt } = handshake;
+    if (!this.#pending.has(stream)) return;
+    const allowedBytes = MAX_HANDSHAKE_BYTES - handshake.receivedBytes;
+    socket.once("data", (chunk: Buffer) => {
+      if (!this.#pending.has(stream)) return;
+      if (allowedBytes === 0) return this.#reject(stream, "too large");
+      // The bytes stay in the socket, so that it does not end before they are handled. Those beyond
+      // the limit are not an error yet, because a request may follow the handshake immediately.
+      socket.pause().unshift(chunk);
+      const bytes = Math.min(chunk.length, allowedBytes);
+      handshake.receivedBytes += bytes;
+      this.#budget.enqueue(attempt, handshake.receivedBytes, () => {
+        if (socket.destroyed) return;
+        stream.push(socket.read(bytes));
+        this.#readNext(handshake);
+      });
     });
+    socket.resume();
   }
 
   #handleSecure(socket: TLSSocket): void {
@@ -137,20 +166,21 @@ export class Handshakes {
     const limitedIssuer = chain?.slice(1).find((each) => parseLimits(each.subjectAltName) !== null);
     if (chain === null || limitedIssuer !== undefined) {
       const detail = limitedIssuer && `the certificate ${quoteName(limitedIssuer.subject)}`;
-      this.#reject(connectionId(socket), chain === null ? "foreign" : "limited issuer", detail);
+      this.#reject(streamOf(socket), chain === null ? "foreign" : "limited issuer", detail);
       return void socket.destroy();
     }
-    const handshake = this.#take(connectionId(socket));
-    if (handshake === undefined) socket.destroy();
-    else handshake.onAuthenticated(socket, chain);
+    const handshake = this.#take(streamOf(socket));
+    if (handshake === undefined) return void socket.destroy();
+    handshake.stream.open();
+    const decrypted = new DecryptedStream(handshake.socket, socket, this.#clock);
+    handshake.onAuthenticated(decrypted, chain, () => this.#budget.refund(handshake.attempt));
   }
 
   #handleFailure(socket: TLSSocket, error: string): void {
+    if (!this.#pending.has(streamOf(socket))) return void socket.destroy();
     const nowMs = this.#clock.wallMs();
     const { reason, detail } = diagnoseHandshake(socket, error, this.#authorities, nowMs);
-    // If the client's first message is unacceptable, only the TCP socket still has the address.
-    const { _parent: tcp } = socket as TLSSocket & { _parent?: Socket };
-    this.#reject(connectionId(tcp ?? socket), reason, detail);
+    this.#reject(streamOf(socket), reason, detail);
     socket.destroy();
   }
 
@@ -160,30 +190,30 @@ export class Handshakes {
    */
   #evict(): void {
     const highest = Math.max(...this.#counts.byHost.values());
-    for (const [id, { host }] of this.#pending)
-      if (this.#counts.byHost.get(host) === highest) return this.#reject(id, "flood");
+    for (const [stream, { attempt }] of this.#pending)
+      if (this.#counts.byHost.get(attempt.host) === highest) return this.#reject(stream, "flood");
   }
 
-  #reject(id: string, reason: RejectionReason, detail?: string): void {
-    const handshake = this.#take(id);
+  #reject(stream: Socket, reason: RejectionReason, detail?: string): void {
+    const handshake = this.#take(stream);
     if (handshake === undefined) return;
     handshake.socket.destroy();
-    this.#rejections.add(reason, handshake.host, detail);
+    this.#rejections.add(reason, handshake.attempt.host, detail);
   }
 
-  #take(id: string): Handshake | undefined {
-    const handshake = this.#pending.get(id);
+  #take(stream: Socket): Handshake | undefined {
+    const handshake = this.#pending.get(stream);
     if (handshake === undefined) return undefined;
-    const { socket, host, cancelTimeout } = handshake;
-    cancelTimeout();
-    this.#pending.delete(id);
-    this.#queue.delete(socket);
-    this.#counts.remove(host);
+    handshake.cancelTimeout();
+    this.#pending.delete(stream);
+    this.#budget.cancel(handshake.attempt);
+    this.#counts.remove(handshake.attempt.host);
     return handshake;
   }
 }
 
-/** Returns a text that is the same for a TCP socket and for the TLS socket that wraps it. */
-function connectionId({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress}:${remotePort}`;
+/** Returns the stream that a TLS socket wraps. */
+function streamOf(socket: TLSSocket): Socket {
+  const { _parent: stream } = socket as TLSSocket & { _parent: Socket };
+  return stream;
 }

@@ -3,6 +3,7 @@
  * because a rejected etcdctl reports only "context deadline exceeded".
  */
 
+import { MAX_HANDSHAKE_BYTES } from "../../base/limits.ts";
 import type { Clock } from "../../os/clock.ts";
 import { ReportLimiter } from "../report-limiter.ts";
 
@@ -45,6 +46,9 @@ const EXPLANATIONS = {
   aborted:
     "the client ended the handshake\nIt may not trust this server's CA, as after a key rotation, may use a host name that is not in the server's certificate, or may have found a defect in that certificate. The client's own error message has the cause.",
   timeout: "it did not complete the TLS handshake in time",
+  "too large": `it sent more than ${MAX_HANDSHAKE_BYTES / 1_024} KiB without completing the TLS handshake\nLeave only the client's own certificate and its intermediate CAs in its certificate file.`,
+  budget:
+    "its TLS handshake had to wait too long, because failed handshakes have used up their share of the server's time\nStop or block the clients that this log reports as rejected for other reasons.",
   flood: "too many TLS handshakes are in progress, and this host has the largest number of them",
   other:
     "the TLS handshake failed with %s\nTo find the cause, check the client's certificate with 'openssl verify -purpose sslclient', and connect with 'openssl s_client'.",

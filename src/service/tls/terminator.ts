@@ -17,6 +17,7 @@ import {
 import { quoteName } from "./diagnosis.ts";
 import { CertificateDates } from "./expiry.ts";
 import { parseCertificates } from "./files.ts";
+import { HandshakeBudget } from "./handshake-budget.ts";
 import { Handshakes, maxHandshakes } from "./handshakes.ts";
 import { type TlsRejection, RejectionLog } from "./rejections.ts";
 import {
@@ -70,6 +71,7 @@ export class TlsTerminator {
   readonly #onEvent: (event: TlsEvent) => void;
   readonly #rejections: RejectionLog;
   readonly #calls: CallLog;
+  readonly #budget: HandshakeBudget;
   /** The admitted connections with their clients' certificates. A plain one has none. */
   readonly #connections = new Map<Socket, ClientCertificate | undefined>();
   /** The time at which each client of the previous key has last disconnected, the latest last. */
@@ -94,6 +96,7 @@ export class TlsTerminator {
     this.#source = source;
     this.#clock = clock;
     this.#onEvent = onEvent;
+    this.#budget = new HandshakeBudget(clock);
     this.#calls = new CallLog(clock, (report) => onEvent({ type: "call", ...report }));
     this.#rejections = new RejectionLog(clock, (rejection) => {
       const { reason, client } = rejection;
@@ -220,13 +223,14 @@ export class TlsTerminator {
     if (this.#isPlain) return admit(socket);
     const loaded = this.#loaded;
     if (loaded === null) return void socket.destroy();
-    loaded.handshakes.accept(socket, (secure, chain) => {
+    loaded.handshakes.accept(socket, (secure, chain, onAdmitted) => {
       const certificate = chain[0]!;
       // The trusted CAs may change during the handshake, and while the client waits for the check.
       const admitIfTrusted = (): void => {
         const isTrusted = loaded === this.#loaded || this.#isSignedByTrustedCa(certificate);
         if (isTrusted && !this.#isClosed) admit(secure, certificate);
         else secure.destroy();
+        if (!secure.destroyed) onAdmitted();
       };
       if (this.#revocations === null) admitIfTrusted();
       else this.#revocations.check(secure, chain, admitIfTrusted);
@@ -294,7 +298,12 @@ export class TlsTerminator {
       nowMs < authority.validFromDate.getTime() ? 0 : authority.validToDate.getTime();
     const ca = authorities.toSorted((a, b) => rank(b) - rank(a)).join("\n");
     const { cert, key } = credentials;
-    const handshakes = new Handshakes({ cert, key, ca }, this.#clock, this.#rejections);
+    const handshakes = new Handshakes(
+      { cert, key, ca },
+      this.#clock,
+      this.#rejections,
+      this.#budget,
+    );
     const closedConnections = this.#replace({ credentials, certificate, authorities, handshakes });
     this.#onEvent({ type: "loaded", certificate, authorities, closedConnections });
   }

@@ -68,12 +68,13 @@ export interface CertifyOptions {
   readonly hosts?: readonly string[];
   /** The keys of an earlier certificate that this one renews. */
   readonly keys?: CryptoKeyPair;
+  readonly extensions?: readonly x509.Extension[];
 }
 
 /** Issues a certificate as an operator's own tools would. */
 export async function certify(
   name: string,
-  { issuer, days = [-1, 900], hosts, keys: earlierKeys }: CertifyOptions = {},
+  { issuer, days = [-1, 900], hosts, keys: earlierKeys, extensions = [] }: CertifyOptions = {},
 ): Promise<OperatorCertificate> {
   const keys =
     earlierKeys ?? (await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]));
@@ -91,9 +92,33 @@ export async function certify(
     extensions: [
       new x509.BasicConstraintsExtension(hosts === undefined, undefined, true),
       ...(names.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(names)]),
+      ...extensions,
     ],
   });
   const cert = `${certificate.toString("pem")}\n`;
   const key = KeyObject.from(keys.privateKey).export({ type: "pkcs8", format: "pem" });
   return { name, keys, cert, key, ca: issuer?.ca ?? cert };
+}
+
+/**
+ * Returns a chain that no trusted CA has signed, and that is costly to check, because each name in
+ * its lower half is compared with each name constraint in its upper half.
+ *
+ * @param length - The number of certificates, each of which has about 3.4 kB.
+ */
+export async function costlyChain(length: number): Promise<Pick<Credentials, "cert" | "key">> {
+  const der = (tag: number, content: Buffer): Buffer<ArrayBuffer> =>
+    Buffer.concat([Buffer.of(tag, 0x82, content.length >> 8, content.length & 255), content]);
+  const repeat = (hex: string, count: number) => Buffer.from(hex.repeat(count), "hex");
+  // These are 1,000 times DNS:a, and 600 times excluded;DNS:b.
+  const names = new x509.Extension("2.5.29.17", false, der(0x30, repeat("820161", 1_000)));
+  const excluded = der(0xa1, repeat("3003820162", 600));
+  const constraints = new x509.Extension("2.5.29.30", false, der(0x30, excluded));
+  const chain: OperatorCertificate[] = [];
+  while (chain.length < length) {
+    const [issuer] = chain;
+    const extensions = [chain.length < length / 2 ? constraints : names];
+    chain.unshift(await certify(`${chain.length}`, { ...(issuer && { issuer }), extensions }));
+  }
+  return { cert: chain.map(({ cert }) => cert).join(""), key: chain[0]!.key };
 }

@@ -1,16 +1,18 @@
 /** Tests the certificate authority and the terminator with real handshakes and a manual clock. */
 
-import { X509Certificate } from "node:crypto";
+import { randomBytes, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect as connectTcp, type Socket } from "node:net";
 import { connect, type ConnectionOptions } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { MAX_HANDSHAKE_BYTES } from "../../../src/base/limits.ts";
 import { type Clock, systemClock } from "../../../src/os/clock.ts";
 import { certificateHosts, endpointUrls } from "../../../src/service/endpoint.ts";
 import { listenTcp } from "../../../src/service/listen.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import { authoritySecrets, type CredentialSource } from "../../../src/service/tls/credentials.ts";
 import { fileCredentials, parseCertificates } from "../../../src/service/tls/files.ts";
+import { BUDGET_MS } from "../../../src/service/tls/handshake-budget.ts";
 import { HANDSHAKE_TIMEOUT_MS, maxHandshakes } from "../../../src/service/tls/handshakes.ts";
 import { issuedCredentials } from "../../../src/service/tls/issued.ts";
 import { REPORT_INTERVAL_MS } from "../../../src/service/report-limiter.ts";
@@ -23,6 +25,7 @@ import { until } from "../../support/e2e/wait.ts";
 import {
   certify,
   clientOf,
+  costlyChain,
   forge,
   KEY_A,
   KEY_B,
@@ -40,7 +43,10 @@ class Port {
   hosts = ["127.0.0.1"];
   clockErrorMs = 0;
   accepted = 0;
+  /** The time that passes whenever the port logs a rejection, as if that handshake were costly. */
+  rejectionCostMs = 0;
   tls!: TlsTerminator;
+  readonly admitted: Socket[] = [];
   readonly events: TlsEvent[] = [];
   readonly #timers = new Set<{ dueMs: number; run: () => void }>();
   #nowMs = 0;
@@ -61,12 +67,13 @@ class Port {
       () => this.key,
       () => this.hosts,
     );
-    this.tls = await TlsTerminator.start(source ?? issued, this.#clock, (event) =>
-      this.events.push(event),
-    );
+    this.tls = await TlsTerminator.start(source ?? issued, this.#clock, (event) => {
+      this.events.push(event);
+      if (event.type === "rejected") this.#nowMs += this.rejectionCostMs;
+    });
     const server = await listenTcp("the test", { host: "127.0.0.1", port: 0 }, (socket) => {
       this.accepted++;
-      this.tls.accept(socket, (admitted) => admitted.pipe(admitted));
+      this.tls.accept(socket, (admitted) => this.admitted.push(admitted.pipe(admitted)));
     });
     this.#port = (server.address() as AddressInfo).port;
     onTestFinished(() => void server.close());
@@ -173,6 +180,49 @@ describe("TlsTerminator", () => {
       expect(port.rejections).toMatchObject([{ reason, client: "127.0.0.1" }]);
     });
 
+    it("rejects a chain beyond the size limit without checking it", async () => {
+      const port = await new Port().start();
+      const { ca } = await clientOf(KEY_A);
+      for (const length of [5, 4])
+        expect(await port.serves({ ...(await costlyChain(length)), ca, maxVersion })).toBe(false);
+      expect(port.rejections).toMatchObject([{ reason: "too large" }, { reason: "foreign" }]);
+    });
+
+    it("accepts the largest certificate that raft issues", async () => {
+      const port = await new Port().start();
+      const limits = { prefixes: Array<string>(32).fill("\xff".repeat(128)), isReadOnly: true };
+      const authority = await Authority.derive(KEY_A.node!.secret);
+      const client = await authority.issueClient("n".repeat(64), Date.now() + DAY_MS, limits);
+      expect(await port.serves({ ...client, maxVersion })).toBe(true);
+    });
+
+    it("does not count a request that follows the handshake immediately", async () => {
+      const port = await new Port().start();
+      const socket = port.connect({ ...(await clientOf(KEY_A)), maxVersion });
+      const request = randomBytes(64 * MAX_HANDSHAKE_BYTES);
+      const echoed: Buffer[] = [];
+      socket.on("data", (chunk: Buffer) => echoed.push(chunk)).write(request);
+      await until("all is echoed", () => Buffer.concat(echoed).equals(request));
+    });
+
+    it("charges a failed handshake to its address, and keeps serving the others", async () => {
+      const port = await new Port().start();
+      const valid = { ...(await clientOf(KEY_A)), maxVersion };
+      const established = port.connect(valid);
+      expect(await echoes(established)).toBe(true);
+      port.rejectionCostMs = 0.6 * BUDGET_MS;
+      expect(await port.serves({ ...(await clientOf(KEY_B)), ca: valid.ca })).toBe(false);
+      port.rejectionCostMs = 0;
+      const delayed = port.connect(valid);
+      const isServed = echoes(delayed);
+      expect(await echoes(established)).toBe(true);
+      if (process.platform === "linux")
+        expect(await port.serves({ ...valid, socket: port.connectPlain("127.0.0.2") })).toBe(true);
+      expect(delayed.authorized).toBe(false);
+      await port.advance();
+      expect(await isServed).toBe(true);
+    });
+
     it("serves old and new clients in a rotation, and then shuts out only the old", async () => {
       const port = await new Port().start();
       const oldClient = { ...(await clientOf(KEY_A)), maxVersion };
@@ -210,6 +260,26 @@ describe("TlsTerminator", () => {
     }
     await port.advance(REPORT_INTERVAL_MS);
     expect(port.rejections).toMatchObject([1, 19].map((count) => ({ reason: "plaintext", count })));
+  });
+
+  it("stops reading from a client that does not read, and resumes with it", async () => {
+    const port = await new Port().start();
+    const socket = port.connect(await clientOf(KEY_A));
+    expect(await echoes(socket)).toBe(true);
+    const request = Buffer.alloc(64 << 20);
+    socket.pause().write(request);
+    const server = port.admitted[0]!;
+    await until("the server waits", () => server.writableNeedDrain && server.isPaused());
+    // Another client's round trips give the server time to read on if it wrongly would.
+    const other = port.connect(await clientOf(KEY_A));
+    for (let count = 0; count < 500; count++) {
+      other.write("ping");
+      await once(other, "data");
+    }
+    expect(socket.writableLength).toBeGreaterThan(0);
+    let echoedBytes = 0;
+    socket.on("data", (chunk: Buffer) => (echoedBytes += chunk.length)).resume();
+    await until("all is echoed", () => echoedBytes === request.length);
   });
 
   it("closes a handshake that stalls", async () => {
