@@ -35,9 +35,9 @@ export const STORE_BUGS: readonly Bug[] = [
   },
   {
     name: "costly-commands-not-queued",
-    description: "A service proposes costly commands as fast as ordinary ones.",
+    description: "A service proposes costly commands as fast as small ones.",
     file: "src/kv/replica/proposals.ts",
-    find: "workOf(command) > MAX_ORDINARY_WORK ? this.#costlyQueue : this.#queue",
+    find: "workOf(command) > MAX_SMALL_WORK ? this.#largeQueue : this.#queue",
     replace: "this.#queue",
     detectedBy: [BACKLOG_TEST],
   },

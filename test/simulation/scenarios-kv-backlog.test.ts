@@ -113,14 +113,17 @@ describe("writes that depend on a lock", () => {
   });
 });
 
-describe("a service with many costly commands", () => {
-  it("lets a put, and the costly command of another client, go first", async () => {
+describe("a service with many large commands", () => {
+  it.each([
+    ["conditions on ranges", SCAN, 20],
+    ["transactions of many puts", DENSE, 150],
+  ])("lets a put, and another client's command, pass %s", async (_, request, maxRevision) => {
     const { sim, server } = await start();
     const as = (name: string) => ({ ...DEFAULT_CALL, client: { name, limits: null } });
-    const flood = Array.from({ length: 500 }, () => server.api.txn(SCAN, as("shop")));
+    const flood = Array.from({ length: 500 }, () => server.api.txn(request, as("shop")));
     const others = [server.api.put(putRequest("b"), as("shop")), server.api.txn(COPY, as("db"))];
     for (const { header } of await sim.wait(Promise.all(others)))
-      expect(header.revision).toBeLessThan(20);
+      expect(header.revision).toBeLessThan(maxRevision);
     await sim.wait(Promise.all(flood));
   });
 
@@ -149,6 +152,6 @@ describe("a service with many costly commands", () => {
     for (let count = 0; count < 20; count++) void outcomeOf(server.api.txn(SCAN, DEFAULT_CALL));
     await sim.runFor(50);
     // Eight would fit if the range were empty.
-    expect(etcd.lastIndex).toBe(lastIndex + 4);
+    expect(etcd.lastIndex).toBe(lastIndex + 2);
   });
 });

@@ -5,9 +5,9 @@
  * the log and not from the leader's response: the replica recognizes the record by its session and
  * content. A late or lost response therefore does not matter.
  *
- * Costly commands (protocol/kv/work.ts) wait in a queue of their own, and one batch of them is in
- * flight at a time. Whatever clients send, the log therefore has little work that this service has
- * proposed and not applied, and ordinary commands pass the costly ones.
+ * Commands with much work (protocol/kv/work.ts) are *large*. They wait in a queue of their own, and
+ * one batch of them is in flight at a time. Whatever clients send, the log therefore has little
+ * work that this service has proposed and not applied, and small commands pass the large ones.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -15,7 +15,12 @@ import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../os/call-timer.ts";
 import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
-import { MAX_ORDINARY_WORK, MAX_UNAPPLIED_WORK, workOf } from "../../protocol/kv/work.ts";
+import {
+  MAX_ORDINARY_WORK,
+  MAX_SMALL_WORK,
+  MAX_UNAPPLIED_WORK,
+  workOf,
+} from "../../protocol/kv/work.ts";
 import { PAYLOADS_OFFSET, type RecordHeader } from "../../protocol/record.ts";
 import type { Rejection, Response } from "../../protocol/responses.ts";
 import type { AppliedResult } from "../store/store.ts";
@@ -28,13 +33,13 @@ import type { SessionAppend, SessionPool } from "./sessions.ts";
 const MAX_BATCHES_IN_FLIGHT = 4;
 const MAX_BATCH_COMMANDS = 1_000;
 /**
- * The time for which a costly batch stays in flight although its calls have ended. A client could
+ * The time for which a large batch stays in flight although its calls have ended. A client could
  * otherwise make room for its next batch with a short timeout.
  */
-const MIN_COSTLY_FLIGHT_MS = 10_000;
+const MIN_LARGE_FLIGHT_MS = 10_000;
 /**
- * The pause after a costly batch, as a multiple of the time that applying it has taken. It lets
- * slower services keep up, and leaves time for other requests.
+ * The pause after a batch with a costly command, as a multiple of the time that applying it has
+ * taken. It lets slower services keep up, and leaves time for other requests.
  */
 const COSTLY_PAUSE_FACTOR = 2;
 
@@ -56,8 +61,8 @@ interface Proposal {
 interface Batch {
   readonly request: SessionAppend;
   readonly proposals: readonly Proposal[];
-  /** The leader must append a batch "in term" in one term. Only "ordinary" ones are counted. */
-  readonly kind: "ordinary" | "costly" | "in term";
+  /** The leader must append a batch "in term" in one term. Only "small" ones are counted. */
+  readonly kind: "small" | "large" | "in term";
   /** The time before which the batch does not end merely because its calls have. */
   readonly minEndMs: MonotonicMs;
   cancelDelivery: () => void;
@@ -71,10 +76,10 @@ export class StoreProposals {
   readonly #priceOf: (payload: Uint8Array) => number;
   /** The commands that no leader has appended, and that are in no request in flight. */
   #queue: Proposal[] = [];
-  /** The same for costly commands. */
-  #costlyQueue: Proposal[] = [];
-  /** The time from which the next costly batch may be sent. Infinity while one is in flight. */
-  #nextCostlyMs: MonotonicMs = 0;
+  /** The same for large commands. */
+  #largeQueue: Proposal[] = [];
+  /** The time from which the next large batch may be sent. Infinity while one is in flight. */
+  #nextLargeMs: MonotonicMs = 0;
   /** The batches that may be in the log, by the ID of their session. */
   readonly #batches = new Map<string, Batch>();
   /** The batch whose record is being applied. */
@@ -96,7 +101,7 @@ export class StoreProposals {
 
   /** Proposes an encoded command to whichever node leads. */
   add(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers, client: string): void {
-    const queue = workOf(command) > MAX_ORDINARY_WORK ? this.#costlyQueue : this.#queue;
+    const queue = workOf(command) > MAX_SMALL_WORK ? this.#largeQueue : this.#queue;
     queue.push(this.#createProposal(command, timeoutMs, handlers, client));
     this.scheduleFlush();
   }
@@ -114,7 +119,7 @@ export class StoreProposals {
 
   /** Sends the queued commands once the input that has already arrived has been handled. */
   scheduleFlush(): void {
-    if (this.#isFlushScheduled || this.#queue.length + this.#costlyQueue.length === 0) return;
+    if (this.#isFlushScheduled || this.#queue.length + this.#largeQueue.length === 0) return;
     this.#isFlushScheduled = true;
     this.#link.clock.defer(() => this.#flush());
   }
@@ -133,18 +138,19 @@ export class StoreProposals {
     this.#retries = 0;
     this.#rejection = null;
     const { clock } = this.#link;
+    const isCostly = batch.kind === "large" && batch.proposals.some(isCostlyProposal);
     const startedMs = clock.monotonicMs();
     return (position, result) => {
       takeHandlers(batch.proposals[position]!)?.onResult(result);
-      if (batch.kind !== "costly") return;
+      if (!isCostly) return;
       const nowMs = clock.monotonicMs();
-      this.#nextCostlyMs = nowMs + Math.floor(COSTLY_PAUSE_FACTOR * (nowMs - startedMs));
+      this.#nextLargeMs = nowMs + Math.floor(COSTLY_PAUSE_FACTOR * (nowMs - startedMs));
     };
   }
 
   /** Fails all calls, because the replica has stopped. */
   stop(): void {
-    fail([...this.#queue.splice(0), ...this.#costlyQueue.splice(0)], "stopped");
+    fail([...this.#queue.splice(0), ...this.#largeQueue.splice(0)], "stopped");
     fail(this.#applying?.proposals ?? [], "unknown outcome");
     for (const batch of this.#batches.values()) {
       this.#remove(batch);
@@ -170,23 +176,27 @@ export class StoreProposals {
     if (!this.#link.hasLeader) return;
     if (this.#rejection?.code === "disk full") this.#sendShrinking();
     while (this.#queue.length > 0 && this.#inFlight < MAX_BATCHES_IN_FLIGHT)
-      this.#send(this.#queue.splice(0, batchLength(this.#queue)), "ordinary");
-    if (this.#costlyQueue.length > 0) this.#maybeSendCostly();
+      this.#send(this.#queue.splice(0, batchLength(this.#queue)), "small");
+    if (this.#largeQueue.length > 0) this.#maybeSendLarge();
   }
 
-  /** Sends costly commands of the client whose turn it is, and moves its others to the end. */
-  #maybeSendCostly(): void {
-    if (this.#link.clock.monotonicMs() < this.#nextCostlyMs)
-      return this.#timer.fireBy(this.#nextCostlyMs);
-    const queue = this.#costlyQueue;
-    const own = queue.filter(({ client }) => client === queue[0]!.client);
-    const others = queue.filter(({ client }) => client !== queue[0]!.client);
+  /** Sends large commands of the client whose turn it is, and moves its others to the end. */
+  #maybeSendLarge(): void {
+    if (this.#link.clock.monotonicMs() < this.#nextLargeMs)
+      return this.#timer.fireBy(this.#nextLargeMs);
+    const queue = this.#largeQueue;
+    const isDiskFull = this.#rejection?.code === "disk full";
+    const shrinking = isDiskFull ? queue.filter(({ payload }) => isShrinkingPayload(payload)) : [];
+    const candidates = shrinking.length > 0 ? shrinking : queue;
+    const own = candidates.filter(({ client }) => client === candidates[0]!.client);
+    const ownSet = new Set(own);
+    const others = queue.filter((proposal) => !ownSet.has(proposal));
     const maxCount = batchLength(own);
     let count = 0;
     for (let work = 0; count < maxCount && work < MAX_UNAPPLIED_WORK; count++)
       work += this.#priceOf(own[count]!.payload);
-    this.#costlyQueue = [...others, ...own.slice(count)];
-    this.#send(own.slice(0, count), "costly");
+    this.#largeQueue = [...others, ...own.slice(count)];
+    this.#send(own.slice(0, count), "large");
   }
 
   /** Sends the commands that may use the headroom, which a put in their batch would prevent. */
@@ -196,18 +206,18 @@ export class StoreProposals {
     if (all.length === 0) return;
     const batch = new Set(all.slice(0, batchLength(all)));
     this.#queue = this.#queue.filter((proposal) => !batch.has(proposal));
-    this.#send([...batch], "ordinary");
+    this.#send([...batch], "small");
   }
 
   #send(proposals: readonly Proposal[], kind: Batch["kind"], term: Term | null = null): void {
     const payloads = proposals.map(({ payload }) => payload);
     const request = this.#sessions.createRequest("command", payloads);
-    const minEndMs = kind === "costly" ? this.#link.clock.monotonicMs() + MIN_COSTLY_FLIGHT_MS : 0;
+    const minEndMs = kind === "large" ? this.#link.clock.monotonicMs() + MIN_LARGE_FLIGHT_MS : 0;
     const batch: Batch = { request, proposals, kind, minEndMs, cancelDelivery() {} };
     assert(!this.#batches.has(request.clientId), "a session has two requests in flight");
     this.#batches.set(request.clientId, batch);
-    if (kind === "ordinary") this.#inFlight++;
-    if (kind === "costly") this.#nextCostlyMs = Infinity;
+    if (kind === "small") this.#inFlight++;
+    if (kind === "large") this.#nextLargeMs = Infinity;
     assert(this.#inFlight <= MAX_BATCHES_IN_FLIGHT, "too many batches are in flight");
     // The batch ends with the last of its calls, in `#expire`.
     const limits = { term, deadlineMs: Infinity };
@@ -225,7 +235,7 @@ export class StoreProposals {
       return fail(batch.proposals, outcome === null ? "unknown outcome" : codeOf(outcome));
     }
     this.#sessions.handleRejection(outcome);
-    const queue = batch.kind === "costly" ? this.#costlyQueue : this.#queue;
+    const queue = batch.kind === "large" ? this.#largeQueue : this.#queue;
     queue.unshift(...batch.proposals.filter(isPending));
     this.#rejection = outcome;
     if (!this.#isFlushScheduled) {
@@ -238,8 +248,8 @@ export class StoreProposals {
   #remove(batch: Batch): void {
     batch.cancelDelivery();
     this.#batches.delete(batch.request.clientId);
-    if (batch.kind === "ordinary") this.#inFlight--;
-    if (batch.kind === "costly") this.#nextCostlyMs = 0;
+    if (batch.kind === "small") this.#inFlight--;
+    if (batch.kind === "large") this.#nextLargeMs = 0;
     this.scheduleFlush();
   }
 
@@ -254,15 +264,15 @@ export class StoreProposals {
     };
     const code = codeOf(this.#link.hasLeader ? this.#rejection : null);
     this.#queue = [...expire(this.#queue.splice(0), code), ...this.#queue];
-    const costlyCode = this.#link.hasLeader && this.#rejection === null ? "busy" : code;
-    this.#costlyQueue = [...expire(this.#costlyQueue.splice(0), costlyCode), ...this.#costlyQueue];
+    const largeCode = this.#link.hasLeader && this.#rejection === null ? "busy" : code;
+    this.#largeQueue = [...expire(this.#largeQueue.splice(0), largeCode), ...this.#largeQueue];
     for (const batch of this.#batches.values()) {
       if (expire(batch.proposals, "unknown outcome").length > 0) continue;
       if (nowMs < batch.minEndMs) this.#timer.fireBy(batch.minEndMs);
       else this.#remove(batch);
     }
     // The pause after a costly batch may have ended.
-    if (this.#costlyQueue.length > 0) this.scheduleFlush();
+    if (this.#largeQueue.length > 0) this.scheduleFlush();
   }
 }
 
@@ -273,6 +283,10 @@ function batchLength(proposals: readonly Proposal[]): number {
   for (let count = 1; count < limit; count++)
     if ((bytes += proposals[count]!.payload.length) > MAX_BATCH_BYTES) return count;
   return limit;
+}
+
+function isCostlyProposal({ payload }: Proposal): boolean {
+  return workOf(payload) > MAX_ORDINARY_WORK;
 }
 
 function isPending({ handlers }: Proposal): boolean {

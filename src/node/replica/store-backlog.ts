@@ -15,13 +15,14 @@ import {
   BYTES_PER_WORK,
   MAX_ORDINARY_WORK,
   MAX_REQUEST_WORK,
+  MAX_SMALL_WORK,
   MAX_UNAPPLIED_WORK,
   workOf,
 } from "../../protocol/kv/work.ts";
 import { payloadsIn } from "../../protocol/record.ts";
 
 /** The most work of a request in each lane. Costly commands have a further lane. */
-const LANE_LIMITS = [16, 256, 4_096, Infinity];
+const LANE_LIMITS = [MAX_SMALL_WORK, 256, 4_096, Infinity];
 const COSTLY_LANE = LANE_LIMITS.length;
 /** The age of a lane's oldest request at which the lane is full, whatever the estimates say. */
 export const MAX_UNAPPLIED_MS = 2_000;

@@ -16,17 +16,19 @@ export const BYTES_PER_WORK = 500;
 const RANGE_WORK = 64;
 /**
  * The work of a condition on a range, and of a put that keeps its value. Both depend on what the
- * store holds when they are applied. The figure covers copying the largest value. A condition can
+ * store holds when they are applied. The figure covers copying a value of 1 MB. A condition can
  * take much longer, but the figure keeps the number of unapplied conditions small.
  */
-const OPEN_ENDED_WORK = 4_000;
+const OPEN_ENDED_WORK = 2_000;
 
+/** The most work of a *small* command or request, which never waits behind larger ones. */
+export const MAX_SMALL_WORK = 16;
 /** The work of the largest transaction on single keys. A command with more work is *costly*. */
 export const MAX_ORDINARY_WORK = 3 * MAX_TXN_OPERATIONS;
 /** The most work in a request of `client.kv` that has several commands. */
-export const MAX_REQUEST_WORK = 65_000;
+export const MAX_REQUEST_WORK = 33_000;
 /** The unapplied work of one kind at which the leader, or a service, lets further commands wait. */
-export const MAX_UNAPPLIED_WORK = 32_000;
+export const MAX_UNAPPLIED_WORK = 16_000;
 
 /** Returns the work of a condition on a range, given the keys that a store has now. */
 type ConditionPrice = (condition: Compare) => number;
