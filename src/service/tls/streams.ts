@@ -48,17 +48,14 @@ class LayeredSocket extends Socket {
 
 /** The connection as TLS sees it. Until `open` is called, it receives only what is pushed. */
 export class EncryptedStream extends LayeredSocket {
-  #isOpen = false;
-
   /** Passes on everything that the client sends from now on. */
   open(): void {
-    this.#isOpen = true;
-    this.tcp.on("data", (chunk: Buffer) => this.push(chunk) || this.tcp.pause());
+    this.tcp.on("data", (chunk: Buffer) => this.push(chunk));
     this.tcp.on("end", () => this.push(null)).resume();
   }
 
   override _read(): void {
-    if (this.#isOpen) this.tcp.resume();
+    // The runtime's TLS reads even while it is paused, so `DecryptedStream` pauses the TCP socket.
   }
 
   override _write(chunk: Buffer, _: BufferEncoding, done: Done): void {
@@ -87,12 +84,12 @@ export class DecryptedStream extends LayeredSocket {
     super(tcp);
     this.#secure = secure;
     this.#clock = clock;
-    secure.on("data", (chunk: Buffer) => this.push(chunk) || secure.pause());
+    secure.on("data", (chunk: Buffer) => this.push(chunk) || tcp.pause());
     secure.on("end", () => this.push(null)).on("error", () => this.destroy());
   }
 
   override _read(): void {
-    this.#secure.resume();
+    this.tcp.resume();
   }
 
   override _write(chunk: Buffer | string, encoding: BufferEncoding, done: Done): void {
