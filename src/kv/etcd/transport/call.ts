@@ -338,7 +338,7 @@ class Call implements ResponseStream<object> {
   setPaused(isPaused: boolean): void {
     if (this.#inputState === "done" || isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
-    if (isPaused) this.#channel.input.pause();
+    if (isPaused) this.#pauseInput();
     // The handler does not expect to be called from within this method.
     else queueMicrotask(() => this.#readRequests());
   }
@@ -377,8 +377,7 @@ class Call implements ResponseStream<object> {
       return this.#fail(etcdError("tooManyRequests"));
     this.#setRequestBytes(this.#requestBytes + chunk.length);
     this.#channel.reader.push(chunk);
-    // Flow control holds back the client until the call has had its turn.
-    if (this.#isReading) this.#channel.input.pause();
+    if (this.#isReading) this.#pauseInput();
     else this.#readRequests();
   }
 
@@ -405,6 +404,15 @@ class Call implements ResponseStream<object> {
     this.#isReading = false;
     if (!this.#isPaused) this.#resumeInput();
     return false;
+  }
+
+  /**
+   * Holds back the client, unless its whole connection is paced. A paused stream of HTTP/2 buffers
+   * whatever a hostile client sends, while the reader's bytes count toward the limit.
+   */
+  #pauseInput(): void {
+    const { connection, input } = this.#channel;
+    if (!this.#registry.turns.isPaced(connection)) input.pause();
   }
 
   #resumeInput(): void {

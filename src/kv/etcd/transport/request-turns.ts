@@ -32,6 +32,7 @@ interface Account {
 export class RequestTurns {
   readonly #clock: Clock;
   readonly #accounts = new Map<string, Account>();
+  readonly #paced = new WeakSet<object>();
   #isScheduled = false;
 
   constructor(clock: Clock) {
@@ -52,12 +53,22 @@ export class RequestTurns {
     this.#schedule();
   }
 
-  /** Makes a stream emit its `data` events only in the turns of its client. See {@link run}. */
+  /**
+   * Makes the input of a connection emit its `data` events only in the turns of its client, and
+   * only while none of its calls waits for a turn. See {@link run}.
+   */
   pace(name: string, connection: object, input: Readable): void {
+    this.#paced.add(connection);
     const step = (): boolean =>
+      Boolean(this.#accounts.get(name)?.waiting.get(connection)?.size) ||
       input.read(input.readableLength > SLICE_BYTES ? SLICE_BYTES : undefined) !== null;
     // A stream with a listener for this event emits only the data that `read` returns.
     input.on("readable", () => this.run(name, connection, step));
+  }
+
+  /** Reports whether {@link pace} holds back the input of a connection. */
+  isPaced(connection: object): boolean {
+    return this.#paced.has(connection);
   }
 
   /** Forgets the clients that have time left, and so no waiting steps. Call it periodically. */

@@ -79,6 +79,19 @@ describe("RequestTurns", () => {
     await vi.waitUntil(() => trace.text !== "", WAIT);
     expect(trace.finish()).toBe("aaaaa|aa");
   });
+
+  it("passes on no further input while a call of the connection waits", async () => {
+    const trace = new Trace();
+    const input = new PassThrough({ highWaterMark: 1 << 20 });
+    input.on("data", () => {
+      trace.text += "i";
+      trace.start("a", input, "c", 6);
+    });
+    trace.turns.pace("a", input, input);
+    input.write(Buffer.alloc(2 * 16_384));
+    await vi.waitUntil(() => trace.text !== "", WAIT);
+    expect(trace.finish().replaceAll("|", "")).toBe("icccccc".repeat(2));
+  });
 });
 
 describe("a stream with many slow requests", () => {
