@@ -72,12 +72,20 @@ export interface StoreLinkDependencies {
   readonly onStoreUsed: () => void;
 }
 
+/** A relayed request without a reply. */
+interface PendingCall {
+  readonly bytes: number;
+  /** The index up to which any reply shows that the service has applied the log, or null. */
+  readonly appliedIndex: LogIndex | null;
+  readonly onReply: ReplyHandler;
+}
+
 /** One process of the service. */
 interface Service {
   readonly send: (message: NodeMessage) => void;
   readonly feed: StoreFeed;
   /** The relayed requests without a reply, by ID. */
-  readonly calls: Map<number, { readonly bytes: number; readonly onReply: ReplyHandler }>;
+  readonly calls: Map<number, PendingCall>;
   pendingBytes: number;
   /** The last state that the service was sent, and the configuration in it. */
   state: NodeMessage<"state"> | null;
@@ -210,13 +218,9 @@ export class StoreLink {
   /** Fetches the results of `count` committed commands from `index` on. Calls `onReply` once. */
   fetchResults(index: LogIndex, count: number, onReply: ReplyHandler): void {
     if (!this.isReady) return onReply(null);
-    const onResults: ReplyHandler = (body) => {
-      if (body !== null) this.#handleApplied(index + count - 1);
-      onReply(body);
-    };
     this.afterCommitted((isFed) =>
       isFed
-        ? this.#call({ type: "results", id: this.#nextCallId++, index, count }, onResults)
+        ? this.#call({ type: "results", id: this.#nextCallId++, index, count }, onReply)
         : onReply(null),
     );
   }
@@ -235,7 +239,8 @@ export class StoreLink {
       service.calls.size >= factor * MAX_PENDING_CALLS ||
       service.pendingBytes + bytes > factor * MAX_PENDING_BYTES;
     if (isFull) return onReply(null);
-    service.calls.set(message.id, { bytes, onReply });
+    const appliedIndex = message.type === "results" ? message.index + message.count - 1 : null;
+    service.calls.set(message.id, { bytes, appliedIndex, onReply });
     service.pendingBytes += bytes;
     service.send(message);
   }
@@ -265,6 +270,7 @@ export class StoreLink {
           service.calls.size > 0 || service.pendingBytes === 0,
           "no call to the store service is pending, but some bytes still count",
         );
+        if (call?.appliedIndex) this.#handleApplied(call.appliedIndex);
         call?.onReply(message.body);
         break;
       }

@@ -1,7 +1,9 @@
 /** Tests how a node protects itself from a store service that is slow or sends invalid messages. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { decode, encode } from "../../../src/base/schema.ts";
+import type { Replica } from "../../../src/node/replica/replica.ts";
+import { StoreFeed } from "../../../src/node/store/feed.ts";
 import { MAX_PENDING_BYTES, MAX_PENDING_CALLS, StoreLink } from "../../../src/node/store/link.ts";
 import {
   nodeMessages,
@@ -13,12 +15,12 @@ import { pack } from "../../../src/base/msgpack.ts";
 import { stub } from "../../support/stub.ts";
 
 /** Connects a service that is ready, and that replies only when the test says so. */
-function connect() {
+function connect(replica: Replica | null = null) {
   const link = new StoreLink({
     clock: { monotonicMs: () => 0, wallMs: () => 0 },
     scheduler: { schedule() {} },
     directory: stub({}),
-    replica: () => null,
+    replica: () => replica,
     route: () => expect.unreachable(),
     onStoreUsed() {},
   });
@@ -35,10 +37,26 @@ function connect() {
     link.query({ body: new Uint8Array(size), isCurrent: true, leaderTerm }, (reply) =>
       replies.push(reply),
     );
-  return { connection, relayedIds, receive, replies, query };
+  return { link, connection, relayedIds, receive, replies, query };
 }
 
 describe("StoreLink", () => {
+  it("counts commands as applied although the service's reply has no results", () => {
+    vi.spyOn(StoreFeed.prototype, "afterCommitted").mockImplementation((_, __, run) => run(true));
+    onTestFinished(() => void vi.restoreAllMocks());
+    const handleStoreApplied = vi.fn();
+    const replica = stub<Replica>({
+      appends: stub({ handleStoreApplied }),
+      log: stub({ pin() {} }),
+    });
+    const { link, connection, receive } = connect(replica);
+    link.fetchResults(5, 3, () => {});
+    link.fetchResults(8, 1, () => {});
+    receive({ type: "replies", id: 0, body: null });
+    connection.close();
+    expect(handleStoreApplied).toHaveBeenLastCalledWith(7, 0);
+  });
+
   it.each([
     ["number", MAX_PENDING_CALLS, 1],
     ["size", 32, MAX_PENDING_BYTES / 32],
