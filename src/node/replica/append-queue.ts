@@ -308,7 +308,7 @@ export class AppendQueue {
    * @param isHoldExpired - True if the request has been held until its deadline.
    */
   #decide(request: EstimatedRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
-    const { core, log, diskQuorum, clock } = this.#deps;
+    const { core, log, diskQuorum } = this.#deps;
     const session = log.state.sessions.get(request.clientId);
     const sequence = checkSequence(request, session, log.state.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
@@ -334,8 +334,7 @@ export class AppendQueue {
     const isBusy =
       log.unflushedBytes > MAX_UNFLUSHED_BYTES || this.#pending.length >= MAX_PENDING_RECORDS;
     if (isBusy || buggify("busy append")) return rejection("busy");
-    if (request.estimate && !this.#storeBacklog.hasRoom(request.estimate, clock.monotonicMs()))
-      return isHoldExpired ? rejection("busy", STORE_LAGS_TEXT) : "hold";
+    if (this.#waitsForStore(request)) return "hold";
     if (
       isLarge(request) &&
       !isHoldExpired &&
@@ -344,6 +343,12 @@ export class AppendQueue {
       return "hold";
     if (request.ifLast === null) return "append";
     return this.#decideIfLast(request.ifLast, readIndex);
+  }
+
+  /** Reports whether a request has commands for which the store service has no room yet. */
+  #waitsForStore({ estimate }: EstimatedRequest): boolean {
+    if (estimate === undefined) return false;
+    return !this.#storeBacklog.hasRoom(estimate, this.#deps.clock.monotonicMs());
   }
 
   /**
@@ -470,9 +475,8 @@ export class AppendQueue {
   #rejectHeld({ request, respond }: Pick<HeldRequest, "request" | "respond">): void {
     const expected = (this.#deps.log.state.sessions.get(request.clientId)?.lastSequence ?? 0) + 1;
     const isGap = request.firstSequence > expected;
-    respond(
-      isGap ? rejection("out of order", "", expected) : rejection("busy", AWAITING_COMMIT_TEXT),
-    );
+    const text = this.#waitsForStore(request) ? STORE_LAGS_TEXT : AWAITING_COMMIT_TEXT;
+    respond(isGap ? rejection("out of order", "", expected) : rejection("busy", text));
   }
 
   /** Tells the client that its record is committed, responding to the request and its retries. */

@@ -5,9 +5,11 @@ import {
   AppendQueue,
   type AppendQueueDependencies,
 } from "../../../../src/node/replica/append-queue.ts";
+import { encodeCommand } from "../../../../src/protocol/kv/commands.ts";
 import { encodePayloads, NO_CLIENT } from "../../../../src/protocol/record.ts";
 import type { Response } from "../../../../src/protocol/responses.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
+import { op, txnRequest } from "../../../support/etcd/store-fixture.ts";
 import {
   CLIENT_A,
   CLIENT_B,
@@ -27,6 +29,22 @@ import { stub } from "../../../support/stub.ts";
 const MIB = 1_048_576;
 
 describe("AppendQueue", () => {
+  it("blames the store service for each write that it rejects while the service lags", () => {
+    const { queue } = new AppendQueueFixture();
+    const request = txnRequest([op.put("a", "", { ignoreValue: true })]);
+    const payloads = encodePayloads([encodeCommand({ type: "txn", request })]);
+    const fields = { firstSequence: 1, count: 1, sessionStartIndex: 1, ifLast: null, payloads };
+    const reasons = new Set<string>();
+    const respond = (response: Response) => void reasons.add(JSON.stringify(response));
+    // These are more requests than the leader can hold.
+    for (let client = 1; client <= 5_000; client++) {
+      const clientId = String(client).padStart(32, "a");
+      queue.handleRequest({ type: "storeAppend", clientId, ...fields }, respond, 0);
+    }
+    queue.tick(queue.nextDeadlineMs());
+    expect([...reasons]).toEqual([expect.stringContaining("store service has not applied")]);
+  });
+
   it("does not accumulate completed requests in memory under a continuous stream of appends", () => {
     const { queue, send, commit, takeResponses } = new AppendQueueFixture();
     send(CLIENT_A, 1);
