@@ -9,6 +9,7 @@ import { MAX_UNAPPLIED_MS } from "../../src/node/replica/store-backlog.ts";
 import { encodeCommand } from "../../src/protocol/kv/commands.ts";
 import { MAX_UNAPPLIED_WORK } from "../../src/protocol/kv/work.ts";
 import { encodePayloads } from "../../src/protocol/record.ts";
+import { poolUserOf } from "../../src/service/pool.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
@@ -119,9 +120,12 @@ describe("a service with many large commands", () => {
     ["transactions of many puts", DENSE, 150],
   ])("lets a put, and another client's command, pass %s", async (_, request, maxRevision) => {
     const { sim, server } = await start();
-    const as = (name: string) => ({ ...DEFAULT_CALL, client: { name, limits: null } });
-    const flood = Array.from({ length: 500 }, () => server.api.txn(request, as("shop")));
-    const others = [server.api.put(putRequest("b"), as("shop")), server.api.txn(COPY, as("db"))];
+    const from = (host: string) => ({ ...DEFAULT_CALL, user: poolUserOf(null, host, () => {}) });
+    const flood = Array.from({ length: 500 }, () => server.api.txn(request, from("10.0.0.1")));
+    const others = [
+      server.api.put(putRequest("b"), from("10.0.0.1")),
+      server.api.txn(COPY, from("10.0.0.2")),
+    ];
     for (const { header } of await sim.wait(Promise.all(others)))
       expect(header.revision).toBeLessThan(maxRevision);
     await sim.wait(Promise.all(flood));

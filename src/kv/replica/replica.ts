@@ -117,7 +117,7 @@ export class StoreReplica {
    * Appends the result of `encodeCommand`, through whichever node leads. The command is applied at
    * most once. Concurrent commands are applied in any order.
    *
-   * @param client - The name in the client's certificate. Names take turns with large commands.
+   * @param client - The client's `PoolUser.label`. Clients take turns with large commands.
    */
   propose(command: Uint8Array, timeoutMs: number, handlers: ProposalHandlers, client = ""): void {
     if (this.#isStopped) handlers.onError(new ReplicaError("stopped"));

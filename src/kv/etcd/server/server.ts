@@ -539,7 +539,7 @@ export class EtcdServer implements EtcdApi {
         this.#pendingBytes.remove(call.user, length);
         resolve(this.#respond(result as StoreResult<Type>));
       };
-      this.#replica.propose(command, timeoutOf(call), { onResult, onError }, call.client?.name);
+      this.#replica.propose(command, timeoutOf(call), { onResult, onError }, call.user?.label);
     });
   }
 
