@@ -61,7 +61,11 @@ export function openRegularFile(
   const { O_NOFOLLOW, O_NONBLOCK } = fs.constants;
   const check = (stat: fs.Stats): void => {
     if (stat.isSymbolicLink())
-      throw new DiskFailure("EINVAL", path, "a symbolic link, and not a regular file");
+      throw new DiskFailure(
+        "EINVAL",
+        path,
+        "a symbolic link, which could lead anywhere\nReplace the link with a copy of the file, or delete it.",
+      );
     if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
     if (stat.size > maxBytes)
       throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);

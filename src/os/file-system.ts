@@ -62,6 +62,8 @@ export function makeDirectory(directory: string): boolean {
     if (top !== undefined) setDirectoryOwners(resolve(top), resolve(directory));
     return top !== undefined;
   } catch (thrown) {
+    if (orNull(() => fs.readlinkSync(directory)) !== null && realPath(directory) === null)
+      throw new DiskFailure("ENOENT", directory, "a symbolic link whose target does not exist");
     const file = findBlockingFile(directory);
     if (file === null)
       throw explainFailure(toDiskError(thrown, directory), directory, { isNew: true });

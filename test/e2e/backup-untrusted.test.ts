@@ -73,6 +73,14 @@ describe.skipIf(process.platform === "win32")("a backup directory", () => {
     await fixture.mustRun(["verify", share]);
   });
 
+  it("is not created behind a link that leads nowhere, as to a share that is not mounted", async () => {
+    const link = join(fixture.directory, "link");
+    fs.symlinkSync(join(outside, "share"), link);
+    const { stderr } = await fixture.run(["backup", link]);
+    expect(stderr).toContain("a symbolic link whose target does not exist");
+    expect(fs.readdirSync(outside)).toEqual(["victim"]);
+  });
+
   it("fails its test with the name of the file that is not a regular one", async () => {
     const share = plantedCopy("0000000002.log", PLANTS["a named pipe"]!);
     const { code, stderr } = await fixture.run(["verify", share]);
