@@ -617,11 +617,13 @@ export class Store {
 
   /**
    * Returns a positive ID that no lease has. It includes the time, so that a client that outlives a
-   * cluster does not renew another client's lease in the next cluster.
+   * cluster does not renew another client's lease in the next cluster. If the ID is taken, only
+   * its time changes. Each index thus has its own candidates, and IDs that a client has taken in
+   * advance cannot make many commands search through them.
    */
   #chooseLeaseId({ index, timeMs }: CommandOrigin): LeaseId {
     let id = (BigInt.asUintN(42, BigInt(Math.trunc(timeMs))) << 20n) + BigInt(index % 2 ** 20);
-    while (id === 0n || this.lease(id) !== null) id++;
+    while (id === 0n || this.lease(id) !== null) id += 1n << 20n;
     return id;
   }
 

@@ -1,6 +1,6 @@
 /** Tests the rules of the store with examples. model.test.ts covers their combinations. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import {
   COMPARE_RESULT,
   COMPARE_TARGET,
@@ -262,7 +262,17 @@ describe("a lease", () => {
     const fixture = new StoreFixture();
     const usualId = (1_700_000_000_000n << 20n) + 12n;
     fixture.apply({ type: "grant", id: usualId, ttl: 5 });
-    expect(fixture.apply({ type: "grant", id: 0n, ttl: 5 })).toMatchObject({ id: usualId + 1n });
+    const id = usualId + (1n << 20n);
+    expect(fixture.apply({ type: "grant", id: 0n, ttl: 5 })).toMatchObject({ id });
+  });
+
+  it("does not search through consecutive IDs that a client has taken in advance", () => {
+    const fixture = new StoreFixture();
+    const firstId = (1_700_000_000_000n << 20n) + 1_000n;
+    for (let at = 0n; at < 1_000n; at++) fixture.apply({ type: "grant", id: firstId + at, ttl: 5 });
+    const lookups = vi.spyOn(fixture.store, "lease");
+    fixture.apply({ type: "grant", id: 0n, ttl: 5 });
+    expect(lookups.mock.calls.length).toBeLessThan(5);
   });
 
   it("expires only if it has not been renewed, and then deletes its keys in one revision", () => {
