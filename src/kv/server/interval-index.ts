@@ -43,29 +43,49 @@ export class IntervalIndex<Item extends KeyInterval> {
     if (groups.size === 0) this.#byPrefix.delete(prefix.length);
   }
 
+  /** Reports whether an item has been added, and not removed. */
+  has(item: Item): boolean {
+    return this.#items.has(item);
+  }
+
   /** Returns all items. */
   all(): Item[] {
     return [...this.#items];
   }
 
-  /** Returns the items whose intervals contain the key of any event. */
-  concernedBy(events: RevisionEvents): Iterable<Item> {
+  /**
+   * Returns the items whose intervals contain the key of any event.
+   *
+   * @param onMiss - See {@link forEachContaining}.
+   */
+  concernedBy(events: RevisionEvents, onMiss?: (item: Item) => void): Iterable<Item> {
     // After a large deletion, a search for each item takes fewer steps than one for each event.
     // It is also the only one whose steps do not grow with the number of matches.
     if (this.#items.size * events.writeCount < events.length || events.length > MAX_SEARCHED_EVENTS)
       return [...this.#items].filter((item) => events.touches(item));
     const items = new Set<Item>();
-    for (const name of events.names()) this.forEachContaining(name, (item) => items.add(item));
+    for (const name of events.names())
+      this.forEachContaining(name, (item) => items.add(item), onMiss);
     return items;
   }
 
-  /** Calls `visit` with each item whose interval contains `key`. It must not change the index. */
-  forEachContaining(key: KeyString, visit: (item: Item) => void): void {
+  /**
+   * Calls `visit` with each item whose interval contains `key`. It must not change the index.
+   *
+   * @param onMiss - Called with each other item that the search examines. It may delete that item.
+   */
+  forEachContaining(
+    key: KeyString,
+    visit: (item: Item) => void,
+    onMiss?: (item: Item) => void,
+  ): void {
     this.#byKey.get(key)?.forEach((item) => visit(item));
     for (const [length, groups] of this.#byPrefix) {
       const group = length <= key.length ? groups.get(key.slice(0, length)) : undefined;
       if (group === undefined) continue;
-      for (const item of group) if (item.start <= key && key < item.end) visit(item);
+      for (const item of group)
+        if (item.start <= key && key < item.end) visit(item);
+        else onMiss?.(item);
     }
   }
 }

@@ -75,10 +75,12 @@ export class WatchHub {
   readonly #watches = new Pool(MAX_WATCHES, "watches");
   readonly #keyBytes = new Pool(MAX_WATCH_KEY_BYTES, "bytes in the keys of watches");
   /**
-   * The cost of the events that limited clients have been sent in this pass of the event loop. With
+   * The cost of examining and serving limited clients' watches in this pass of the event loop. With
    * a budget for each command, their watches could slow every write of the other clients.
    */
   readonly #limitedEvents = new Pool(MAX_PUBLISHED_EVENTS, "published events");
+  /** The lagging watches that are not in the index, so that they cost a write nothing. */
+  readonly #suspended = new Set<Watch>();
   #isStepScheduled = false;
   #cancelProgressTimer: (() => void) | null = null;
 
@@ -116,8 +118,13 @@ export class WatchHub {
   delete(watch: Watch): void {
     this.#watches.remove(watch.owner.user, 1);
     this.#keyBytes.remove(watch.owner.user, bytesOf(watch.request));
-    this.#index.delete(watch);
+    if (!this.#suspended.delete(watch)) this.#index.delete(watch);
     this.#wantingProgress.delete(watch);
+  }
+
+  /** Passes new events to a watch again, because it no longer lags. */
+  handleCaughtUp(watch: Watch): void {
+    if (this.#suspended.delete(watch)) this.#index.add(watch);
   }
 
   /** Delivers the events of one command. Call it before the store applies the next command. */
@@ -126,13 +133,14 @@ export class WatchHub {
     const { revision } = this.history;
     if (events.length > MAX_IMMEDIATE_EVENTS) this.#share(revision, events);
     let budget = MAX_PUBLISHED_EVENTS;
-    for (const watch of this.#index.concernedBy(events)) {
+    const onMiss = (watch: Watch): void => {
+      if (watch.owner.user?.isLimited) this.#examineLimited(watch, null);
+    };
+    for (const watch of this.#index.concernedBy(events, onMiss)) {
       const { owner } = watch;
-      const isLimited = owner.user?.isLimited === true;
-      if ((isLimited ? this.#limitedEvents.roomOf(owner.user) : budget) <= 0)
-        owner.handleUnpublished(watch, revision - 1);
-      else if (isLimited) this.#countLimited(owner, owner.handleEvents(watch, events));
-      else budget -= owner.handleEvents(watch, events);
+      if (owner.user?.isLimited) this.#examineLimited(watch, events);
+      else if (budget > 0) budget -= owner.handleEvents(watch, events);
+      else owner.handleUnpublished(watch, revision - 1);
     }
   }
 
@@ -158,10 +166,21 @@ export class WatchHub {
     this.#cancelProgressTimer?.();
   }
 
-  #countLimited({ user }: WatchOwner, events: number): void {
-    if (events === 0) return;
-    if (this.#limitedEvents.used === 0) this.#clock.defer(() => this.#limitedEvents.clear());
-    this.#limitedEvents.add(user, BATCH_COST_EVENTS + events);
+  /**
+   * Charges a limited client for a watch that a write has examined, and delivers the events, if it
+   * has any. Beyond the client's share, the watch lags, and is suspended until it catches up.
+   */
+  #examineLimited(watch: Watch, events: RevisionEvents | null): void {
+    const { owner } = watch;
+    if (this.#limitedEvents.roomOf(owner.user) > 0) {
+      if (this.#limitedEvents.used === 0) this.#clock.defer(() => this.#limitedEvents.clear());
+      const count = events === null ? 0 : owner.handleEvents(watch, events);
+      this.#limitedEvents.add(owner.user, count === 0 ? 1 : BATCH_COST_EVENTS + count);
+    } else if (this.#index.has(watch)) {
+      this.#index.delete(watch);
+      this.#suspended.add(watch);
+      owner.handleUnpublished(watch, this.history.revision - 1);
+    }
   }
 
   #share(revision: Revision, events: RevisionEvents): void {

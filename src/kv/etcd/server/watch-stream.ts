@@ -118,7 +118,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
   }
 
   handleUnpublished(watch: Watch, previous: Revision): void {
-    if (!this.#isUpToDate(watch)) return;
+    if (this.#watches.get(watch.id) !== watch || this.#lagging.has(watch)) return;
     this.#lagging.set(watch, Math.max(previous + 1, watch.request.startRevision));
     this.#hub.requestTurn(this);
   }
@@ -135,6 +135,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, WatchOwner {
       if (spent >= budget || this.#isBlocked) break;
       this.#lagging.delete(watch);
       spent += BATCH_COST_EVENTS + this.#sendBatch(watch, from, budget - spent);
+      if (!this.#lagging.has(watch)) this.#hub.handleCaughtUp(watch);
     }
     if (this.#lagging.size > 0 && !this.#isBlocked) this.#hub.requestTurn(this);
     this.#maybeSendRequestedProgress();

@@ -189,6 +189,36 @@ describe("creating and canceling a watch", () => {
     expect([...early, ...reader.take()].flatMap(({ events }) => events)).toHaveLength(20_000);
   });
 
+  it.each([
+    ["lag", createWatch("a")],
+    ["start in the future", createWatch("a", "", { startRevision: 102 })],
+    ["have a nearby range", createWatch("A", "a")],
+  ])("stops examining the watches of a limited name that %s", async (_, request) => {
+    const limits = { prefixes: [""], isReadOnly: true };
+    const reader = new FakeResponseStream<WatchResponse>();
+    const user = poolUserOf({ name: "m", limits }, "", () => {});
+    const greedy = new WatchStream(hub, reader, user);
+    const add = vi.spyOn(hub, "add");
+    for (let count = 0; count < 3_000; count++) greedy.handleRequest(request);
+    for (let count = 0; count < 99; count++) put("a");
+    const [last] = add.mock.lastCall!;
+    const { start } = last;
+    const examine = vi.fn<() => string>(() => start);
+    Object.defineProperty(last, "start", { get: examine });
+    const handlers = [vi.spyOn(greedy, "handleEvents"), vi.spyOn(greedy, "handleUnpublished")];
+    put("a");
+    for (const spy of [examine, ...handlers]) expect(spy.mock.calls.length).toBe(0);
+
+    // The watches report what is written while they lag, and after they have caught up.
+    reader.take();
+    for (const value of ["lagging", "current"]) {
+      write(op.put("A", value), op.put("a", value));
+      await time.run(1_000);
+      const own = reader.take().filter(({ watchId }) => watchId === last.id);
+      expect(own.map(formatWatchResponse).join()).toContain(`=${value}`);
+    }
+  });
+
   it("rejects a watch while the keys of all watches are too large", () => {
     const other = new WatchStream(hub, new FakeResponseStream());
     const request = createWatch("a".repeat(500_000), "b".repeat(500_000));
