@@ -178,8 +178,8 @@ export class ConcurrencyServices implements ConcurrencyApi {
     const waiter = this.#openWaiter(call, name.length);
     const unread: ElectionLeaderResponse[] = [];
     let latest: KeyValue | undefined;
-    let isSearchDue = false;
-    let unsubscribe = (): void => {};
+    // It is null while the observer waits for a turn, in which time it costs a write nothing.
+    let unsubscribe = null as (() => void) | null;
     const takeOldest = (): ElectionLeaderResponse => {
       this.#unreadBytes.remove(call.user, bytesOf(unread[0]!.kv));
       return unread.shift()!;
@@ -188,11 +188,15 @@ export class ConcurrencyServices implements ConcurrencyApi {
       // This linearizable read keeps a lagging server from reporting a former leader.
       const { header } = await this.#api.range(oneKey(first.key), call);
       const onChange = (): void => {
+        if (this.#budget.nextTurnOf(call.user) !== null) {
+          unsubscribe?.();
+          unsubscribe = null;
+          return waiter.wake();
+        }
+        unsubscribe ??= this.#subscribe([first], onChange);
         // The oldest key stays the oldest until it is deleted, so only then search all keys.
         const current = latest && this.#find(oneKey(latest.key), call.user);
         const isSameLeader = current && current.createRevision === latest!.createRevision;
-        isSearchDue = !isSameLeader && this.#budget.nextTurnOf(call.user) !== null;
-        if (isSearchDue) return waiter.wake();
         const kv = isSameLeader ? current : this.#find(first, call.user);
         if (kv === undefined || (latest !== undefined && isSameVersion(kv, latest))) return;
         latest = kv;
@@ -203,16 +207,15 @@ export class ConcurrencyServices implements ConcurrencyApi {
         if (unread.length > MAX_UNREAD_CHANGES) takeOldest();
         waiter.wake();
       };
-      unsubscribe = this.#subscribe([first], onChange);
       onChange();
       while (waiter.failure === null) {
         if (unread.length > 0) yield takeOldest();
-        else if (!isSearchDue) await untilWoken(waiter);
+        else if (unsubscribe !== null) await untilWoken(waiter);
         else await Promise.resolve(this.#budget.nextTurnOf(call.user)).then(onChange);
       }
       throw waiter.failure;
     } finally {
-      unsubscribe();
+      unsubscribe?.();
       while (unread.length > 0) takeOldest();
       waiter.close();
     }
