@@ -31,7 +31,7 @@ export async function formatManPage(date: Date): Promise<string> {
     ]),
     ".SH SEE ALSO",
     ...formatList([
-      ["raft COMMAND --help", "The JSON fields and environment variables of a command"],
+      ["raft help COMMAND", "The JSON fields and environment variables of a command"],
       ...GUIDES.map(({ name, description }) => [`raft help ${name}`, description] as const),
     ]),
     "",
@@ -39,11 +39,11 @@ export async function formatManPage(date: Date): Promise<string> {
 }
 
 function formatCommand(command: ListedCommand): readonly string[] {
-  const { name, positionals, summary, notes = [], list, args, examples } = command;
+  const { name, positionals, summary, overview = [], notes = [], list, args, examples } = command;
   return [
     ".SS",
     escapeRoff(`raft ${name} ${positionals.usage}`),
-    ...[`${summary}.`, ...notes].flatMap((text) => [escapeRoff(text), ".PP"]),
+    ...[`${summary}.`, ...overview, ...notes].flatMap((text) => [escapeRoff(text), ".PP"]),
     ...formatList([...(list?.items ?? []), ...Object.entries(args).map(describeOption)]),
     ".PP",
     "Examples:",

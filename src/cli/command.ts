@@ -50,13 +50,28 @@ export interface CommandContext {
 export interface RaftCommand {
   readonly name: string;
   readonly positionals: PositionalSyntax;
-  /** Example command lines for the help, without the executable, each with an explanation. */
+  /**
+   * Example command lines for the help, without the executable, each with an explanation. `--help`
+   * shows only the first few.
+   */
   readonly examples: readonly (readonly [command: string, meaning: string])[];
   /** The description of the command's `--json` output, if the command has that option. */
   readonly json?: JsonHelp;
-  /** The paragraphs of the command's help. Text in backticks is never split across lines. */
+  /**
+   * The paragraphs that a user must read before running the command, including any risk to data.
+   * Both `--help` and `raft help COMMAND` show them. Text in backticks is never split across lines.
+   */
+  readonly overview?: readonly string[];
+  /** The further paragraphs of `raft help COMMAND`. */
   readonly notes?: readonly string[];
-  /** A list with a title that the help shows before the options, such as the values of one. */
+  /** The subcommands, each of which has a `--help` of its own. */
+  readonly subcommands?: readonly Subcommand[];
+  /**
+   * The options that `--help` describes, each by the first sentence of its description. It only
+   * names the others. By default, it describes all.
+   */
+  readonly commonOptions?: readonly string[];
+  /** A list that `raft help COMMAND` shows before the options, such as the values of one. */
   readonly list?: {
     readonly title: string;
     readonly items: readonly (readonly [name: string, meaning: string])[];
@@ -91,6 +106,19 @@ export interface RaftCommand {
    * @throws {CommandError} If the command fails.
    */
   readonly run: (args: ArgumentReader, context: CommandContext) => Promise<number>;
+}
+
+/**
+ * The help of a subcommand. Its `--help` shows those notes and examples of the command that
+ * start with the subcommand, such as "`kv put KEY VALUE` stores a value".
+ */
+export interface Subcommand {
+  /** The subcommand's name and arguments, such as "put KEY VALUE". */
+  readonly usage: string;
+  /** A one-line description for the command's `--help`, capitalized and without a period. */
+  readonly summary: string;
+  /** The options that apply to this subcommand, but not to all. */
+  readonly options?: readonly string[];
 }
 
 /** A command together with its summary from the registry. */

@@ -7,7 +7,7 @@ import type { StartErrorCode } from "../node/start-error.ts";
  *  code, and use 124 to 127 for their own failures, as timeout(1) does. */
 export type ExitCode = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 124 | 125 | 126 | 127 | 130;
 
-/** The meaning of each exit code, as `--help` shows it. */
+/** The meaning of each exit code, as the help shows it. */
 export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   0: "Success",
   1: "Internal error (a bug in raft)",

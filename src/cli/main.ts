@@ -33,9 +33,12 @@ import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { findSections, formatGuide, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
 import {
   formatCommandHelp,
+  formatContents,
   formatMainHelp,
   formatReference,
-  formatShortHelp,
+  formatShortCommandHelp,
+  formatVariablesAndExitCodes,
+  formatWelcome,
 } from "./help/usage.ts";
 import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
@@ -131,7 +134,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
     if (first === "up" && machine.environment[PROGRAM_VARIABLE] !== undefined)
       return await (await import("./up/program-node.ts")).runProgramNode(context);
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
-    if (first === undefined) return print(formatShortHelp(context.executable, version));
+    if (first === undefined) return print(formatWelcome(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview());
     if (first === "help") return print(await formatHelpTopic(rest));
     const command = await loadCommand(first);
@@ -189,7 +192,8 @@ async function runCommand(
   let ownArguments = rest;
   try {
     const inspection = inspectOptions(rest, command, context.executable);
-    if (inspection.wantsHelp) return print(formatCommandHelp(context.executable, command));
+    if (inspection.wantsHelp)
+      return print(formatShortCommandHelp(context.executable, command, inspection.firstPositional));
     ownArguments = inspection.ownArguments;
     return await runStrictly(command, inspection, context.executable, (args) => {
       const host = hostFor(command);
@@ -329,8 +333,8 @@ function unknownCommandError(first: string, rest: readonly string[]): UsageError
 }
 
 /**
- * Returns the text of `raft help [TOPIC [SECTION]]`. A guide takes precedence over a command of the
- * same name, unless the next word is one of its subcommands, such as "put" after "kv".
+ * Returns the text of `raft help [TOPIC [SECTION]]`. If a command and a guide have the same name,
+ * the text has both, unless the next word selects a subcommand or a section of the guide.
  */
 async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<string> {
   const { executable } = context;
@@ -341,8 +345,8 @@ async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<str
   const command = await loadCommand(topic);
   const isSubcommand = command?.positionals.choices?.includes(words[0] ?? "") === true;
   const guide = isSubcommand ? null : await formatGuide(topic, executable, words.join(" "));
-  if (guide !== null) return guide.trimEnd();
-  if (command !== null) return formatCommandHelp(executable, command);
+  if (guide !== null && (command === null || words.length > 0)) return guide.trimEnd();
+  if (command !== null) return joinTexts([formatCommandHelp(executable, command), guide]);
   const topics = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
   const suggestions = topics.length > 0 ? topics : await findSections([topic, ...words].join(" "));
   const question = didYouMean(suggestions.map((name) => `${executable} help ${name}`));
@@ -357,11 +361,17 @@ async function formatManual(): Promise<string> {
   const topics = await Promise.all(
     GUIDE_NAMES.map((name) => formatGuide(name, context.executable)),
   );
-  return [formatOverview(), reference, ...topics].map((text) => text?.trimEnd()).join("\n\n\n");
+  const contents = formatContents(context.executable, version, GUIDES);
+  // The exit codes come last, so that they stay on the screen.
+  return joinTexts([contents, reference, ...topics, formatVariablesAndExitCodes()]);
+}
+
+function joinTexts(texts: readonly (string | null)[]): string {
+  return texts.flatMap((text) => text?.trim() ?? []).join("\n\n\n");
 }
 
 function formatOverview(): string {
-  return formatMainHelp(context.executable, version, GUIDES);
+  return formatMainHelp(context.executable, version, HELP_TOPICS);
 }
 
 function print(text: string): ExitCode {

@@ -7,7 +7,7 @@ interface CommandEntry extends Pick<ListedCommand, "summary"> {
 }
 
 /**
- * All commands, in the groups and order of `raft --help`. A command's code is loaded only when it
+ * All commands, in the groups and order of the help. A command's code is loaded only when it
  * is needed, so that startup stays fast. The summaries are here so that `raft --help` loads none.
  *
  * This table replaces citty's `subCommands`, which would parse the whole command line once more for
@@ -80,12 +80,11 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       load: async () => (await import("./commands/restore.ts")).restoreCommand,
     },
     recover: {
-      summary:
-        "Create a new cluster from a surviving node after permanent loss of quorum (may lose acknowledged entries)",
+      summary: "Create a new cluster from a surviving node (may lose data)",
       load: async () => (await import("./commands/recover.ts")).recoverCommand,
     },
     resume: {
-      summary: "Put the original cluster back into service after an unwanted restore or recovery",
+      summary: "Return to the original cluster after a restore or recovery",
       load: async () => (await import("./commands/resume.ts")).resumeCommand,
     },
     verify: {
@@ -134,7 +133,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
 
 const COMMANDS = new Map(Object.values(GROUPS).flatMap((group) => Object.entries(group)));
 
-/** The headings of `raft --help`, each with the names and summaries of its commands. */
+/** The headings of `raft help --all`, each with the names and summaries of its commands. */
 export const COMMAND_GROUPS = Object.entries(GROUPS).map(([title, group]) => {
   const commands = Object.entries(group).map(([name, { summary }]) => ({ name, summary }));
   return { title, commands };

@@ -104,7 +104,7 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
         `expected RAFT_NAME=value, or a comment that starts with #, but found ${quoted(line.trim())}`,
       );
     if (!KNOWN_VARIABLES.has(name))
-      throw invalid(`unknown variable ${name}\n'raft up --help' lists the variables.`);
+      throw invalid(`unknown variable ${name}\n'raft help up' lists the variables.`);
     const value = doubleQuoted ?? singleQuoted ?? plain ?? "";
     const isPath = PATH_VARIABLE.test(name) && value !== "" && value !== OFF;
     if (isPath && !platformPath(machine).isAbsolute(value))

@@ -1,4 +1,4 @@
-/** Lists the scenarios, so that the page's menu and `--help` can show them without their code. */
+/** Lists the scenarios, so that the page's menu and the help can show them without their code. */
 
 import type { RuleName } from "./rules.ts";
 

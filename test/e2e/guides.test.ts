@@ -61,10 +61,27 @@ describe("raft help", () => {
     expect(text).toContain(await fixture.mustRun(["help", "operations", "Add", "a", "machine"]));
   });
 
-  it("prints a command's help for a subcommand, although a guide has the same name", async () => {
+  it("has the details that --help leaves out", async () => {
     const fixture = createFixture();
-    const help = await fixture.mustRun(["kv", "--help"]);
-    expect(await fixture.mustRun(["help", "kv", "put"])).toBe(help);
+    const details = /--mtu BYTES[^]*RAFT_MTU[^]*\nExit codes:/;
+    expect(await fixture.mustRun(["up", "--help"])).not.toMatch(details);
+    expect(await fixture.mustRun(["help", "up"])).toMatch(details);
+    const manual = await fixture.mustRun(["help", "--all"]);
+    expect(manual).toMatch(/\n {2}RAFT_CLUSTER [^]*\n {2}130 {2}Interrupted by Ctrl-C\n$/);
+  });
+
+  it("prints a command and then the guide of the same name, unless a word selects one", async () => {
+    const fixture = createFixture();
+    const command = await fixture.mustRun(["help", "kv", "put"]);
+    expect(command).toMatch(/^Usage: \S+ kv [^]*Interrupted by Ctrl-C\n$/);
+    expect(await fixture.mustRun(["help", "kv"])).toContain(`${command}\n\nKey-value store\n===`);
+    expect(await fixture.mustRun(["help", "kv", "failures"])).toMatch(/^Failures\n/);
+    expect(await fixture.mustRun(["help", "lock"])).toMatch(/^Usage: \S+ lock [^]* help locks /);
+  });
+
+  it("leaves a subcommand's short help to --help", async () => {
+    const help = await createFixture().mustRun(["kv", "--cluster", "list", "put", "--help"]);
+    expect(help).toMatch(/^Usage: \S+ kv put \[options\] KEY VALUE\n/);
   });
 
   it("lists the sections of a guide if the requested one does not exist", async () => {

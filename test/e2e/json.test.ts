@@ -1,4 +1,4 @@
-/** Tests that the `--help` of each command lists the fields that its `--json` output contains. */
+/** Tests that the help of each command lists the fields that its `--json` output contains. */
 import { describe, expect, it } from "vitest";
 import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
@@ -26,7 +26,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
 };
 
 describe("--json output", () => {
-  it("has exactly the fields that the command's --help lists", async () => {
+  it("has exactly the fields that the command's help lists", async () => {
     const fixture = await startCluster(1);
     const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
     const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
@@ -48,7 +48,7 @@ describe("--json output", () => {
         name === "ui"
           ? await fixture.start(command).waitForLine(/^\{.*/)
           : (await fixture.mustRun(command)).split("\n");
-      const help = await fixture.mustRun([name, "--help"]);
+      const help = await fixture.mustRun(["help", name]);
       const [, wrapped = ""] = /\nJSON fields \(--json\):\n +(.*?)\n\n/s.exec(help) ?? [];
       const documented = wrapped.replace(/\s+/g, " ");
       expect(`${name} ${documented}`).toBe(`${name} ${formatShape(JSON.parse(line))}`);
@@ -56,7 +56,7 @@ describe("--json output", () => {
   });
 });
 
-/** Formats the fields of a JSON value as `--help` lists them: `{id, nodes: [{id, role}]}`. */
+/** Formats the fields of a JSON value as the help lists them: `{id, nodes: [{id, role}]}`. */
 function formatShape(value: unknown): string {
   if (Array.isArray(value)) return `[${value.length === 0 ? "" : formatShape(value[0])}]`;
   if (typeof value !== "object" || value === null) return "";

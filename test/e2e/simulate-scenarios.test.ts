@@ -87,8 +87,8 @@ describe("raft simulate --scenario", () => {
     expect(summary).toMatchObject({ scenario: "election", failures: [], safe: true, lastIndex: 3 });
   });
 
-  it("lists the scenarios in --help", async () => {
-    const help = await simulate("--help");
+  it("lists the scenarios in its help", async () => {
+    const help = await createFixture().mustRun(["help", "simulate"]);
     for (const name of SCENARIO_NAMES) expect(help).toMatch(new RegExp(`^  ${name}  +[A-Z]`, "m"));
   });
 });

@@ -97,8 +97,7 @@ describe("the command line", () => {
     expect(short.trimEnd().split("\n").length).toBeLessThanOrEqual(25);
     expect(short).toMatch(/up --local 3[^]*kv put[^]*--help/);
     const help = await fixture.mustRun(["--help"]);
-    expect(help).toContain("Basic commands:");
+    expect(help).toContain("\n  transfer-leader ");
     expect(await fixture.mustRun(["help"])).toBe(help);
-    expect(await fixture.mustRun(["help", "send"])).toBe(await fixture.mustRun(["send", "--help"]));
   });
 });

@@ -40,7 +40,7 @@ export type FlagDefinition = ArgDef & {
     | {
         readonly type: "string";
         readonly valueHint: string;
-        /** The default as `--help` shows it, or a text that starts with "required". This is not
+        /** The default as the help shows it, or a text that starts with "required". This is not
          *  citty's `default`, which would take precedence over the environment variable. */
         readonly defaultText: string;
         /** The values that the shell completion offers, if there are only a few. */
@@ -258,7 +258,7 @@ export const FLAGS = {
     "the leader, or any node with --stale",
   ),
   stale: booleanFlag(
-    "Read without contacting the leader. This works without a quorum, but the newest entries may be missing",
+    "Read without contacting the leader, which works without a quorum but may miss the newest entries",
   ),
   offline: valueFlag(
     "DIR",
@@ -342,7 +342,7 @@ export const FLAGS = {
   before: valueFlag("INDEX", "Delete all entries before this index", "required"),
   // Options of `raft simulate`.
   scenario: {
-    ...valueFlag("NAME", "Run one of the scenarios above instead of random faults", "none"),
+    ...valueFlag("NAME", "Run a scenario from the list in `raft help simulate`", "none"),
     valueChoices: SCENARIO_NAMES,
   },
   replay: valueFlag(

@@ -21,6 +21,8 @@ import type { CommandSyntax } from "./syntax.ts";
 /** The problems that {@link inspectOptions} found in a command line, and the input for citty. */
 export interface OptionInspection {
   readonly wantsHelp: boolean;
+  /** The first positional argument, which may be a subcommand. */
+  readonly firstPositional: string | undefined;
   /**
    * The arguments that belong to raft, which are those before `--` or before the program to run.
    */
@@ -61,12 +63,14 @@ export function inspectOptions(
   const rawArgs = [...argv];
   const problems: string[] = [];
   const seen = new Map<string, string>();
+  let firstPositional: string | undefined;
   let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
     const text = argv[index] ?? "";
     if (!/^-./s.test(text) || (acceptsNegativeNumbers && NEGATIVE_NUMBER.test(text))) {
       if (programAfter !== undefined && positionalCount === 1) break;
       positionalCount++;
+      firstPositional ??= text;
       rawArgs[index] = escapeLiteral(text);
       continue;
     }
@@ -108,6 +112,7 @@ export function inspectOptions(
     rawArgs.splice(index, Infinity, ...argv.slice(index).map(escapeLiteral));
   return {
     wantsHelp,
+    firstPositional,
     ownArguments: argv.slice(0, index),
     rawArgs,
     problems,

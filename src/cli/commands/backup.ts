@@ -49,15 +49,17 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 /** The declaration of `raft backup`. */
 export const backupCommand: RaftCommand = {
   name: "backup",
-  notes: [
+  overview: [
     "The first backup to DIR copies the entire log, including the key-value store. Each later one adds the new entries, also if the cluster has deleted old commands in between. An interrupted backup continues at the next run.",
+    "For scheduled backups, see `raft help operations backups`. Give them --cluster if this machine may also have a node of another cluster.",
+  ],
+  notes: [
     "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store if that is more. Copy DIR only while no backup is running.",
     "The command exits with code 7 if the backup lacks a part of the key-value store. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
     "To drop old user entries, delete the oldest files in DIR. The store needs the files from its latest snapshot on, so move old files elsewhere and run `raft verify DIR` first.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
-    "For scheduled backups, see `raft help operations backups`. Give them --cluster if this machine may also have a node of another cluster.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
   args: {
@@ -85,6 +87,7 @@ export const backupCommand: RaftCommand = {
       ],
     ],
   },
+  commonOptions: ["quiet", "json", "cluster"],
   examples: [
     ["backup /mnt/nas/raft", "Create a backup, or add the new entries to it"],
     ["backup -q /mnt/nas/raft", "Back up and print only errors (for cron)"],

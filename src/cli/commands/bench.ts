@@ -26,8 +26,10 @@ import { type Column, formatTable, right } from "../output/table.ts";
 /** The declaration of `raft bench`. */
 export const benchCommand: RaftCommand = {
   name: "bench",
-  notes: [
+  overview: [
     "The benchmark appends real entries, which remain until the log is trimmed. On a terminal, it asks for confirmation if the log already has entries.",
+  ],
+  notes: [
     "By default, each acknowledgment triggers the next append. With --rate, entries are sent on a fixed schedule, and latency is measured from the scheduled time.",
     "After a warm-up of at most one second, the benchmark runs until --seconds have passed, 50 million entries are appended, or you press Ctrl-C. It then verifies that each acknowledged entry is in the log exactly once.",
   ],
@@ -61,6 +63,7 @@ export const benchCommand: RaftCommand = {
       ],
     ],
   },
+  commonOptions: ["seconds", "outstanding", "entry-size", "rate", "cluster"],
   examples: [
     ["bench", "Keep 64 entries of 100 bytes in flight for five seconds"],
     ["bench --outstanding 1000 --entry-size 1024", "Keep 1,000 entries of 1,024 bytes in flight"],

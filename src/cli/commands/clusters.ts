@@ -21,7 +21,7 @@ import { type Column, left, formatTable } from "../output/table.ts";
 /** The declaration of `raft clusters`. */
 export const clustersCommand: RaftCommand = {
   name: "clusters",
-  notes: [
+  overview: [
     "The list includes other people's clusters. If several have your cluster's name and key, the command compares them, and prints the commands that remove all but one.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -51,6 +51,7 @@ export const clustersCommand: RaftCommand = {
       ],
     ],
   },
+  commonOptions: ["json", "peers"],
   examples: [["clusters", "Show the name, leader and nodes of each cluster"]],
   exitCodes: [3, 130],
   async run(args, context) {

@@ -24,7 +24,7 @@ export function createCompletionCommand(
 ): RaftCommand {
   return {
     name: "completion",
-    notes: [
+    overview: [
       "The script lets your shell complete commands and options when you press Tab.",
       "For bash, add this line to ~/.bashrc: `source <(raft completion bash)`",
       "For zsh, add this line to ~/.zshrc, after compinit: `source <(raft completion zsh)`",

@@ -24,11 +24,10 @@ import { startTls } from "../up/service-tls.ts";
 /** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {
   name: "http",
-  notes: [
+  overview: [
     "Runs an HTTP gateway until you press Ctrl-C. This machine needs no node. To start a gateway together with a node, use `raft up --http`.",
     "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
     "With neither of those options, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
-    "Run `raft help http` for the API reference.",
   ],
   positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
   args: {
@@ -36,6 +35,7 @@ export const httpCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: SEND_TIMEOUT_FLAG,
   },
+  commonOptions: ["http-token-file", "http-tls", "cluster"],
   examples: [
     ["http 8080", "Serve the log to this machine at http://127.0.0.1:8080/log"],
     [

@@ -62,8 +62,10 @@ const CHOOSE_ANOTHER_PATH =
 /** The declaration of `raft key`. */
 export const keyCommand: RaftCommand = {
   name: "key",
-  notes: [
+  overview: [
     "Without a cluster key, anyone on the network can read, write and falsify the cluster's data. Every machine needs a copy of the key file, which also contains the cluster name.",
+  ],
+  notes: [
     "`key new` creates the file raft.key. Run it before you start the nodes.",
     "`key rotate` changes the key of a running cluster without a restart, or gives it its first key. It adds a new key to the key file, and prints the remaining steps. `key rotate --finish` removes the previous key from the file, but only if every member has the new one.",
     "`key client` creates client.key next to the cluster key, or updates it during or after a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
@@ -81,7 +83,7 @@ export const keyCommand: RaftCommand = {
   args: {
     yes: customFlag(
       "yes",
-      "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one. For `key revoke`: accept a certificate that seems foreign, expired or mistyped",
+      "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one; for `key revoke`, accept a certificate that seems foreign, expired or mistyped",
     ),
     ...pickFlags("finish"),
     prefix: CERTIFICATE_PREFIX_FLAG,
@@ -114,16 +116,37 @@ export const keyCommand: RaftCommand = {
       ["unconfirmed", "The other nodes, as [{id, reason}]"],
     ],
   },
+  subcommands: [
+    { usage: "new", summary: "Create a cluster key", options: ["yes"] },
+    { usage: "rotate", summary: "Change the key of a running cluster", options: ["finish", "yes"] },
+    { usage: "client", summary: "Create a key that gives access only to the data" },
+    {
+      usage: "cert NAME",
+      summary: "Create a certificate for an etcd or HTTP client",
+      options: ["out", "prefix", "read-only", "lifetime", "json"],
+    },
+    {
+      usage: "revoke [FILE | SERIAL]",
+      summary: "Revoke a certificate, or list the revoked ones",
+      options: ["undo", "yes", "json", "peers", "timeout"],
+    },
+    { usage: "show", summary: "Show which cluster key is in use" },
+  ],
+  commonOptions: ["cluster", "key-file"],
   examples: [
     [
       "key new",
       'Create a cluster key for the nodes on this machine, or for the default cluster "raft"',
     ],
     ["key new --cluster g4", 'Create a cluster key for "g4"'],
+    ["key show", "Print the fingerprint, to compare it with that on another machine"],
     ["key cert app --out certs", "Create the TLS files for an etcd client"],
+    ["key revoke certs/app.crt", "Shut out the client with this certificate"],
     ["key cert shop --prefix /shop/ --lifetime 1y", "Limit a client to its own keys for a year"],
     ["key cert monitor --read-only", "Let a client read and watch all keys"],
-    ["key revoke certs/app.crt", "Shut that client out"],
+    ["key rotate", "Add a new key, and print the remaining steps"],
+    ["key rotate --finish", "Remove the previous key once every member has the new one"],
+    ["key client", "Create client.key for the machines of your programs"],
   ],
   exitCodes: [3, 4, 5, 6, 8, 130],
   hasSideEffects: true,

@@ -28,7 +28,7 @@ const MAX_ATTEMPT_MS = 4 * DEFAULT_CALL_TIMEOUT_MS;
 /** The declaration of `raft leader`. */
 export const leaderCommand: RaftCommand = {
   name: "leader",
-  notes: [
+  overview: [
     "Prints the leader's node ID, term and address, which may be out of date by the time that you use them. Without a leader, the exit code is 4.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -49,6 +49,7 @@ export const leaderCommand: RaftCommand = {
       ["term", "The leader's current term"],
     ],
   },
+  commonOptions: ["wait", "timeout", "json", "cluster"],
   examples: [
     ["leader", "Show the current leader"],
     [
@@ -101,12 +102,13 @@ export const leaderCommand: RaftCommand = {
 /** The declaration of `raft transfer-leader`. */
 export const transferLeaderCommand: RaftCommand = {
   name: "transfer-leader",
-  notes: [
+  overview: [
     "Without an ID, the leader chooses the reachable voter whose log is most up to date. Appends wait briefly during the transfer, and no entries are lost.",
     "The command returns when the new leader has been elected, and prints its node ID, term and address.",
   ],
   positionals: { usage: "[ID]", min: 0, max: 1 },
   args: CHANGE_FLAGS,
+  commonOptions: ["cluster"],
   examples: [
     ["transfer-leader", "Move leadership to another voter, for example before maintenance"],
     ["transfer-leader 3", "Make node 3 the leader"],

@@ -38,10 +38,12 @@ const REQUEST_TIMEOUT_FLAG = customFlag(
 /** The declaration of `raft lock`. */
 export const lockCommand: RaftCommand = {
   name: "lock",
-  notes: [
+  overview: [
     "Of all machines that use the same NAME, one runs COMMAND and the others wait in order of arrival. If raft cannot renew the lock, it terminates COMMAND.",
-    "The lock consists of the keys under locks/NAME/ in the key-value store, so NAME cannot contain a slash. In COMMAND, `raft kv put` and `raft kv delete` take effect only while the lock is held.",
     "The exit code is that of COMMAND, 128 + N after signal N, or 125 if the lock was lost. See `raft help locks run-a-service-on-one-machine-at-a-time`.",
+  ],
+  notes: [
+    "The lock consists of the keys under locks/NAME/ in the key-value store, so NAME cannot contain a slash. In COMMAND, `raft kv put` and `raft kv delete` take effect only while the lock is held.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
   args: {
@@ -53,6 +55,7 @@ export const lockCommand: RaftCommand = {
     timeout: REQUEST_TIMEOUT_FLAG,
   },
   json: LOCKS_JSON_HELP,
+  commonOptions: ["restart", "no-wait", "ttl", "cluster"],
   examples: [
     ["lock api --restart -- python3 service.py", "Run a service on only one machine at a time"],
     ["lock", "List the locks and their holders"],

@@ -23,9 +23,11 @@ const WRITE_BATCH_BYTES = 64 * 1_024;
 /** The declaration of `raft log`. */
 export const logCommand: RaftCommand = {
   name: "log",
-  notes: [
+  overview: [
     "Each line shows the index of an entry and its text, with control characters escaped. Indexes can skip numbers, because internal entries appear only with --all.",
-    "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut. Old internal entries are missing once the leader has cleaned the log; see `raft retention --help`.",
+  ],
+  notes: [
+    "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut. Old internal entries are missing once the leader has cleaned the log; see `raft help retention`.",
     "If your program needs every user entry, pass --from 1. The command then exits with code 8 if any have been trimmed. It also does so if --follow falls behind a trim, or if the cluster is restored or recovered.",
     "With --offline, a stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read on, pass a later index to --from. If the node was catching up and lacks old entries, the command exits with code 7.",
   ],
@@ -60,6 +62,7 @@ export const logCommand: RaftCommand = {
       ["revision", "For the kind clear: the revision at which the empty store continues"],
     ],
   },
+  commonOptions: ["tail", "follow", "from", "all", "node", "stale", "json", "cluster"],
   examples: [
     ["log", "Print all entries"],
     ["log -n 10 -f", "Print the last 10 entries, then follow new ones"],

@@ -29,13 +29,15 @@ type MemberAction = (typeof ACTIONS)[number];
 /** The declaration of `raft members`. */
 export const membersCommand: RaftCommand = {
   name: "members",
+  overview: [
+    "A cluster without a cluster key accepts these changes only from the machine of a member. So run `members add` there, and not on the machine of the new node.",
+  ],
   notes: [
     "`members list`, the default, shows the members.",
     "`members add ID` adds a running node, which becomes a voter when it has copied the log. With several IDs, it adds one node after the other, and stops at the first failure.",
     "`members promote ID` turns a learner into a voter.",
     "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
     "`members replace ID` lets a node rejoin after its data directory was lost, wiped or moved. First start the node with its old ID.",
-    "A cluster without a cluster key accepts these changes only from the machine of a member. So run `members add` there, and not on the machine of the new node.",
     "If you interrupt the command while a node catches up, the node still joins. To resume waiting, run the command again.",
   ],
   positionals: {
@@ -62,13 +64,22 @@ export const membersCommand: RaftCommand = {
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
     ],
   },
+  subcommands: [
+    { usage: "list", summary: "List the members (the default)" },
+    { usage: "add ID...", summary: "Add running nodes", options: ["learner"] },
+    { usage: "promote ID", summary: "Turn a learner into a voter" },
+    { usage: "remove ID", summary: "Remove a node from the cluster" },
+    { usage: "replace ID", summary: "Let a node rejoin after its data was lost, wiped or moved" },
+  ],
+  commonOptions: ["json", "cluster"],
   examples: [
     ["members list", "List the members"],
     ["members add 4", "Add node 4, which is already running, as a voter"],
     ["members add 2 3", "Add two nodes, for example after a restore"],
-    ["members add 5 --learner", "Add node 5 as a non-voting member"],
     ["members remove 2", "Remove node 2 from the cluster"],
     ["members replace 2", "Let node 2 rejoin after its data was wiped or moved"],
+    ["members add 5 --learner", "Add node 5 as a non-voting member"],
+    ["members promote 5", "Let the learner with ID 5 vote"],
   ],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,

@@ -78,11 +78,13 @@ const SPLIT_BRAIN_WARNING =
 /** The declaration of `raft recover`. */
 export const recoverCommand: RaftCommand = {
   name: "recover",
-  notes: [
+  overview: [
     "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node, which becomes the only member of a new cluster. The command asks for confirmation. For the full procedure, see `raft help operations loss-of-quorum`.",
-    "The command changes nothing if the log is corrupt, or if this machine is disconnected from the other members' network, where they may still be running.",
     SPLIT_BRAIN_WARNING,
-    "Everything after the last entry in the surviving node's log is lost, and two programs could hold the same lock. These effects are the same as those of a restore, so read `raft restore --help` first.",
+    "Everything after the last entry in the surviving node's log is lost, and two programs could hold the same lock. These effects are the same as those of a restore, so read `raft help restore` first.",
+  ],
+  notes: [
+    "The command changes nothing if the log is corrupt, or if this machine is disconnected from the other members' network, where they may still be running.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -97,6 +99,7 @@ export const recoverCommand: RaftCommand = {
       "the directory of the node on this machine that has the most up-to-date log",
     ),
   },
+  commonOptions: ["yes", "data-dir", "cluster"],
   examples: [["recover", "Show the remaining nodes, and recover after confirmation"]],
   exitCodes: [4, 7, 8, 130],
   hasSideEffects: true,

@@ -73,10 +73,12 @@ import { formatComplete } from "../output/store-in-log.ts";
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {
   name: "restore",
-  notes: [
+  overview: [
     "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations restore-a-backup`.",
-    "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "Everything after the last restored entry is lost, so work can be repeated: a retried request is appended again, and a program that records its progress in the store resumes from an older point. The request IDs in backup files that you have deleted are lost too.",
+  ],
+  notes: [
+    "If the original cluster had a cluster key, the restored node starts only with a key, unless you give `raft up` the option --key-file off.",
     "The key-value store returns to its state at that entry, and running replicas stop. The command first loads the store, and refuses a log that `raft verify` would call incomplete.",
     "The revoked certificates are those at the end of DIR, also with --to. A certificate that was revoked after that works again, until you repeat `raft key revoke`.",
     "To let old locks expire, `raft lock` and `withLock` wait until the new cluster is one TTL old. Two programs could still hold the same lock if the original cluster is running, if the old holder used a longer --ttl, or if the new holder is an etcd client. In those cases, stop the old holder first.",
@@ -104,6 +106,7 @@ export const restoreCommand: RaftCommand = {
       `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, the original name if DIR records it, or else "${DEFAULT_CLUSTER}"`,
     ),
   },
+  commonOptions: ["id", "to", "save-old", "data-dir", "cluster"],
   examples: [
     ["restore /mnt/nas/raft --id 1", "Restore a backup as node 1 of a new cluster"],
     ["restore /mnt/nas/raft --id 1 --save-old old-node-1", "Replace the old data of node 1"],

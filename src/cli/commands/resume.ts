@@ -38,12 +38,13 @@ const RISKS = [
 /** The declaration of `raft resume`. */
 export const resumeCommand: RaftCommand = {
   name: "resume",
-  notes: [
+  overview: [
     "Nodes without a leader stop voting if they discover a restored or recovered cluster that replaces theirs. If you created that cluster by mistake and have deleted it, start the original nodes and run this command. The original cluster keeps its ID and every acknowledged entry.",
     ...RISKS,
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: { yes: FLAGS.yes, ...CLIENT_FLAGS },
+  commonOptions: ["yes", "cluster"],
   examples: [["resume", "Show which cluster replaced this one, and resume after confirmation"]],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,

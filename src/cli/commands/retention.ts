@@ -32,17 +32,20 @@ const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 /** The declaration of `raft retention`. */
 export const retentionCommand: RaftCommand = {
   name: "retention",
-  notes: [
+  overview: [
     "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
-    "Without a policy, user entries are never deleted. Unless the policy has a SIZE, the leader cleans the log: it deletes the internal entries around them, such as old commands of the key-value store, once the log exceeds 256 MB, or a quarter of the disk space if that is less. To keep more of that history, set a SIZE.",
     "A policy applies to all members, and replaces both earlier limits. If it would delete entries immediately, the command asks for confirmation.",
-    "After its process starts or its clock jumps, the leader waits up to an hour before it trims by age, in case the clock is wrong. To trim immediately, set the same policy again.",
     TRIMMED_ENTRIES_NOTE,
+  ],
+  notes: [
+    "Without a policy, user entries are never deleted. Unless the policy has a SIZE, the leader cleans the log: it deletes the internal entries around them, such as old commands of the key-value store, once the log exceeds 256 MB, or a quarter of the disk space if that is less. To keep more of that history, set a SIZE.",
+    "After its process starts or its clock jumps, the leader waits up to an hour before it trims by age, in case the clock is wrong. To trim immediately, set the same policy again.",
     TRIMMED_COMMANDS_NOTE,
   ],
   positionals: { usage: "[SIZE] [AGE] | unlimited", min: 0, max: 2 },
   args: { yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
   json: RETAINED_JSON_HELP,
+  commonOptions: ["yes", "json", "cluster"],
   examples: [
     ["retention", "Show the policy and the size of the log"],
     ["retention 30GB", "Keep the newest 30 GB of the log"],

@@ -120,21 +120,24 @@ export const simulateCommand: RaftCommand = {
       ],
     ],
   },
+  commonOptions: ["ui", "scenario", "nodes", "seed", "crash", "partition", "loss", "trace"],
   examples: [
     ["simulate --ui", "Open the playground: lessons, challenges and a cluster to break"],
     ["simulate", "Bootstrap three nodes, elect a leader and append ten entries"],
     ["simulate --trace --entries 1", "Show the Raft messages for one election and one entry"],
     ["simulate --crash 2 --partition 2 --loss 10%", "Watch the cluster recover from faults"],
-    ["simulate --nodes 5 --seed 4711", "Repeat exactly the same run each time"],
     ["simulate --scenario figure-8", "Print the logs in each phase of Figure 8 of the Raft paper"],
+    ["simulate --nodes 5 --seed 4711", "Repeat exactly the same run each time"],
     ['simulate --replay "LINK"', "Repeat the run that a student has handed in"],
   ],
   list: {
     title: "Scenarios (--scenario NAME)",
     items: SCENARIO_NAMES.map((name) => [name, LESSONS[name].summary]),
   },
-  notes: [
+  overview: [
     "Runs the real node and client code with a simulated clock, network and disks. It needs no cluster. If an event violates a safety property from Figure 3 of the Raft paper, the exit code is 1, unless the scenario or the link has switched off a rule of Raft. For --ui, --html and --replay, see `raft help playground`.",
+  ],
+  notes: [
     "With --trace, each Raft message is printed when it arrives, with the field names from Figure 2 of the Raft paper. entries=[8..12] means the entries at indexes 8 to 12. Repeated heartbeats and messages to a crashed node are hidden, and so is any other message after three repeats.",
     "The messages differ from the paper's Figure 2 in three ways. A node sends PreVote before an election. A heartbeat has no prevLogIndex, so its leaderCommit never exceeds the follower's matchIndex. A rejection of AppendEntries has hintIndex and hintTerm, which name the follower's last entry that could match.",
   ],

@@ -22,10 +22,12 @@ const ERASE_LINE_END = "\u001b[K";
 /** The declaration of `raft status`. */
 export const statusCommand: RaftCommand = {
   name: "status",
-  notes: [
+  overview: [
     `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it.`,
-    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, a clock or a certificate makes a port reject its clients, a node accepts a cluster key that another has dropped, or the store is full or unavailable.",
     "LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since its last message, RTT is the network round-trip time, and FSYNC is the duration of its recent disk syncs. A narrow terminal omits some columns.",
+  ],
+  notes: [
+    "The cluster is degraded if a voter is unreachable, is cut off from another voter, may not vote, has a full disk or a corrupt log, or lags and has stored nothing for 3 seconds. It is also degraded while a new member copies the log, a restored or recovered cluster has too few voters, a service is down or still loading, a clock or a certificate makes a port reject its clients, a node accepts a cluster key that another has dropped, or the store is full or unavailable.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -88,6 +90,7 @@ export const statusCommand: RaftCommand = {
       ["any field", "Null if its value is unknown"],
     ],
   },
+  commonOptions: ["watch", "check", "verbose", "json", "cluster", "peers"],
   examples: [
     ["status", "Show the nodes and the health of the cluster"],
     ["status -w", "Refresh the status every second"],

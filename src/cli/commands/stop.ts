@@ -34,10 +34,12 @@ const LOCAL_STATUS_TIMEOUT_MS = 2_000;
 /** The declaration of `raft stop`. */
 export const stopCommand: RaftCommand = {
   name: "stop",
-  notes: [
+  overview: [
     "A leader transfers leadership before it shuts down. Acknowledged entries are not lost, even with --kill.",
-    "For a node on this machine, the command waits until the process has exited, and sends it a signal if it does not respond.",
     "If too few voters remain for a quorum, the command warns but still stops the node.",
+  ],
+  notes: [
+    "For a node on this machine, the command waits until the process has exited, and sends it a signal if it does not respond.",
     "With several IDs or all, a node that cannot be stopped does not keep the others running.",
   ],
   positionals: { usage: "[ID... | leader | all]", min: 0, max: MAX_MEMBERS },
@@ -61,6 +63,7 @@ export const stopCommand: RaftCommand = {
       ["quorumLost", "True if this command left too few voters for a quorum; null if unknown"],
     ],
   },
+  commonOptions: ["kill", "cluster"],
   examples: [
     ["stop", "Stop the node on this machine"],
     ["stop 2", "Stop node 2, on whichever machine it runs"],

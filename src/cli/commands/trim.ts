@@ -16,12 +16,11 @@ import {
 /** The declaration of `raft trim`. */
 export const trimCommand: RaftCommand = {
   name: "trim",
-  notes: [
+  overview: [
     "The command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store cannot be trimmed.",
     TRIMMED_ENTRIES_NOTE,
-    TRIMMED_COMMANDS_NOTE,
-    "To trim automatically, use `raft retention`.",
   ],
+  notes: [TRIMMED_COMMANDS_NOTE, "To trim automatically, use `raft retention`."],
   positionals: {
     usage: "",
     min: 0,
@@ -30,6 +29,7 @@ export const trimCommand: RaftCommand = {
   },
   args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
   json: RETAINED_JSON_HELP,
+  commonOptions: ["before", "yes", "cluster"],
   examples: [["trim --before 5000", "Delete entries 1 to 4999, after confirmation"]],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,

@@ -19,8 +19,8 @@ import { isChildService, prepareService } from "../up/service-command.ts";
 /** The declaration of `raft ui`. */
 export const uiCommand: RaftCommand = {
   name: "ui",
-  notes: [
-    "Serves a web page to this machine until you press Ctrl-C. The nodes need no option. See `raft help ui`.",
+  overview: [
+    "Serves a web page to this machine until you press Ctrl-C. The nodes need no option.",
     "The page's address contains a secret token. Anyone who has it and can reach the page can read and write data and stop the leader, as far as your key file permits.",
   ],
   positionals: {
@@ -45,6 +45,7 @@ export const uiCommand: RaftCommand = {
     shape: "{url, port}",
     fields: [["url", "Address of the page, including its token"]],
   },
+  commonOptions: ["port", "no-open", "cluster"],
   examples: [
     ["ui", "Open the page in your browser"],
     ["ui --no-open --port 8080", "Serve the page on port 8080, and only print its address"],

@@ -77,9 +77,11 @@ import { tlsRequiredWarning } from "../up/service-tls.ts";
 /** The declaration of `raft up`. */
 export const upCommand: RaftCommand = {
   name: "up",
-  notes: [
+  overview: [
     "The node runs in the foreground until you press Ctrl-C. Nodes on the same network discover each other by multicast.",
     "By default, nodes 1, 2 and 3 bootstrap the cluster as soon as all three are running. After that, any two of them form a quorum. A node that restarts continues with its existing data.",
+  ],
+  notes: [
     "A node has only the options of its current start. To avoid typing them, write their variables into a file raft.env, next to the executable or, on Linux, in ~/.config/raft. An option overrides the environment, which overrides the file. The value off restores the default, as in `--etcd off`. See `raft help operations options`.",
     "The node logs to standard error. For the log formats and the list of events, see `raft help logging`.",
   ],
@@ -91,20 +93,21 @@ export const upCommand: RaftCommand = {
   },
   args: UP_FLAGS,
   hasOptionVariables: true,
+  commonOptions: ["id", "local", "size", "cluster", "peers", "data-dir", "detach"],
   examples: [
-    ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
-    ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
-    ["up --id 1 --etcd 0.0.0.0:2379", "Serve etcd clients on the network, with mutual TLS"],
+    ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
+    ["up --id 1 --size 5", "Start a node of a five-node cluster, which tolerates two failures"],
     [
       "up --id 2 --peers 10.0.0.7",
       "Without multicast, find the other nodes through the node at 10.0.0.7",
     ],
+    ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
+    ["up --id 1 --etcd 0.0.0.0:2379", "Serve etcd clients on the network, with mutual TLS"],
     [
       "up --id 1 --peers 1=lab1,2=lab2,3=lab3,4=lab4",
       "Start a node of a cluster with these four voters",
     ],
-    ["up --id 1 --size 5", "Start a node of a five-node cluster, which tolerates two failures"],
   ],
   exitCodes: [7, 8, 130],
   hasSideEffects: true,

@@ -52,8 +52,10 @@ interface Verification {
 /** The declaration of `raft verify`. */
 export const verifyCommand: RaftCommand = {
   name: "verify",
-  notes: [
+  overview: [
     "Verifies the checksums of files on this machine, and changes nothing. For a backup or a stopped node, it also loads the key-value store into memory as a node would, and prints its keys, size and revision.",
+  ],
+  notes: [
     "It exits with code 7 if a file is corrupt, if the store cannot be loaded, or if the log lacks old user entries or a part of the store. It also does so for a backup whose first run has not finished, that lacks its newest files, or that ends during a `raft kv import`.",
     "For a running node, it skips the file to which the node is writing, and does not load the store. It exits with code 8 if that leaves nothing to check.",
   ],
@@ -85,6 +87,7 @@ export const verifyCommand: RaftCommand = {
       ["problems", "One message for each problem other than a corrupt file"],
     ],
   },
+  commonOptions: ["quiet", "json", "cluster"],
   examples: [
     ["verify", "Check every node that has data on this machine"],
     [

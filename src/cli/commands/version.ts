@@ -12,7 +12,7 @@ const COMPILER = typeof RAFT_COMPILER === "string" ? RAFT_COMPILER : "JIT";
 /** The declaration of `raft version`. */
 export const versionCommand: RaftCommand = {
   name: "version",
-  notes: ["`raft --version` is the same as `raft version`."],
+  overview: ["`raft --version` is the same as `raft version`."],
   positionals: { usage: "", min: 0, max: 0 },
   args: { json: FLAGS.json },
   json: {

@@ -38,7 +38,7 @@ import { saveOldData } from "../host/old-data.ts";
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {
   name: "wipe",
-  notes: [
+  overview: [
     "This permanently deletes the node's log, term, vote and identity on this machine, after confirmation. If no other node has the entries, they are lost.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID` on the machine of any other member. That command works only while the other voters form a quorum.",
   ],
@@ -58,6 +58,7 @@ export const wipeCommand: RaftCommand = {
       "the data directory of the node whose ID you give; without an ID, that of the only node on this machine",
     ),
   },
+  commonOptions: ["yes", "save-old", "data-dir", "cluster"],
   examples: [
     ["wipe 1", "Delete the data of node 1, after confirmation"],
     ["wipe 2 --save-old old-node-2", "Keep a copy of the data, for example after a restore"],

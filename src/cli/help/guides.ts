@@ -14,7 +14,7 @@ import { sectionsOf, toSectionName } from "./sections.ts";
 interface Guide {
   /** The topic, which is also the file name without `.md`. */
   readonly name: string;
-  /** One line for `raft --help`, capitalized and without a final period. */
+  /** One line for `raft help --all`, capitalized and without a final period. */
   readonly description: string;
   readonly load: () => Promise<{ readonly default: string }>;
 }
@@ -149,7 +149,7 @@ export async function formatGuide(
   executable: string,
   section = "",
 ): Promise<string | null> {
-  const guide = GUIDES.find(({ name }) => name === (topic === "lock" ? "locks" : topic));
+  const guide = GUIDES.find(({ name }) => name === topic);
   if (guide === undefined) return null;
   const [file, { formatMarkdown }] = await Promise.all([
     guide.load(),

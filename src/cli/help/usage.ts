@@ -1,18 +1,21 @@
-/** Formats `raft --help` and `raft COMMAND --help` from the declarations that the parser uses, so
- *  that the help cannot name a command or option that does not exist. Performs no I/O. */
+/** Formats the help texts from the declarations that the parser uses, so that the help cannot
+ *  name a command or option that does not exist. Performs no I/O. */
 
 import { OFFLOAD_VARIABLE } from "../../os/host.ts";
 import { ENV_FILE_VARIABLE, variableOf } from "../../lookup/variables.ts";
 import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../args/options.ts";
-import type { JsonHelp, ListedCommand } from "../command.ts";
+import type { JsonHelp, ListedCommand, Subcommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
 import { COMMAND_GROUPS } from "../registry.ts";
+import { GUIDE_NAMES } from "./guides.ts";
 
 const COMMON_EXIT_CODES: readonly ExitCode[] = [0, 1, 2];
 /** The line width of the help, which is the width of the narrowest common terminal. */
 const COLUMNS = 80;
 /** The widest that the first column of a two-column list may be, in characters. */
 const MAX_FIRST_COLUMN_WIDTH = 36;
+/** The number of examples that `--help` shows. */
+const MAX_SHORT_EXAMPLES = 5;
 const TIME_NOTE = "TIME is in seconds or milliseconds, such as 5s or 500ms.";
 const JSON_TITLE = "JSON fields (--json)";
 const NO_BREAK_SPACE = "\u00a0";
@@ -20,18 +23,52 @@ const NO_BREAK_SPACE = "\u00a0";
 type Pair = readonly [string, string];
 type Option = readonly [name: string, flag: FlagDefinition];
 
+/** The first commands that a new user needs, the most important ones first. */
+const FIRST_STEPS: readonly Pair[] = [
+  ["up --local 3", "Start a three-node cluster on this machine"],
+  ["up --id 1", "Or start node 1 of 3, one node per machine"],
+  ["status", "Check the cluster"],
+  ['send "hello"', "Append an entry to the log"],
+  ["log", "Print the log"],
+  ["kv put color blue", "Store a value"],
+  ["kv get color", "Read it"],
+  ["ui", "Watch the cluster in your browser"],
+];
+
 /** Returns the text of `raft` without arguments, which fits a terminal of 25 lines. */
-export function formatShortHelp(executable: string, version: string): string {
+export function formatWelcome(executable: string, version: string): string {
   return [
-    ...formatIntroduction(executable, version),
+    ...formatTitle(executable, version),
+    ...formatSection("Getting started", formatCommandLines(executable, FIRST_STEPS)),
     "",
     `Run '${executable} --help' for all commands and guides.`,
     `Run '${executable} help getting-started' for a tutorial.`,
   ].join("\n");
 }
 
-/** Returns the text of `raft --help`. */
+/** Returns the text of `raft --help`. `topics` are the topics of `raft help` besides commands. */
 export function formatMainHelp(
+  executable: string,
+  version: string,
+  topics: readonly string[],
+): string {
+  const commands = COMMAND_GROUPS.flatMap((group) => group.commands);
+  return [
+    ...formatTitle(executable, version),
+    ...formatSection(
+      "Commands",
+      formatTwoColumns(commands.map(({ name, summary }) => [name, summary])),
+    ),
+    ...formatSection(`Guides (${executable} help <guide> [section])`, wrap(topics.join(", "), 2)),
+    ...formatExamples(executable, FIRST_STEPS.slice(0, MAX_SHORT_EXAMPLES)),
+    "",
+    `Run '${executable} <command> --help' for the basics, '${executable} help <command>' for details.`,
+    `Run '${executable} help --all' for the whole manual, with all variables and exit codes.`,
+  ].join("\n");
+}
+
+/** Returns the start of `raft help --all`, which describes each command and guide in one line. */
+export function formatContents(
   executable: string,
   version: string,
   guides: readonly { readonly name: string; readonly description: string }[],
@@ -44,46 +81,103 @@ export function formatMainHelp(
   });
   const topics = guides.map(({ name, description }): Pair => [name, description]);
   return [
-    ...formatIntroduction(executable, version),
+    ...formatTitle(executable, version),
     ...groups.flat(),
     ...formatSection(
       `Guides (${executable} help <guide> [section])`,
       formatTwoColumns(topics, width),
     ),
+  ].join("\n");
+}
+
+/** Returns the end of `raft help --all`. */
+export function formatVariablesAndExitCodes(): string {
+  return [
     ...formatSection(
       "Environment variables",
-      formatTwoColumns(
-        [
-          ...describeVariables(Object.keys(FLAG_VARIABLES)),
-          ["RAFT_<OPTION>", "Sets any option of `up`, such as RAFT_HTTP for --http"],
-          [ENV_FILE_VARIABLE, '"off" ignores raft.env, the file with defaults for these variables'],
-          [OFFLOAD_VARIABLE, '"off" disables UDP segmentation offload'],
-          ["NO_COLOR", "Disables colored output"],
-        ],
-        width,
-      ),
+      formatTwoColumns([
+        ...describeVariables(Object.keys(FLAG_VARIABLES)),
+        ["RAFT_<OPTION>", "Sets any option of `up`, such as RAFT_HTTP for --http"],
+        [ENV_FILE_VARIABLE, '"off" ignores raft.env, the file with defaults for these variables'],
+        [OFFLOAD_VARIABLE, '"off" disables UDP segmentation offload'],
+        ["NO_COLOR", "Disables colored output"],
+      ]),
     ),
     ...formatSection(
       "Exit codes",
       formatExitCodes(Object.keys(EXIT_MEANINGS).map(Number) as ExitCode[]),
     ),
-    "",
-    ...wrap(`Run '${executable} <command> --help' for the options and examples of a command.`, 0),
-    ...wrap(`Run '${executable} help --all' for all commands and guides in one text.`, 0),
-    ...wrap(`Run '${executable} help licenses' for the license notices.`, 0),
   ].join("\n");
 }
 
-/** Returns the text of `raft COMMAND --help`. */
+/**
+ * Returns the text of `raft COMMAND --help`, or that of a subcommand if `firstPositional` names one.
+ * The examples come last, so that they stay on a small screen.
+ */
+export function formatShortCommandHelp(
+  executable: string,
+  command: ListedCommand,
+  firstPositional?: string,
+): string {
+  const { name, args, subcommands = [] } = command;
+  const subcommand = subcommands.find(({ usage }) => usage.split(" ")[0] === firstPositional);
+  const page = subcommand === undefined ? command : narrowToSubcommand(command, subcommand);
+  const purpose = subcommand === undefined ? [`${command.summary}.`] : [];
+  const { commonOptions = Object.keys(args) } = page;
+  const options = commonOptions.map((option) => summarizeOption([option, args[option]!]));
+  const others = Object.keys(page.args).filter((option) => !commonOptions.includes(option));
+  const otherNames = others.map((option) => `--${option}`).join(", ");
+  const rows = subcommands.map(({ usage, summary }): Pair => [usage, summary]);
+  const rest = GUIDE_NAMES.includes(name) ? "exit codes, and for the guide" : "exit codes";
+  return [
+    formatUsageLine(executable, page),
+    ...formatParagraphs([...purpose, ...(page.overview ?? [])]),
+    ...(subcommand === undefined
+      ? formatSection("Subcommands (each has its own --help)", formatTwoColumns(rows))
+      : []),
+    ...formatSection("Options", [
+      ...formatTwoColumns(options),
+      ...(others.length === 0 ? [] : formatBeside("More:", otherNames)),
+    ]),
+    ...formatExamples(executable, page.examples.slice(0, MAX_SHORT_EXAMPLES)),
+    "",
+    `Run '${executable} help ${name}' for all details, options and ${rest}.`,
+  ].join("\n");
+}
+
+/** Returns the declaration that `subcommand` would have as a command of its own. */
+function narrowToSubcommand(command: ListedCommand, subcommand: Subcommand): ListedCommand {
+  const { notes = [], subcommands = [], commonOptions = [] } = command;
+  const { usage, options = [] } = subcommand;
+  const [word, ...operands] = usage.split(" ");
+  const name = `${command.name} ${word}`;
+  const specificOptions = subcommands.flatMap((other) => other.options ?? []);
+  const applies = ([option]: Option) =>
+    options.includes(option) || !specificOptions.includes(option);
+  return {
+    ...command,
+    name,
+    positionals: { ...command.positionals, usage: operands.join(" ") },
+    overview: notes.filter((note) => note.startsWith(`\`${name}`)),
+    args: Object.fromEntries(Object.entries(command.args).filter(applies)),
+    commonOptions: [...options, ...commonOptions],
+    examples: command.examples.filter(([line]) => line.startsWith(name)),
+  };
+}
+
+/** Returns the text of `raft help COMMAND`, which has everything about the command. */
 export function formatCommandHelp(executable: string, command: ListedCommand): string {
   const { args, json } = command;
   const options = Object.entries(args).map(describeOption);
   const hasTime = Object.values(args).some(({ valueHint }) => valueHint === "TIME");
   return [
     ...formatDescription(executable, command),
-    ...formatSection("Options", formatTwoColumns([...options, ["-h, --help", "Show this help"]])),
+    ...formatSection(
+      "Options",
+      formatTwoColumns([...options, ["-h, --help", "Show a short help"]]),
+    ),
     ...(hasTime ? ["", ...wrap(TIME_NOTE, 2)] : []),
-    ...formatExamples(executable, command),
+    ...formatExamples(executable, command.examples),
     ...formatSection(JSON_TITLE, json === undefined ? [] : formatJsonHelp(json)),
     ...formatSection(
       "Environment variables",
@@ -95,8 +189,8 @@ export function formatCommandHelp(executable: string, command: ListedCommand): s
 
 /**
  * Returns the command reference of `raft help --all`, which describes shared options and shared
- * JSON fields only once. It omits the environment variables and the exit codes, because it follows
- * the text of {@link formatMainHelp}, which lists them.
+ * JSON fields only once. It omits the environment variables and the exit codes, because
+ * {@link formatVariablesAndExitCodes} lists them.
  */
 export function formatReference(executable: string, commands: readonly ListedCommand[]): string {
   const shared = findSharedOptions(commands);
@@ -122,7 +216,7 @@ export function formatReference(executable: string, commands: readonly ListedCom
         ...formatTwoColumns(own.map(describeOption)),
         ...(sharedNames.length === 0 ? [] : formatBeside("Shared:", sharedNames.join(", "))),
       ]),
-      ...formatExamples(executable, command),
+      ...formatExamples(executable, command.examples),
       ...formatSection(JSON_TITLE, formatJsonOnce(command)),
     ];
   });
@@ -136,21 +230,30 @@ function findSharedOptions(commands: readonly ListedCommand[]): readonly Option[
   );
 }
 
-function formatDescription(executable: string, command: ListedCommand): readonly string[] {
-  const { name, positionals, summary, notes = [], args, list } = command;
+function formatUsageLine(executable: string, { name, positionals, args }: ListedCommand): string {
   const options = Object.keys(args).length > 0 ? "[options] " : "";
+  return `Usage: ${executable} ${name} ${options}${positionals.usage}`.trimEnd();
+}
+
+function formatDescription(executable: string, command: ListedCommand): readonly string[] {
+  const { summary, overview = [], notes = [], list } = command;
   return [
-    `Usage: ${executable} ${name} ${options}${positionals.usage}`.trimEnd(),
-    ...[`${summary}.`, ...notes].flatMap((text) => ["", ...wrap(text, 0)]),
+    formatUsageLine(executable, command),
+    ...formatParagraphs([`${summary}.`, ...overview, ...notes]),
     ...(list === undefined ? [] : formatSection(list.title, formatTwoColumns(list.items))),
   ];
 }
 
-function formatExamples(executable: string, { examples }: ListedCommand): readonly string[] {
-  return formatSection(
-    "Examples",
-    formatTwoColumns(examples.map(([line, meaning]) => [`${executable} ${line}`, meaning])),
-  );
+function formatParagraphs(paragraphs: readonly string[]): readonly string[] {
+  return paragraphs.flatMap((text) => ["", ...wrap(text, 0)]);
+}
+
+function formatExamples(executable: string, examples: readonly Pair[]): readonly string[] {
+  return formatSection("Examples", formatCommandLines(executable, examples));
+}
+
+function formatCommandLines(executable: string, lines: readonly Pair[]): readonly string[] {
+  return formatTwoColumns(lines.map(([line, meaning]) => [`${executable} ${line}`, meaning]));
 }
 
 /** Returns the syntax of an option, and its description with the default value. */
@@ -158,25 +261,22 @@ export function describeOption([name, flag]: Option): Pair {
   return [formatFlagSyntax(name, flag), formatFlagDescription(flag)];
 }
 
-function formatIntroduction(executable: string, version: string): readonly string[] {
-  const examples: readonly Pair[] = [
-    ["up --local 3", "Start a three-node cluster on this machine"],
-    ["up --id 1", "Or start node 1 of 3, one node per machine"],
-    ["status", "Check the cluster"],
-    ['send "hello"', "Append an entry to the log"],
-    ["log", "Print the log"],
-    ["kv put color blue", "Store a value"],
-    ["kv get color", "Read it"],
-    ["ui", "Watch the cluster in your browser"],
-  ];
+/**
+ * Returns the syntax of an option, and the first sentence of its description. The default follows
+ * only if it is a single word, such as "3" or "required".
+ */
+function summarizeOption([name, flag]: Option): Pair {
+  const [description = ""] = flag.description.split(". ");
+  const hasPlainDefault = flag.type === "string" && /^(?!none$)\w+$/.test(flag.defaultText);
+  const text = hasPlainDefault ? formatFlagDescription({ ...flag, description }) : description;
+  return [formatFlagSyntax(name, flag), text];
+}
+
+function formatTitle(executable: string, version: string): readonly string[] {
   return [
     `raft ${version} - a replicated log and key-value store for small clusters`,
     "",
     `Usage: ${executable} <command> [options]`,
-    ...formatSection(
-      "Getting started",
-      formatTwoColumns(examples.map(([line, meaning]) => [`${executable} ${line}`, meaning])),
-    ),
   ];
 }
 

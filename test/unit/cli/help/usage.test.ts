@@ -1,16 +1,20 @@
 /**
- * Checks that the `--help` texts are complete, fit the terminal, and mention only commands and
- * options that exist.
+ * Checks that `--help` is short, that `raft help` is complete, and that both fit the terminal and
+ * mention only commands and options that exist.
  */
 
 import { describe, expect, it } from "vitest";
 import { FLAG_VARIABLES, FLAGS } from "../../../../src/cli/args/options.ts";
 import type { ListedCommand } from "../../../../src/cli/command.ts";
-import { GUIDES } from "../../../../src/cli/help/guides.ts";
+import { EXIT_MEANINGS } from "../../../../src/cli/exit-codes.ts";
+import { GUIDES, HELP_TOPICS } from "../../../../src/cli/help/guides.ts";
 import {
   formatCommandHelp,
+  formatContents,
   formatMainHelp,
   formatReference,
+  formatShortCommandHelp,
+  formatVariablesAndExitCodes,
 } from "../../../../src/cli/help/usage.ts";
 import { COMMAND_NAMES, loadCommand, NAMES_AND_ALIASES } from "../../../../src/cli/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
@@ -24,17 +28,46 @@ function splitArguments(line: string): string[] {
   return [...line.matchAll(/"([^"]*)"|(\S+)/g)].map((match) => match[1] ?? match[2] ?? "");
 }
 
+const collapse = (text: string) => text.replace(/\s+/g, " ");
+
+/** Returns the text of `raft LINE --help`, where LINE is a command and perhaps a subcommand. */
+function shortHelpOf(line: string): string {
+  const [name, subcommand] = line.split(" ");
+  return formatShortCommandHelp(
+    "raft",
+    commands.find((other) => other.name === name)!,
+    subcommand,
+  );
+}
+
+/** Checks that `help` fits two screens of 80 x 24, and that its examples are on the second. */
+function expectShort(help: string): void {
+  const rows = help.split("\n");
+  expect(rows.length).toBeLessThanOrEqual(46);
+  expect(rows.filter((row) => row.length > 80)).toEqual([]);
+  expect(rows.slice(-23).join("\n")).toMatch(/^Examples:\n {2}raft /m);
+}
+
 describe("raft --help", () => {
-  const help = formatMainHelp("./raft", "1.0.0", GUIDES);
-  it("lists every command", () => {
+  const help = formatMainHelp("raft", "2.0.0", HELP_TOPICS);
+
+  it("has at most 46 rows, with the examples in the last 23", () => expectShort(help));
+
+  it("lists every command and guide, and says where the rest is", () => {
     for (const { name } of commands) expect(help).toMatch(new RegExp(`^  ${name} `, "m"));
+    expect(collapse(help)).toContain(HELP_TOPICS.join(", "));
+    expect(help).toMatch(/'raft help <command>'[^]*'raft help --all'/);
   });
-  it("shows the usage line, the grouped commands and the guides within 80 columns", () => {
+});
+
+describe("raft help --all", () => {
+  it("starts with the grouped commands and the guides within 80 columns", () => {
+    const help = formatContents("./raft", "1.0.0", GUIDES);
     expect(help).toMatch(/^raft 1\.0\.0 - .*\n\nUsage: \.\/raft <command> \[options\]\n/);
     const groups = [...help.matchAll(/^(\w.*):\n {2}(\S+)/gm)].map(
       ([, title, first]) => `${title}: ${first}`,
     );
-    expect(groups.slice(1, 6)).toEqual([
+    expect(groups.slice(0, 5)).toEqual([
       "Basic commands: up",
       "Cluster management: members",
       "Data management: retention",
@@ -45,24 +78,75 @@ describe("raft --help", () => {
     for (const { name } of GUIDES) expect(guides).toMatch(new RegExp(`^  ${name} `, "m"));
     for (const line of help.split("\n")) expect(line.length).toBeLessThanOrEqual(80);
   });
+
   it("lists every environment variable and every exit code", () => {
+    const help = formatVariablesAndExitCodes();
     for (const variable of Object.values(FLAG_VARIABLES)) expect(help).toContain(variable);
-    for (const code of [0, 1, 2, 3, 4, 5, 6, 7, 8, 124, 125, 126, 127, 130])
-      expect(help).toMatch(new RegExp(`^ +${code}  `, "m"));
+    for (const [code, meaning] of Object.entries(EXIT_MEANINGS))
+      expect(collapse(help)).toContain(` ${code} ${meaning}`);
   });
 });
 
 describe.each(commands.map((command) => [command.name, command] as const))(
   "raft %s --help",
+  (name, { args, positionals, subcommands }: ListedCommand) => {
+    // The argument of `raft completion` is a shell, and not a subcommand.
+    const words = name === "completion" ? [] : (positionals.choices ?? []);
+    const lines = [name, ...words.map((word) => `${name} ${word}`)];
+
+    it.each(lines)("is short, has the purpose, and says where the rest is: raft %s", (line) => {
+      const help = shortHelpOf(line);
+      expectShort(help);
+      expect(help).toMatch(new RegExp(`^Usage: raft ${line}\\b.*\\n\\n.*[^:\\n]\\n`));
+      expect(help.split("\n").at(-1)).toContain(`'raft help ${name}'`);
+    });
+
+    it("names every option and subcommand", () => {
+      const help = shortHelpOf(name);
+      for (const option of Object.keys(args)) expect(help).toMatch(new RegExp(`--${option}[,\\s]`));
+      for (const word of words) expect(help).toMatch(new RegExp(`^  ${word} `, "m"));
+      expect(subcommands ?? []).toHaveLength(words.length);
+    });
+  },
+);
+
+describe("the short help of a dangerous command", () => {
+  it.each([
+    ["wipe", "permanently deletes"],
+    ["trim", "permanently deleted"],
+    ["retention", "permanently deleted"],
+    ["kv", "Permanently delete all keys"],
+    ["kv clear", "permanently deletes all keys"],
+    ["kv delete", "Delete all keys that start with"],
+    ["restore", "Everything after the last restored entry is lost"],
+    ["recover", "Everything after the last entry in the surviving node's log is lost"],
+    ["recover", "split brain"],
+    ["resume", "split brain"],
+    ["bench", "appends real entries"],
+  ])("of raft %s says: %s", (line, warning) => {
+    expect(collapse(shortHelpOf(line))).toContain(warning);
+  });
+});
+
+describe.each(commands.map((command) => [command.name, command] as const))(
+  "raft help %s",
   (_name, command: ListedCommand) => {
     const help = formatCommandHelp("./raft", command);
+    const paragraphs = [command.summary, ...(command.overview ?? []), ...(command.notes ?? [])];
+
+    it("has every paragraph, example and description in full", () => {
+      const descriptions = Object.values(command.args).map(({ description }) => description);
+      const pairs = [command.examples, command.list?.items ?? [], command.json?.fields ?? []];
+      for (const text of [...paragraphs, ...descriptions, ...pairs.flat(2)])
+        expect(collapse(help)).toContain(collapse(text));
+    });
 
     it("fits 80 columns and never breaks a quoted command across lines", () => {
       for (const line of help.split("\n")) {
         expect(line.length).toBeLessThanOrEqual(80);
         expect(line.replaceAll(/[^`]/g, "").length % 2, line).toBe(0);
       }
-      const description = [command.summary, ...(command.notes ?? [])].join(" ");
+      const description = paragraphs.join(" ");
       const name = new RegExp(`\\braft (help|${COMMAND_NAMES.join("|")})\\b`);
       expect(description.replaceAll(/`[^`]*`/g, "")).not.toMatch(name);
     });
