@@ -6,7 +6,7 @@ import { messageOf } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
 import { DiskFailure } from "../os/disk.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
-import { CommandSuggestions, SAME_OPTIONS } from "./command-suggestions.ts";
+import type { CommandSuggestions } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";
 
 /** A node ID together with the name of the node's cluster. */
@@ -24,23 +24,19 @@ export interface DirectoryRequest extends NodeOfCluster {
 /** Explains that a directory belongs to another node or program, or has a corrupt identity. */
 export function formatIdentityProblem(
   { problem, found, reason }: IdentityProblem,
-  { path, cluster, id, suggestions }: DirectoryRequest,
+  { path, suggestions }: DirectoryRequest,
 ): string {
   if (problem === "unreadable")
-    return `corrupt data in ${path}: ${reason}\nThe node cannot start. Nothing was changed.\n${rejoinAdvice(suggestions.wipe(id), suggestions.up(id), suggestions.command(`members replace ${id}`))}`;
+    return `corrupt data in ${path}: ${reason}\nThe node cannot start. Nothing was changed.\n${rejoinAdvice(suggestions.executable)}`;
   const failed = explainUnusable(path, reason);
-  if (problem === "other files") return `${failed}\nChoose an empty directory with --data-dir DIR.`;
-  const owner = found ?? { cluster, id };
-  const flag = owner.cluster === cluster ? suggestions.clusterFlag : ` --cluster ${owner.cluster}`;
-  const start = new CommandSuggestions(suggestions.executable, flag).up({
-    id: owner.id,
-    dataDir: path,
-  });
-  return [
-    failed,
-    advice(`To start the node that the directory belongs to, ${SAME_OPTIONS}:`, start),
-    `To start node ${id} of cluster "${cluster}" instead, choose another directory with --data-dir DIR.`,
-  ].join("\n");
+  if (found === null) return `${failed}\nChoose an empty directory with --data-dir DIR.`;
+  return `${failed}\nOnly the node with ${formatNodeFlags({ ...found, dataDir: null })} can use it. Any other node needs a directory of its own.`;
+}
+
+/** Returns the options of `raft up` that select a node's data. Its other options are not known. */
+export function formatNodeFlags(node: NodeOfCluster & { readonly dataDir: string | null }): string {
+  const dataFlag = node.dataDir === null ? "" : ` --data-dir ${shellQuote(node.dataDir)}`;
+  return `--id ${node.id} --cluster ${node.cluster}${dataFlag}`;
 }
 
 /** Returns the first line of a corruption report. `file` is "." if no single file is at fault. */
@@ -53,19 +49,12 @@ export function formatCorruption(
   return `corrupt data in ${location}: ${reason}`;
 }
 
-/** Explains how to bring back a node whose data cannot be repaired, given the three commands. */
-export function rejoinAdvice(wipe: string, up: string, replace: string): string {
-  return [
-    advice(
-      `If the other voters do not form a quorum, do not delete this data, because it may be the only copy of some entries.\nIf they do form a quorum, wipe this node and start it again ${SAME_OPTIONS}, so that it can copy the log from them:`,
-      wipe,
-      up,
-    ),
-    advice(
-      "Then, to add the node to the cluster again, run this on the machine of any other member:",
-      replace,
-    ),
-  ].join("\n");
+/** Explains how to bring back a node whose data cannot be repaired. */
+export function rejoinAdvice(executable: string): string {
+  return advice(
+    "Unless the other voters form a quorum, keep this data, because it may be the only copy of some entries. If they do, delete it and replace the member, as described in:",
+    `${executable} help operations replace-a-machine`,
+  );
 }
 
 /**
@@ -85,17 +74,11 @@ export function formatFileRemoved(
   file: string,
   { path, cluster, id, suggestions }: DirectoryRequest,
 ): string {
-  return [
-    `${path}/${file} was deleted or replaced while the node was running`,
-    advice(
-      `The node has stopped, because it can no longer store entries safely. Start it again ${SAME_OPTIONS}:`,
-      suggestions.up(id),
-    ),
-    advice(
-      `Then, to add it to cluster "${cluster}" again, run this on the machine of any other member:`,
-      suggestions.command(`members replace ${id}`),
-    ),
-  ].join("\n");
+  return advice(
+    `${path}/${file} was deleted or replaced while the node was running\n` +
+      `The node has stopped, because it can no longer store entries safely. Start it again as you did before. Then, to add it to cluster "${cluster}" again, run this on the machine of any other member:`,
+    suggestions.command(`members replace ${id}`),
+  );
 }
 
 /** Explains why a data directory cannot be used. Suggests another directory only if this one cannot

@@ -25,8 +25,7 @@ export function formatDirectoryLocked(
   const inUse = `${failed}data directory ${path} is in use`;
   if (holder === null)
     return `${inUse} by another process\nThe process cannot be identified. Try again after it has exited.`;
-  if (isOnAnotherMachine(holder))
-    return formatOtherMachine(holder, path, action ?? { id, suggestions });
+  if (isOnAnotherMachine(holder)) return formatOtherMachine(holder, path, action);
   const { pid, sinceMs } = holder;
   const isRequestedNode = owner.id === id && owner.cluster === cluster;
   const node = `node ${owner.id} of cluster "${owner.cluster}"`;
@@ -38,29 +37,25 @@ export function formatDirectoryLocked(
   const processText = pid === null ? "in another PID namespace, such as a container" : `PID ${pid}`;
   return [
     `${subject} is ${state} on this machine (${processText}, since ${formatHourAndMinute(sinceMs)})`,
-    advice("To see its status:", `${suggestions.executable} status${flag}`),
     advice("To stop it:", `${suggestions.executable} stop ${owner.id}${flag}`),
   ].join("\n");
 }
 
-/** The node that the user tried to start. */
-export type NodeToStart = Pick<DirectoryRequest, "id" | "suggestions">;
-
 /**
  * Explains that a process on another machine uses the data directory `path`.
  *
- * @param intent - What the user tried to do, such as "recover", or the node to start.
+ * @param action - What the user tried to do, such as "recover". Omit it for starting the node.
  */
 export function formatOtherMachine(
   { host, address }: LockHolder,
   path: string,
-  intent: string | NodeToStart,
+  action?: string,
 ): string {
   const holderMachine = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
   const shared = `data directory ${path} is in use on another machine, ${holderMachine}\nThe two machines share this directory, for example as part of a network home directory.`;
-  return typeof intent === "string"
-    ? `cannot ${intent}: ${shared}\nStop the node on that machine first.`
-    : `${shared}\n${advice("Each machine needs its own node ID. To start a different node on this machine:", intent.suggestions.up(intent.id + 1))}`;
+  return action === undefined
+    ? `${shared}\nEach machine needs its own node ID. Start this machine's node with another --id.`
+    : `cannot ${action}: ${shared}\nStop the node on that machine first.`;
 }
 
 /**

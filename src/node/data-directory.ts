@@ -20,8 +20,6 @@ import {
   formatUnusable,
   errorReason,
 } from "../diagnostics/directory-errors.ts";
-import { SAME_OPTIONS } from "../diagnostics/command-suggestions.ts";
-import { advice } from "../diagnostics/format.ts";
 import type { Clock } from "../os/clock.ts";
 import {
   type Disk,
@@ -570,24 +568,15 @@ export class DataDirectory {
   }
 
   #formatProblem({ problem, reason, file, offset }: StoreProblem): string {
-    const { path, id, suggestions } = this.#options;
-    if (problem === "refused") {
-      const next = advice(
-        `Do not delete any files in the data directory. After you have fixed the problem, start the node again ${SAME_OPTIONS}:`,
-        suggestions.up(id),
-      );
-      return `cannot open the data directory ${path}: ${reason}\n${next}`;
-    }
+    const { path, suggestions } = this.#options;
+    if (problem === "refused")
+      return `cannot open the data directory ${path}: ${reason}\nDo not delete any files in the data directory. After you have fixed the problem, start the node again.`;
     return [
       formatCorruption(path, { file, offset }, reason),
       problem === "corrupt"
         ? "The node cannot start. Nothing was changed."
         : "The node cannot start, because it might vote twice in the same term. Nothing was changed.",
-      rejoinAdvice(
-        suggestions.wipe(id),
-        suggestions.up(id),
-        suggestions.command(`members replace ${id}`),
-      ),
+      rejoinAdvice(suggestions.executable),
     ].join("\n");
   }
 }

@@ -23,7 +23,7 @@ import { lockedError } from "./data-directory.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { findRemoteHolder } from "./remote-holder.ts";
 import { startNodeIn } from "./start.ts";
-import { commandSuggestionsFor, type NodeOptions, type NodeHandle } from "./types.ts";
+import type { NodeOptions, NodeHandle } from "./types.ts";
 
 const NO_FULL_SYNC_TEXT =
   "this system does not support F_FULLFSYNC, so the disk may lose acknowledged entries in a power failure";
@@ -34,12 +34,9 @@ const NO_FULL_SYNC_TEXT =
  * @throws {StartError} If the data directory or the UDP port cannot be used.
  */
 export async function startSystemNode(options: NodeOptions): Promise<NodeHandle> {
-  const { id, dataDir: path } = options;
+  const { dataDir: path } = options;
   const holder = await findRemoteHolder(path);
-  if (holder !== null) {
-    const suggestions = commandSuggestionsFor(options);
-    throw lockedError(path, formatOtherMachine(holder, path, { id, suggestions }));
-  }
+  if (holder !== null) throw lockedError(path, formatOtherMachine(holder, path));
   return startNodeIn(systemEnvironment, options);
 }
 

@@ -56,7 +56,7 @@ export async function runRecovery<Node>(
   const stored = inspectDiskStore(best.disk, limits);
   const corruption = findCorruption(best, limits);
   if (corruption !== null && !(corruption.isRecoverable && discardsCorrupt))
-    return { type: "corrupt", node, stored, corruption };
+    return { type: "corrupt", node, corruption };
   const missingCopiesBefore = findMissingCopies(best.disk, limits);
   if (!(await host.confirm(node, { stored, missingCopiesBefore, corruption })))
     return { type: "declined" };

@@ -116,7 +116,6 @@ export type RecoveryRefusal<Node> =
   | {
       readonly type: "corrupt";
       readonly node: Node;
-      readonly stored: StoreInLog | null;
       readonly corruption: LogCorruption;
     }
   | { readonly type: "cannot open"; readonly node: Node; readonly problem: StoreProblem };

@@ -53,7 +53,7 @@ describe("raft up with a conflicting node ID or data directory", () => {
       normalizeOutput(await expectFailure(fixture, args, 8, String(fixture.node(1).pid)), fixture);
     const isRunningText = "running on this machine (PID N, since HH:MM)";
     expect(await failureOf("up", "--id", "1")).toBe(
-      `error: node 1 of cluster "raft" is already ${isRunningText}\n To see its status:\n ./raft status\n To stop it:\n ./raft stop 1`,
+      `error: node 1 of cluster "raft" is already ${isRunningText}\n To stop it:\n ./raft stop 1`,
     );
     expect(await failureOf("wipe", "1", "--yes")).toContain(isRunningText);
     await fixture.node(1).pause();
@@ -64,7 +64,7 @@ describe("raft up with a conflicting node ID or data directory", () => {
     await fixture.mustRun(["send", "precious"]);
     await fixture.node(1).stop();
     const foreign = ["up", "--id", "1", "--cluster", "g4", "--data-dir", fixture.dataDirOf(1)];
-    const owner = `belongs to .*\n +To start the node .*:\n.* up --id 1 --cluster ${fixture.cluster}`;
+    const owner = `belongs to .*\n +Only the node with --id 1 --cluster ${fixture.cluster}`;
     await expectFailure(fixture, foreign, 8, new RegExp(owner));
     await fixture.restart(1).ready();
     expect(await fixture.mustRun(["log", "--raw"])).toBe("precious\n");

@@ -34,7 +34,7 @@ describe("a corrupt header in a log segment file", () => {
     await fixture.node(2).stop();
     corruptFirstHeader(fixture, 2);
     const verified = await fixture.run(["verify", fixture.dataDirOf(2)]);
-    expect(verified.stdout).toMatch(/start the node:\n +\S+ up --id 2/);
+    expect(verified.stdout).toMatch(/from its spare copy, start the node\./);
     expect(verified.code).toBe(7);
     await fixture.restart(2).waitForLine(/repaired a corrupt header/);
     await fixture.waitUntilHealthy();

@@ -143,7 +143,7 @@ describe("raft recover (which creates a new cluster from a surviving node's log)
       fixture,
       recover,
       7,
-      /entries 2 to \d+ are corrupt[^]* recover .*--discard-corrupt/,
+      /entries 2 to \d+ are corrupt[^]* help operations if-the-surviving-log-is-corrupt/,
     );
     await fixture.mustRun([...recover, "--discard-corrupt"]);
     const [, from = ""] = await fixture.restart(3).waitForLine(/trim --before (\d+)/);

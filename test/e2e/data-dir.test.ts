@@ -73,8 +73,8 @@ describe("a node with a custom --data-dir", () => {
     );
     const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);
-    expect(normalizeOutput(empty.lines.slice(0, 4).join("\n"), fixture)).toMatch(
-      /^starting node 2 of cluster "raft" with an empty log.*\n.*\n Node 2 .*\n \.\/raft up --id 2 .*--data-dir HERE\/d2$/,
+    expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), fixture)).toMatch(
+      /^starting node 2 of cluster "raft" with an empty log.*\n.*\n The node with --id 2 .*--data-dir HERE\/d2 has /,
     );
     await empty.stop();
     // The new processes have never connected to node 2, so they do not know its data directory.
@@ -95,15 +95,14 @@ describe("a node with a custom --data-dir", () => {
     const other = ["up", "--id", "7", "--data-dir", "d2"];
     for (const args of [other, [...other, "-d"]])
       expect(normalizeOutput(await expectFailure(fixture, args, 8, /^/), fixture)).toMatch(
-        /^error: data directory HERE\/d2 is in use by node 2 of cluster "raft", which is running on this machine \(PID N, since HH:MM\)\n.*\n \.\/raft status\n.*\n \.\/raft stop 2$/,
+        /^error: data directory HERE\/d2 is in use by node 2 of cluster "raft", which is running on this machine \(PID N, since HH:MM\)\n.*\n \.\/raft stop 2$/,
       );
     await fixture.node(2).stop();
     const stopped = await expectFailure(fixture, other, 8, /^/);
     expect(normalizeOutput(stopped, fixture)).toBe(
-      "error: cannot use the data directory HERE/d2: it belongs to node 2\n To start the node that the directory belongs to, with the options that it had:\n ./raft up --id 2 --data-dir HERE/d2\n " +
-        'To start node 7 of cluster "raft" instead, choose another directory with --data-dir DIR.',
+      "error: cannot use the data directory HERE/d2: it belongs to node 2\n " +
+        "Only the node with --id 2 --cluster raft can use it. Any other node needs a directory of its own.",
     );
-    await fixture.start(suggestedUpArgs(stopped)).ready();
   });
 
   it("can be started with --local, verified and wiped in that directory", async () => {
@@ -118,10 +117,7 @@ describe("a node with a custom --data-dir", () => {
     await fixture.mustRun([...send.split(" "), "hello"], { cwd });
     await nodes.stop();
     const other = await expectFailure(fixture, [...up, "3"], 8, /^/, { cwd });
-    expect(other).toMatch(
-      /To start the existing cluster:\n +\S+ up --local 2 --cluster local --data-dir \S+\/labs\/ours$/m,
-    );
-    expect(other).toMatch(/wipe 1 --cluster local --data-dir \S+\/labs\/ours\/1\n.* wipe 2 /);
+    expect(other).toMatch(/with nodes 1 and 2\n.* --cluster NAME, and another directory /);
     expect(await fixture.mustRun(["verify", "--data-dir", "ours"], { cwd })).toMatch(
       /^Node 1 of cluster "local"[^]*No corruption found\.\nNode 2 of cluster "local"[^]*No corruption found\.\n$/,
     );

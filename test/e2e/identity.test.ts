@@ -116,7 +116,7 @@ describe("a node that has lost data", () => {
     expect((await fixture.node(id).exited).code).toBe(7);
     expect(normalizeOutput(fixture.node(id).lines.join("\n"), fixture)).toMatch(
       new RegExp(
-        `was deleted or replaced while the node was running\n.*Start it again with the options that it had:\n \\./raft up --id ${id}\n` +
+        `was deleted or replaced while the node was running\n.*Start it again as you did before` +
           `.*run this on the machine of any other member:\n \\./raft members replace ${id}$`,
       ),
     );

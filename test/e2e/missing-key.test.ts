@@ -91,11 +91,12 @@ describe("raft restore on a machine without the cluster's key file", () => {
     const { stdout, stderr } = await fresh.run(restore);
     expect(stdout).toMatch(/new cluster "prod" \(ID \w+\)\. The node needs a cluster key\./);
     expect(stderr).toMatch(/^warning: no cluster key was found/);
-    await expectFailure(fresh, suggestedArgs("up", stdout), 8, KEY_MISSING);
-    const withEtcd = [...suggestedArgs("up", stdout), "--etcd", "0.0.0.0:2379"];
+    const up = ["up", ...stdout.match(/--id .*/)![0].split(" ")];
+    await expectFailure(fresh, up, 8, KEY_MISSING);
+    const withEtcd = [...up, "--etcd", "0.0.0.0:2379"];
     await expectFailure(fresh, withEtcd, 8, KEY_MISSING);
-    await fresh.mustRun([...suggestedArgs("key", stderr), "--key-file", keyPath(fresh)]);
-    await fresh.start(suggestedArgs("up", stdout)).ready();
+    await fresh.mustRun(["key", "new", "--cluster", "prod", "--key-file", keyPath(fresh)]);
+    await fresh.start(up).ready();
     expect(await fresh.mustRun(["log", "--raw"])).toBe("precious\n");
 
     const withKey = await lost.run([...restore, "--cluster", "trial"]);
@@ -113,7 +114,7 @@ describe("raft restore on a machine without the cluster's key file", () => {
       const trial = ["--id", "1", "--cluster", "trial"];
       await fresh.mustRun(["restore", source, ...trial]);
       const refusal = await expectFailure(fresh, ["up", ...trial], 8, KEY_MISSING);
-      expect(refusal).toMatch(/^ +scp HOST:FILE \S+raft\.key$[^]*add --key-file off\./m);
+      expect(refusal).toMatch(/Copy the key file .*raft\.key, [^]* help operations cluster-keys$/m);
       const open = ["up", ...trial, "--key-file", "off"];
       expect(await fresh.mustRun([...open, "--print-systemd-unit"])).toMatch(
         /^ExecStart=.* --key-file off$/m,
@@ -152,7 +153,7 @@ describe("raft restore on a machine without the cluster's key file", () => {
     await expectFailure(fresh, start, 8, KEY_MISSING);
 
     copyFileSync(keyPath(lost), keyPath(fresh));
-    const choice = /Node 1 of cluster "raft" .*\n.* up --id 1 --cluster raft$/m;
+    const choice = /The node with --id 1 --cluster raft has /;
     await expectFailure(fresh, ["up", "--id", "1"], 8, choice);
     await fresh.start(start).ready();
     expect(await fresh.mustRun(["log", "--raw", "--cluster", "raft"])).toBe("precious\n");

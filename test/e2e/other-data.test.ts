@@ -35,25 +35,24 @@ describe("raft up with an empty data directory", () => {
     ["up --local 1", {}],
   ])("names a stopped node that has data, and starts: %s %j", async (command, env) => {
     const output = await outputOfStart(await createMachineWithData(), command, env);
-    expect(output.match(/Node 1 of cluster "g4" has \d entr.*last used/g)).toHaveLength(1);
-    expect(output).toMatch(/ up --id 1 --cluster g4$/m);
+    expect(output.match(/--id 1 --cluster g4 has \d entr.*last used/g)).toHaveLength(1);
   });
 
   it("shows that warning once if the node starts in the background", async () => {
     const fixture = await createMachineWithData();
     const { stderr } = await fixture.run(["up", "--id", "2", "-d"]);
     await fixture.mustRun(["stop", "2"]);
-    expect(stderr.match(/ up --id 1 --cluster g4$/gm)).toHaveLength(1);
+    expect(stderr.match(/ --id 1 --cluster g4 has /g)).toHaveLength(1);
   });
 
   it("refuses to choose if a stopped node has the same ID, and prints both choices", async () => {
     const fixture = await createMachineWithData();
     await expectFailure(fixture, ["up", "--id", "1", "-d"], 8, "cannot tell which node 1");
-    const refusal = await expectFailure(fixture, ["up", "--id", "1"], 8, "options that it had");
+    const refusal = await expectFailure(fixture, ["up", "--id", "1"], 8, "as you did before");
     expect(existsSync(join(fixture.directory, "state", "raft", "raft"))).toBe(false);
-    const [old = "", fresh = ""] = refusal.match(/up --id .*/g) ?? [];
+    const [, old = "", fresh = ""] = /with (--id .*) has [^]*(up --id .*)/.exec(refusal) ?? [];
     expect(await outputOfStart(fixture, fresh)).toMatch(/starting node 1 of cluster "raft" on/);
-    await fixture.start(old.split(" ")).ready();
+    await fixture.start(["up", ...old.split(" ")]).ready();
     expect(await fixture.mustRun(["log"])).toContain("last week");
     expect(fixture.node(1).lines.join("\n")).not.toContain(WARNING);
   });
@@ -63,9 +62,9 @@ describe("raft up with an empty data directory", () => {
     const demo = fixture.start(["up", "--local", "3"]);
     await fixture.runUntil(["status", "--check"], 0);
     await fixture.mustRun(["stop", "2"]);
-    await expectFailure(fixture, ["up", "--id", "2"], 8, / up --id 2 --cluster local$/m);
+    await expectFailure(fixture, ["up", "--id", "2"], 8, / --id 2 --cluster local has /);
     await demo.stop();
-    expect(await outputOfStart(fixture, "up --id 2")).toMatch(/ up --local 3 --cluster local$/m);
+    expect(await outputOfStart(fixture, "up --id 2")).toMatch(/ add --cluster local\.$/m);
   });
 
   it("names no node that is running", async () => {

@@ -130,8 +130,8 @@ describe("raft up", () => {
     const fixture = createMachine();
     const demo = fixture.start(["up", "--local", "1"]);
     await demo.ready();
-    await waitForText(fixture.up(2), /separate from .* "local"[^]* up --id 2 --cluster local/);
+    await waitForText(fixture.up(2), /separate from .* "local"[^]* add --cluster local/);
     await demo.stop();
-    await waitForText(fixture.up(1), /separate from .* "local"[^]* up --local 1 /);
+    await waitForText(fixture.up(1), /separate from .* "local"[^]* add --cluster local/);
   });
 });

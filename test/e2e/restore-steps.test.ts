@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { commandsOf, readDocument, sectionOf } from "../support/guides.ts";
 import { freePort } from "../support/sockets.ts";
 
 /** Returns the arguments of the commands that a message suggests. */
@@ -13,7 +14,7 @@ function suggestedCommands(text: string): string[][] {
 }
 
 describe.skipIf(noLanReason !== null)("a restore onto three machines with old data", () => {
-  it("takes eight commands, which the messages name", async () => {
+  it("takes eight commands, which the messages and the guide name", async () => {
     const machines = createLan(3);
     const first = machines[0]!;
     for (const machine of machines) machine.env["RAFT_TIMEOUT"] = "20s";
@@ -29,9 +30,12 @@ describe.skipIf(noLanReason !== null)("a restore onto three machines with old da
     const [stop] = suggestedCommands((await first.run(restore)).stderr);
     expect(stop!.slice(0, 4)).toEqual(["stop", "1", "2", "3"]);
     await first.mustRun(stop!);
-    const rest = suggestedCommands(await first.mustRun(restore));
-    expect(rest.map(([name]) => name)).toEqual(["up", "wipe", "up", "wipe", "up", "members"]);
-    for (const [step, id] of [1, 2, 2, 3, 3, 1].entries()) {
+    const restored = await first.mustRun(restore);
+    expect(suggestedCommands(restored)).toEqual([["help", "operations", "add-the-other-nodes"]]);
+    const guide = sectionOf(readDocument("src/docs/operations.md"), "Add the other nodes");
+    const rest = [["up", ...restored.match(/--id .*/)![0].split(" ")], ...commandsOf(guide)];
+    expect(rest.map(([name]) => name)).toEqual(["up", "wipe", "wipe", "up", "up", "members"]);
+    for (const [step, id] of [1, 2, 3, 2, 3, 1].entries()) {
       const [machine, args] = [machines[id - 1]!, rest[step]!];
       if (args[0] === "up") await machine.start(args).waitForLine(/ready|members add/i);
       else await machine.mustRun(args[0] === "wipe" ? [...args, "--yes"] : args);
@@ -47,7 +51,7 @@ describe.skipIf(noLanReason !== null)("a restore onto three machines with old da
 });
 
 describe("a restore of a cluster that served etcd's API", () => {
-  it("reminds the operator of --etcd for every node", async () => {
+  it("reminds the operator of --etcd", async () => {
     const fixture = createFixture();
     const port = await freePort();
     const backup = join(fixture.directory, "backup");
@@ -61,7 +65,7 @@ describe("a restore of a cluster that served etcd's API", () => {
       await fixture.mustRun(["backup", backup]);
       return fixture.mustRun(["restore", backup, "--id", "1", "--cluster", `trial${++attempt}`]);
     };
-    const reminders = new RegExp(`API at http://\\S+:${port}\\.([^]*including --etcd){3}`);
+    const reminders = new RegExp(`API at http://\\S+:${port}\\..* get --etcd again`);
     await expect.poll(restore, { timeout: 30_000 }).toMatch(reminders);
   });
 });

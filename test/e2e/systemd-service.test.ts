@@ -54,7 +54,7 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
 
     await host.mustRun("sudo raft send --timeout 30s second; sudo raft backup /srv/backup");
     await host.mustRun("sudo raft stop; sudo raft verify");
-    const start = "sudo systemctl start raft-lab-1";
+    const start = "If it is a service, start the service.";
     const restart = "sudo systemctl restart raft-lab-1; sudo raft log --raw --timeout 30s";
     expect(await host.mustRun("sudo raft recover --yes")).toContain(start);
     expect(await host.mustRun(restart)).toBe("first\nsecond\n");

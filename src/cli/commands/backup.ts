@@ -6,14 +6,7 @@
 import { isRaftError, RaftError } from "../../client/errors.ts";
 import { formatCorruption, formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import {
-  advice,
-  labeled,
-  lines,
-  shellQuote,
-  shortId,
-  formatSize,
-} from "../../diagnostics/format.ts";
+import { advice, labeled, lines, shortId, formatSize } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
 import { randomId, systemEntropy } from "../../os/entropy.ts";
@@ -210,17 +203,11 @@ function formatRefusal(
     case "not bootstrapped":
       return `cannot back up cluster "${cluster}": it has not been bootstrapped yet, so it has no log`;
     case "other cluster":
-      return [
-        `cannot back up cluster "${cluster}" (ID ${shortId(refusal.clusterId)}) to ${directory}: ${refusal.reason}`,
-        advice(
+      return advice(
+        `cannot back up cluster "${cluster}" (ID ${shortId(refusal.clusterId)}) to ${directory}: ${refusal.reason}\n` +
           "Nothing was changed. Keep the existing backup, and back up this cluster to a new directory:",
-          suggestions.command("backup NEW-DIR"),
-        ),
-        advice(
-          "If you meant to extend the existing backup, specify the name of the cluster that it was taken from:",
-          `${suggestions.executable} backup ${shellQuote(directory)} --cluster NAME`,
-        ),
-      ].join("\n");
+        suggestions.command("backup NEW-DIR"),
+      );
     case "unusable directory":
       return `cannot back up to ${directory}: ${refusal.reason}\n${NEW_DIRECTORY_ADVICE}`;
     case "unsupported record":

@@ -17,7 +17,6 @@ import {
   labeled,
   lines as joinLines,
   onHost,
-  shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
@@ -59,8 +58,8 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
-import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { wrongClockError } from "../host/successor-clock.ts";
+import { formatSuccessorSteps } from "../host/successor-steps.ts";
 import { formatLostCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
@@ -132,7 +131,7 @@ export async function recoverCluster(
   context: CommandContext,
   options: RecoveryOptions = {},
 ): Promise<ExitCode> {
-  const { client, cluster, suggestions } = commandClient;
+  const { client, cluster } = commandClient;
   const { terminal } = context;
   const host = createHost(commandClient, dataDir, isConfirmed, context);
   const outcome = await runRecovery(client, cluster, host, options);
@@ -146,11 +145,7 @@ export async function recoverCluster(
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
     ...formatLostRevocations(outcome.identity.requiresKey, "this node's log"),
-    advice(
-      `To start the node, run this with ${formatUsualOptions(false)}:`,
-      suggestions.up(outcome.node),
-    ),
-    ...formatOtherVoters(outcome.node.directory, outcome.node.id, suggestions),
+    ...formatSuccessorSteps(outcome.node, outcome.node.directory, context.executable),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   return 0;
@@ -319,10 +314,7 @@ function refusalError(
       const lines = [
         `cannot recover from node ${node.id}: node ${newest.id} has a more up-to-date log`,
         `Node ${newest.id}: ${formatLogEnd(newest)}. Node ${node.id}: ${formatLogEnd(data)}.`,
-        advice(
-          `To recover from node ${newest.id}, run this ${onHost(newest, false)}:`,
-          suggestions.recover(newest),
-        ),
+        `Recover from node ${newest.id} instead, ${onHost(newest, false)}.`,
         `To recover from node ${node.id} anyway, and lose the entries that only node ${newest.id} has, stop node ${newest.id} and run this command again.`,
       ];
       return new CommandError(lines.join("\n"), 8);
@@ -330,7 +322,7 @@ function refusalError(
     case "wrong clock":
       return wrongClockError("recover", refusal.problem, context);
     case "corrupt":
-      return corruptLogError(refusal, suggestions, context);
+      return corruptLogError(refusal.node, refusal.corruption, context);
     case "cannot open": {
       const { node, problem } = refusal;
       const reason =
@@ -370,40 +362,20 @@ function formatCorruptFiles({ id, directory }: LocalNode, { files }: LogCorrupti
 }
 
 function corruptLogError(
-  { node, stored, corruption }: Extract<RecoveryRefusal<LocalNode>, { type: "corrupt" }>,
-  suggestions: CommandSuggestions,
-  context: CommandContext,
+  node: LocalNode,
+  corruption: LogCorruption,
+  { executable }: CommandContext,
 ): CommandError {
-  const { executable } = context;
-  const directory = shellQuote(node.directory);
-  const alternatives = corruption.isRecoverable
-    ? [
-        advice(
-          "Alternatively, start this node and another surviving node. They repair each other's logs, even without a quorum. Try the recovery again when the following command finds no corruption:",
-          `${executable} verify ${directory}`,
-        ),
-        advice(
-          "If this is the only copy of the log, you can recover without the corrupt entries:",
-          `${formatCommandLine(context)} --discard-corrupt`,
-        ),
-        formatDiscardAdvice(node, stored, corruption, suggestions),
-      ]
-    : [
-        advice(
-          `Node ${node.id} cannot be used for recovery, because the corruption may hide where its log ends. To read its intact entries, stop the node and run:`,
-          `${executable} log --offline ${directory}`,
-        ),
-        "To read the entries after the corrupt ones, add --from INDEX.",
-      ];
-  const lines = [
+  const message = joinLines(
     `cannot recover: ${formatCorruptFiles(node, corruption)}`,
+    !corruption.isRecoverable &&
+      `Node ${node.id} cannot be used for recovery, because the corruption may hide where its log ends.`,
     advice(
-      "Nothing was changed. If another node still has its data, do not wipe anything, and recover from that node instead. Run this on its machine:",
-      suggestions.command("recover", " --data-dir DIR"),
+      "Nothing was changed. Do not wipe anything, and recover from another node instead. If no other node has an intact log, see:",
+      `${executable} help operations if-the-surviving-log-is-corrupt`,
     ),
-    ...alternatives,
-  ];
-  return new CommandError(lines.join("\n"), 7);
+  );
+  return new CommandError(message, 7);
 }
 
 /** Explains what the recovered cluster loses with the corrupt entries, and how to remove them. */

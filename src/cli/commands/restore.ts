@@ -13,7 +13,6 @@ import {
   abbreviateList,
   asParagraph,
   labeled,
-  type PeerName,
   formatPeer,
   shellQuote,
   shortId,
@@ -51,6 +50,7 @@ import {
   defaultDataDirectory,
   readLocalIdentity,
   lockDataDirectory,
+  type LocalNode,
 } from "../host/local-nodes.ts";
 import {
   type OfflineSource,
@@ -59,9 +59,9 @@ import {
   withCorruptionReport,
 } from "../host/offline-log.ts";
 import { saveOldData } from "../host/old-data.ts";
-import { formatOtherVoters, formatUsualOptions } from "../host/other-voters.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../host/successor-clock.ts";
+import { formatSuccessorSteps } from "../host/successor-steps.ts";
 import {
   formatLostCopies,
   formatRestoreDefect,
@@ -207,15 +207,11 @@ async function restoreCluster(
     ...formatComplete(inspectStore(directory)),
     ...formatLostRevocations(identity.requiresKey, from),
     ...formatEtcdUrls(etcdUrls),
-    advice(
-      `To start the node, run this with ${formatUsualOptions(etcdUrls.length > 0)}:`,
-      suggestions.up(node),
-    ),
-    ...formatOtherVoters(absolutePath(machine, from), id, suggestions, etcdUrls.length > 0),
+    ...formatSuccessorSteps({ ...node, cluster }, absolutePath(machine, from), context.executable),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   if (keyPath === null && identity.requiresKey)
-    terminal.printMessage(labeled("warning", formatMissingKey(cluster, suggestions)));
+    terminal.printMessage(labeled("warning", formatMissingKey(cluster, context.executable)));
   return 0;
 }
 
@@ -450,15 +446,11 @@ function readOriginalName(directory: string): string | null {
   return owner?.cluster ?? null;
 }
 
-function formatMissingKey(cluster: string, suggestions: CommandSuggestions): string {
+function formatMissingKey(cluster: string, executable: string): string {
   return [
     `no cluster key was found, so the node of cluster "${cluster}" will refuse to start`,
     `A backup does not contain the cluster key. Copy the original cluster's raft.key to this machine. ${formatKeyLocation(cluster)} You do not need to restore again.`,
-    advice(
-      "If that key is lost, create a new one, and copy it to all nodes and clients:",
-      suggestions.command("key new"),
-    ),
-    "To let anyone on the network read and write the data instead, start the node with --key-file off.",
+    advice("If that key is lost, see:", `${executable} help operations cluster-keys`),
   ].join("\n");
 }
 
@@ -496,7 +488,7 @@ function notEmptyError(
   directory: string,
   isReplaceable: boolean,
   cluster: string,
-  node: Pick<PeerName, "id" | "dataDir">,
+  node: Pick<LocalNode, "id" | "dataDir">,
   context: CommandContext,
   suggestions: CommandSuggestions,
 ): CommandError {

@@ -9,7 +9,6 @@ import { messageOf, printable, shellQuote } from "../../base/text.ts";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
-import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { recordCustomDirectory } from "../../lookup/custom-directories.ts";
 import { type EnvFile, platformPath } from "../../lookup/paths.ts";
 import { OFF, variableOf } from "../../lookup/variables.ts";
@@ -41,11 +40,9 @@ import { CommandError, type ExitCode, exitCodeOf, UsageError } from "../exit-cod
 import {
   checkDataFormat,
   checkNoRemoteHolder,
-  readInitialVoters,
   readLockState,
   readLocalIdentity,
   readLocalNode,
-  findLocalNodes,
   directoryInUseError,
 } from "../host/local-nodes.ts";
 import { isUserDataDirectory, sudoUserDataDirectory } from "../host/paths.ts";
@@ -147,7 +144,7 @@ export const upCommand: RaftCommand = {
     if (hasEndedInsecure) logAtAnyLevel(tlsRequiredWarning(settings));
     // The parent process of `--local` logs the signal for all of its nodes.
     if (!settings.isChild) logSignal(context.signal, log);
-    if (!isParent) return runNode(args, settings, log, context);
+    if (!isParent) return runNode(settings, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);
   },
@@ -228,42 +225,13 @@ function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void
   }
 }
 
-/**
- * Warns if a new node of the default cluster starts although the user may mean the cluster of
- * `raft up --local`, because that cluster is running or has a node with the same ID.
- */
-function warnOfLocalCluster(
-  args: ArgumentReader,
-  settings: UpSettings,
-  log: Logger,
-  { machine, executable }: CommandContext,
-): void {
-  const [{ id, key, dataDir, dataDirArgument }] = settings.nodes;
-  const isChosen = args.text("cluster") !== null || dataDirArgument !== null;
-  if (isChosen || readLocalIdentity(dataDir) !== null) return;
-  const voters = findLocalNodes(machine)
-    .filter((node) => node.cluster === LOCAL_CLUSTER && (node.id === id || node.lock !== null))
-    .map(({ directory }) => readInitialVoters(directory))
-    .find((ids) => ids !== null);
-  if (voters === undefined || key.cluster === LOCAL_CLUSTER) return;
-  const flag = voters.includes(id) ? `--local ${voters.length}` : `--id ${id}`;
-  const message = advice(
-    `starting a new node ${id} of cluster "${key.cluster}", which is separate from this machine's cluster "${LOCAL_CLUSTER}"\n` +
-      "If you meant that cluster, stop this node and run:",
-    `${executable} up ${flag} --cluster ${LOCAL_CLUSTER}`,
-  );
-  log({ event: "storage.other_data_found", message });
-}
-
 /** Starts the node and its services, logs its events, and waits until it stops. */
 async function runNode(
-  args: ArgumentReader,
   settings: UpSettings,
   log: Logger,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { nodes, suggestions, isChild, logLevel } = settings;
-  if (suggestions.localSize === null) warnOfLocalCluster(args, settings, log, context);
   const { terminal, signal, clock } = context;
   const [options] = nodes;
   const isDetached = context.machine.environment[DETACHED_VARIABLE] !== undefined;
@@ -435,7 +403,7 @@ async function detach(
     };
     if (localNode.lock !== null)
       throw directoryInUseError(localNode, context.executable, requested);
-    await checkNoRemoteHolder([directory], { id, suggestions: settings.suggestions });
+    await checkNoRemoteHolder([directory]);
   }
   const { file, before } = openLogFile(logFile, directory, context);
   const [command = "", ...selfArgs] = context.selfCommand;

@@ -3,12 +3,11 @@
  * their logs are complete. For a running node, it checks only the files that are no longer written.
  */
 
-import { printableJson, shellQuote } from "../../base/text.ts";
+import { printableJson } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCorruption, rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CorruptionError, type Disk } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { checkCompleteness, type Completeness } from "../../recovery/completeness.ts";
@@ -28,7 +27,6 @@ import { EXIT } from "../exit-codes.ts";
 import { findNodesWithData } from "../host/data-search.ts";
 import type { LocalNode } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../host/offline-log.ts";
-import { isUserDataDirectory } from "../host/paths.ts";
 import {
   formatMissingCopies,
   formatStoreSummary,
@@ -192,23 +190,11 @@ function verificationJson(verification: Verification): object {
 
 function formatVerification(
   { node, report, contents, problems }: Verification,
-  { executable, machine }: CommandContext,
+  { executable }: CommandContext,
 ): string {
-  const lines = [formatDirectoryReport(node, report, executable, formatDataDirFlag(node, machine))];
+  const lines = [formatDirectoryReport(node, report, executable)];
   if (contents?.store) lines.push(formatStoreSummary(contents.store));
   return [...lines, ...problems.map((problem) => labeled("error", problem))].join("\n");
-}
-
-/**
- * Returns the `--data-dir` option that selects the node's directory in a suggested command, or ""
- * if the node uses the default directory.
- */
-function formatDataDirFlag(
-  { cluster, id, directory }: LocalNode,
-  machine: HostEnvironment,
-): string {
-  if (isUserDataDirectory(machine, directory, cluster, id)) return "";
-  return ` --data-dir ${shellQuote(directory, machine.platform)}`;
 }
 
 const STATUS_NAMES: Readonly<Record<FileReport["state"], string>> = {
@@ -243,14 +229,11 @@ function formatEntryRange({ firstIndex, lastIndex, entries }: FileReport): strin
 /**
  * Formats the result for one directory: a heading, a table of files, the reason why a file is not
  * intact, and a conclusion with advice.
- *
- * @param flag - The `--data-dir` option to add to suggested commands, or "".
  */
 export function formatDirectoryReport(
   { id, cluster, directory, lock }: LocalNode,
   report: DirectoryReport,
   executable: string,
-  flag = "",
 ): string {
   const { identity, isBackup, files, ok } = report;
   const state = lock === null ? "" : " (running)";
@@ -272,7 +255,7 @@ export function formatDirectoryReport(
   const suggestions = new CommandSuggestions(executable, clusterFlag(cluster));
   const corruptText =
     lock === null
-      ? formatStoppedNodeAdvice(report, suggestions, flag)
+      ? formatStoppedNodeAdvice(report, suggestions)
       : formatRunningNodeAdvice(id, report, suggestions);
   return [heading, formatTable(COLUMNS, files), ...reasons, ok ? intactText : corruptText].join(
     "\n",
@@ -311,7 +294,6 @@ function hasOnlyRepairableHeaders(files: readonly FileReport[]): boolean {
 function formatStoppedNodeAdvice(
   { identity, isBackup, files }: DirectoryReport,
   suggestions: CommandSuggestions,
-  flag: string,
 ): string {
   if (isBackup) return `Corruption found. ${CORRUPT_BACKUP_ADVICE}`;
   const id = identity?.id ?? "ID";
@@ -322,21 +304,12 @@ function formatStoppedNodeAdvice(
       file !== CORRUPTION_MARKER_FILE &&
       isHeaderRepairable !== true,
   );
-  const up = suggestions.command(`up --id ${id}`, flag);
   if (hasOnlyRepairableHeaders(files))
-    return advice(
-      "Corruption found in a segment header. To repair it from its spare copy, start the node:",
-      up,
-    );
-  const wipe = suggestions.command(`wipe ${id}`, flag);
-  const replace = suggestions.command(`members replace ${id}`);
+    return "Corruption found in a segment header. To repair it from its spare copy, start the node.";
   if (cannotStart)
-    return `Corruption found. The node cannot start with this data.\n${rejoinAdvice(wipe, up, replace)}`;
-  return [
-    advice(
-      "Corruption found in log entries. The node repairs them from another member when it reads them. Start the node:",
-      up,
-    ),
-    advice("Then make it read its log:", suggestions.command(`log --node ${id}`)),
-  ].join("\n");
+    return `Corruption found. The node cannot start with this data.\n${rejoinAdvice(suggestions.executable)}`;
+  return advice(
+    "Corruption found in log entries. The node repairs them from another member when it reads them. Start the node, and then make it read its log:",
+    suggestions.command(`log --node ${id}`),
+  );
 }

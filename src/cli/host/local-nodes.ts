@@ -13,7 +13,6 @@ import {
   formatOtherMachine,
   isOnAnotherMachine,
   formatSuspended,
-  type NodeToStart,
 } from "../../diagnostics/lock-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { listCustomDirectories } from "../../lookup/custom-directories.ts";
@@ -319,18 +318,18 @@ export function checkDataFormat(directory: string, action: string, executable: s
  * Refuses data directories whose nodes run on other machines, even if the file system does not show
  * their locks. Queries all nodes concurrently, and takes up to 2 s.
  *
- * @param intent - Completes "cannot ...", for example "recover", or is the node to start.
+ * @param action - Completes "cannot ...", for example "recover". Omit it for starting a node.
  * @throws {CommandError} With exit code 8 if one of the nodes replies.
  */
 export async function checkNoRemoteHolder(
   directories: readonly string[],
-  intent: string | NodeToStart,
+  action?: string,
 ): Promise<void> {
   const holders = await Promise.all(directories.map(findRemoteHolder));
   for (const [index, holder] of holders.entries())
     if (holder !== null)
       throw new CommandError(
-        formatOtherMachine(holder, directories[index]!, intent),
+        formatOtherMachine(holder, directories[index]!, action),
         EXIT.rejected,
       );
 }

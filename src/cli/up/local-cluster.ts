@@ -173,31 +173,19 @@ async function waitWhilePageIsNeeded(
  *
  * @throws {CommandError} If the existing cluster has other initial members (exit code 8).
  */
-function checkClusterSize({ nodes, suggestions }: UpSettings): void {
+function checkClusterSize({ nodes }: UpSettings): void {
   const [{ key }] = nodes;
   for (const { dataDir, dataDirArgument } of nodes) {
     const initialVoters = readInitialVoters(dataDir);
     if (initialVoters === null) continue;
     const isLocal = initialVoters.every((voter, index) => voter === index + 1);
     if (isLocal && initialVoters.length === nodes.length) return;
-    const size = initialVoters.length;
-    // `wipe all` finds only the nodes in the default data directory.
-    const deleteCommands =
-      dataDirArgument === null
-        ? [suggestions.command("wipe all")]
-        : initialVoters.map((id) => suggestions.wipe(id));
-    const lines = [
-      `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}`,
-      ...(isLocal
-        ? [advice("To start the existing cluster:", suggestions.forLocal(size).up(1))]
-        : []),
-      advice(
-        "To start a second cluster under another name:",
-        `${suggestions.executable} up --local ${nodes.length} --cluster NAME`,
-      ),
-      advice("To delete the existing cluster and all its entries:", ...deleteCommands),
-    ];
-    throw new CommandError(lines.join("\n"), 8);
+    const directory = dataDirArgument === null ? "" : ", and another directory with --data-dir DIR";
+    throw new CommandError(
+      `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}\n` +
+        `To start a second cluster beside it, choose another name with --cluster NAME${directory}.`,
+      8,
+    );
   }
 }
 

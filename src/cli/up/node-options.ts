@@ -8,7 +8,7 @@ import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { advice, lines } from "../../diagnostics/format.ts";
+import { advice } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { defaultKeyPaths, KEY_FILE_NAME, serviceKeyPath } from "../../lookup/key-file.ts";
 import {
@@ -37,7 +37,7 @@ import { readTarget, type ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { readLocalIdentity } from "../host/local-nodes.ts";
-import { isUserDataDirectory, SERVICE_USER, userDataDirectory } from "../host/paths.ts";
+import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
@@ -240,22 +240,11 @@ function checkNeedsNoKey(nodes: UpSettings["nodes"], context: CommandContext): v
   const { cluster } = nodes[0].key;
   const { machine, executable } = context;
   const servicePath = serviceKeyPath(machine, cluster);
-  const paths = servicePath === null ? defaultKeyPaths(machine) : [servicePath];
-  const [path = KEY_FILE_NAME, ...alternatives] = paths;
-  const target = shellQuote(path, machine.platform);
-  const message = lines(
-    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)`,
-    advice(
-      `Copy the key file of another node to ${path}, and start this node again. '${executable} key show' on that node's machine (HOST) prints the path (FILE):`,
-      ...(servicePath === null
-        ? [`scp HOST:FILE ${target}`]
-        : [
-            `scp HOST:FILE ${KEY_FILE_NAME}`,
-            `sudo install -o ${SERVICE_USER} -g ${SERVICE_USER} -m 640 ${KEY_FILE_NAME} ${target}`,
-          ]),
-    ),
-    `You can also ${alternatives.map((other) => `put it at ${other}, or `).join("")}name a copy with --key-file FILE.`,
-    `A new key, or no key, would keep this node out of its cluster. Only if all nodes are to run without a key, so that anyone on the network can read and write the data, add --key-file ${OFF}.`,
+  const path = servicePath ?? defaultKeyPaths(machine)[0] ?? KEY_FILE_NAME;
+  const message = advice(
+    `cannot start a node of cluster "${cluster}", because its data requires a cluster key and none was found (CLUSTER_KEY_MISSING)\n` +
+      `Copy the key file of another node to ${path}, and start this node again. A new key would keep this node out of its cluster. For details, see:`,
+    `${executable} help operations cluster-keys`,
   );
   throw new CommandError(message, EXIT.rejected);
 }

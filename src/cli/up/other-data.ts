@@ -1,7 +1,7 @@
 /** Keeps an empty node from hiding data that this machine has under another ID, name or path. */
 
 import { formatNodes } from "../../base/lists.ts";
-import { CommandSuggestions, SAME_OPTIONS } from "../../diagnostics/command-suggestions.ts";
+import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
@@ -40,7 +40,6 @@ export async function checkOtherData(
   if (isChild || !nodes.every(isEmpty)) return;
   const [{ id, key, dataDir }] = nodes;
   const stopped = await findStoppedNodes(nodes[0], context.machine);
-  if (stopped[0] === undefined) return;
   const subject = `${formatNodes(nodes.map((node) => node.id))} of cluster "${key.cluster}"`;
   // A key file contains the name of its cluster.
   const namesCluster =
@@ -56,8 +55,8 @@ export async function checkOtherData(
   if (!isChosen && sameId.length > 0 && readLocalIdentity(dataDir) === null) {
     const message = lines(
       `cannot tell which node ${id} to start, because this machine has data for a node ${id} elsewhere`,
-      `To continue with that data, start its node ${SAME_OPTIONS}.`,
-      ...formatNodeList(sameId, context),
+      "To continue with that data, start its node as you did before.",
+      ...formatNodeList(sameId),
       advice(
         `To start a new, empty ${subject} instead:`,
         `${formatCommandLine(context)} --cluster ${key.cluster}`,
@@ -67,10 +66,17 @@ export async function checkOtherData(
   }
   // The background process logs the warning, and `raft up -d` then shows it.
   if (args.isEnabled("detach")) return;
+  if (stopped[0] === undefined) {
+    if (!isChosen && !namesCluster && mayMeanLocalCluster(nodes[0], context.machine)) {
+      const message = `starting a new ${subject}, which is separate from this machine's cluster "${LOCAL_CLUSTER}"\nIf you meant that cluster, stop this node, and add --cluster ${LOCAL_CLUSTER}.`;
+      log({ event: "storage.other_data_found", message });
+    }
+    return;
+  }
   const message = lines(
     `starting ${subject} with an empty log, although this machine has other data`,
-    `If you meant that data, stop the new nodes on all machines, and start its node ${SAME_OPTIONS}.`,
-    ...formatNodeList(stopped, context),
+    "If you meant that data, stop the new nodes on all machines, and start its node as you did before.",
+    ...formatNodeList(stopped),
   );
   log({ event: "storage.other_data_found", message, fields: { dataDir: stopped[0].directory } });
 }
@@ -102,19 +108,24 @@ async function findStoppedNodes(
   return unlocked.filter((_, at) => holders[at] === null).toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** Describes each node's data, with the command that starts the node. */
-function formatNodeList(
-  nodes: readonly LocalNode[],
-  { executable }: CommandContext,
-): readonly string[] {
+/** Reports whether the cluster of `raft up --local` is running, or has the ID of a new node. */
+function mayMeanLocalCluster(
+  { id, key, dataDir }: NodeSettings,
+  machine: HostEnvironment,
+): boolean {
+  if (key.cluster === LOCAL_CLUSTER || readLocalIdentity(dataDir) !== null) return false;
+  return findLocalNodes(machine)
+    .filter((node) => node.cluster === LOCAL_CLUSTER && (node.id === id || node.lock !== null))
+    .some(({ directory }) => readInitialVoters(directory) !== null);
+}
+
+/** Describes each node's data, with the options that select it. */
+function formatNodeList(nodes: readonly LocalNode[]): readonly string[] {
   const listed = nodes.slice(0, MAX_LISTED_NODES).map((node) => {
     const { entries = null, lastUsedMs = null } = tryInspect(node.directory) ?? {};
     const size = entries === null ? "an unreadable log" : formatEntryCount(entries);
     const used = lastUsedMs === null ? "" : `, and was last used ${formatDayAndTime(lastUsedMs)}`;
-    return advice(
-      `Node ${node.id} of cluster "${node.cluster}" has ${size}${used}:`,
-      new CommandSuggestions(executable).withExplicitCluster(node.cluster).up(node),
-    );
+    return `The node with ${formatNodeFlags(node)} has ${size}${used}.`;
   });
   const omitted = nodes.length - listed.length;
   return omitted === 0 ? listed : [...listed, `Stopped nodes that are not listed: ${omitted}.`];

@@ -39,7 +39,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     clock: systemClock,
     userHost: "ana@lab-07",
     hasKey: false,
-    suggestions: new CommandSuggestions("./raft").with({ directoryOf: () => "data" }),
+    suggestions: new CommandSuggestions("./raft"),
     storage: {
       unsupportedReasonOf: () => null,
       lock: () => ({
@@ -122,7 +122,7 @@ describe("DataDirectory", () => {
           code: "DATA_CORRUPT",
           message:
             `/data/${name} was deleted or replaced while the node was running\n` +
-            "The node has stopped, because it can no longer store entries safely. Start it again with the options that it had:\n    ./raft up --id 1 --data-dir data\n" +
+            "The node has stopped, because it can no longer store entries safely. Start it again as you did before. " +
             'Then, to add it to cluster "raft" again, ' +
             "run this on the machine of any other member:\n" +
             "    ./raft members replace 1",
@@ -165,7 +165,7 @@ describe("DataDirectory", () => {
     const directory = open(disk);
     disk.faults.push({ operation: "write", path: "", code: "ENOSPC", after: 0 });
     expect(() => directory.becomeMember(BOOTSTRAP_RECORD)).toThrow(
-      /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again with the options that it had:\n {4}\.\/raft up --id 1 --data-dir data$/,
+      /^cannot open the data directory \/data: .*ENOSPC[^]*start the node again\.$/,
     );
   });
 

@@ -127,7 +127,7 @@ const HAS_LEADER = /there is nothing to recover: cluster "raft" has a leader, no
 const HAS_QUORUM =
   /2 of 3 voters of cluster "raft" are reachable, which is enough to elect a leader/;
 const OTHER_NODE_AHEAD =
-  /node 2 has a more up-to-date log[^]* on lab-08:\n {4}\.\/raft recover --data-dir \/disk\/2\n/;
+  /node 2 has a more up-to-date log[^]*Recover from node 2 instead, on lab-08\.\n/;
 const OTHER_NODE_BEHIND = /Node 3 \(running on lab-09\): last index 9, term 0/;
 const LOCAL_NODE = /Node 1 \(on this machine\): last index 2, term 1, last used/;
 const successor = { clusterId: "7".repeat(32), resumed: false };

@@ -66,13 +66,11 @@ describe("raft verify", () => {
         "./raft",
       );
     };
-    expect(text([corruptSegment])).toContain(
-      "when it reads them. Start the node:\n    ./raft up --id",
-    );
+    expect(text([corruptSegment])).toContain("when it reads them. Start the node");
     expect(text([corruptSegment, corruptHardState])).toContain("cannot start with this data");
-    expect(text([corruptHardState])).toContain("./raft members replace ID");
+    expect(text([corruptHardState])).toContain("./raft help operations replace-a-machine");
     expect(text([corruptSegment], true)).toContain(
-      "./raft up --id 2 --cluster g4\nThen make it read its log:\n    ./raft log --node 2 --cluster g4",
+      "make it read its log:\n    ./raft log --node 2 --cluster g4",
     );
   });
 });

@@ -1,0 +1,37 @@
+/** Explains what to do next with a cluster that has just been restored or recovered. */
+
+import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
+import { advice } from "../../diagnostics/format.ts";
+import { orNull } from "../../os/disk.ts";
+import { openOfflineDisk } from "../../os/real-disk.ts";
+import { votersOf } from "../../raft/membership.ts";
+import { OfflineLog } from "../../storage/offline/offline-log.ts";
+import type { LocalNode } from "./local-nodes.ts";
+
+/**
+ * Returns the steps that start the first member of the new cluster, and add the other voters. They
+ * contain no `raft up` command, because any of the nodes may be a service.
+ *
+ * @param source - The directory with the log of the old cluster.
+ */
+export function formatSuccessorSteps(
+  node: Pick<LocalNode, "id" | "cluster" | "dataDir">,
+  source: string,
+  executable: string,
+): readonly string[] {
+  const start = advice(
+    `Start node ${node.id} on this machine. If it is a service, start the service. Otherwise, start it with its usual options and these:`,
+    formatNodeFlags(node),
+  );
+  const log = orNull(() => OfflineLog.open(openOfflineDisk(source)));
+  const voters = (log && orNull(() => votersOf(log.configuration()))) ?? [];
+  log?.close();
+  if (voters.length <= 1) return [start];
+  return [
+    start,
+    advice(
+      `The old cluster had ${voters.length} voters. To add the other nodes, which deletes their old data, follow:`,
+      `${executable} help operations add-the-other-nodes`,
+    ),
+  ];
+}
