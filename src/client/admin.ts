@@ -702,7 +702,7 @@ export class AdminClient {
     );
     const hasNonMember = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!hasNonMember || memberOf(configurationOf(report), id) === undefined) throw error;
-    throw new RaftError("MEMBER_EXISTS", formatMemberExists(id, this.rpc.tracker.key.cluster), {
+    throw new RaftError("MEMBER_EXISTS", formatMemberExists([id], this.rpc.tracker.key.cluster), {
       details: { id },
       advice: "The membership was not changed.",
     });

@@ -459,7 +459,7 @@ function formatUnresponsiveNode(id: NodeId, context: FailureContext): string {
     return `node ${id} did not respond within ${formatLatency(context.waitedMs)}`;
   const { lastContactWallMs: sinceMs, lastContactMs, stopped } = status;
   const text = formatUnreachableSince({
-    peer: peerNameOfRow(status),
+    peers: [peerNameOfRow(status)],
     sinceMs,
     unresponsiveMs: lastContactMs ?? 0,
     stopped,

@@ -5,15 +5,21 @@
 
 import type { ClusterId, NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
+import { analyzeQuorumLoss } from "../diagnostics/discovery-problems.ts";
 import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usage.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
+import { mergeDiagnostics } from "../diagnostics/merge.ts";
 import { FIRST_FORMAT, supportsFormat } from "../protocol/format.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import { countEntriesBetween } from "../protocol/successor.ts";
 import { diagnoseKeyRotation, diagnoseLaggingPorts, findOtherKey } from "./status-keys.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
-import { MEMBER_CONTACT_TIMEOUT_MS, NON_MEMBER_CONTACT_TIMEOUT_MS } from "./status-reports.ts";
+import {
+  MEMBER_CONTACT_TIMEOUT_MS,
+  NON_MEMBER_CONTACT_TIMEOUT_MS,
+  memberReports,
+} from "./status-reports.ts";
 import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
 import { diagnoseClusterServices } from "./status-services.ts";
 import { diagnoseTime } from "./status-time.ts";
@@ -38,17 +44,21 @@ export function diagnoseCluster(
     // members.
     if (disagreement !== null) return [{ type: "initial members mismatch", groups: disagreement }];
     return [
-      ...(waitingFor.length === 0
+      ...(waitingFor.length === 0 ? [] : [{ type: "not bootstrapped", ids: waitingFor } as const]),
+      ...(nonMemberIds.length === 0
         ? []
-        : [{ type: "not bootstrapped", ids: waitingFor, initialVoters } as const]),
-      ...nonMemberIds.map((id): Diagnostic => ({ type: "not initial member", id, initialVoters })),
+        : [{ type: "not initial member", ids: nonMemberIds, initialVoters } as const]),
       ...rotation,
       ...nodeWarnings(status),
     ];
   }
+  const dataLoss = diagnoseDataLoss(status);
   const diagnostics = [
-    ...diagnoseDataLoss(status),
-    ...rows.flatMap((row) => diagnoseNode(row, status, suspended)),
+    ...dataLoss,
+    // No member can be replaced without a quorum.
+    ...rows
+      .flatMap((row) => diagnoseNode(row, status, suspended))
+      .filter(({ type }) => type !== "data mismatch" || dataLoss.length === 0),
   ];
   const successor = awaitedSuccessor(status);
   if (successor !== null && !status.reports.some(({ clusterId }) => clusterId === successor))
@@ -59,12 +69,12 @@ export function diagnoseCluster(
     ...diagnoseClusterServices(status.reports),
     ...diagnoseTime(status),
   );
-  for (const ids of status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports))
-    diagnostics.push({ type: "follower link down", ids });
+  const links = status.leader === null ? [] : brokenLinks(rows.filter(mayVote), status.reports);
+  if (links.length > 0) diagnostics.push({ type: "follower link down", links });
   const intended = intendedVoterCount(status.voters, status.reports);
   if (intended > status.voters)
     diagnostics.push({ type: "too few voters", voters: status.voters, intendedVoters: intended });
-  return [...diagnostics, ...rotation, ...nodeWarnings(status)];
+  return [...mergeDiagnostics(diagnostics), ...rotation, ...nodeWarnings(status)];
 }
 
 /** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */
@@ -92,14 +102,20 @@ function diagnoseStorage(
   const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
   const diagnostics: Diagnostic[] = [];
   if (row.corrupt && own?.corrupt === true)
-    diagnostics.push({ type: "corrupt log", id, intactFrom, hasLeader: leader !== null });
+    diagnostics.push({
+      type: "corrupt log",
+      peers: [peer],
+      intactFrom,
+      hasLeader: leader !== null,
+      isOnlyMember: rows.every((other) => other === row || other.member === "none"),
+    });
   if (row.corrupt && own?.corruptHeader === true) {
     const isReplaceable = leader !== null && rows.filter(isDependable).length >= majorityOf(voters);
     diagnostics.push({ type: "corrupt header", peer, isReplaceable });
   }
   if (stalledMs === null || diskFull) return diagnostics;
   if ((own?.writePendingMs ?? 0) >= STALL_THRESHOLD_MS)
-    return [...diagnostics, { type: "stalled", peer, stalledMs, cause: "disk" }];
+    return [...diagnostics, { type: "stalled", peers: [peer], stalledMs, cause: "disk" }];
   if (cutOff !== null || votingDisabledReason !== null) return diagnostics;
   // The leader's own warning explains the stall of a member that is too old for the log.
   const format = healthOfNode(leader)?.format ?? FIRST_FORMAT;
@@ -107,7 +123,7 @@ function diagnoseStorage(
   const cause = rows.some((other) => other.id === leader && other.corrupt)
     ? "leader's log"
     : "unknown";
-  return [...diagnostics, { type: "stalled", peer, stalledMs, cause }];
+  return [...diagnostics, { type: "stalled", peers: [peer], stalledMs, cause }];
 }
 
 /**
@@ -163,7 +179,7 @@ function diagnoseNode(
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string>,
 ): readonly Diagnostic[] {
-  const { nodes: rows, votersWithoutData: lost, leader, reports } = status;
+  const { nodes: rows, leader, reports } = status;
   const { id, member, role, votingDisabledReason, lostData, cutOff } = row;
   const peer = peerNameOfRow(row);
   if (member !== "none" && role === "unreachable") {
@@ -180,7 +196,7 @@ function diagnoseNode(
     return [
       {
         type: "unreachable",
-        peer,
+        peers: [peer],
         ...lastContact,
         suspended: suspended.get(id) ?? null,
         voterCounts: null,
@@ -188,9 +204,7 @@ function diagnoseNode(
       },
     ];
   }
-  if (lost.includes(id)) return [];
-  if (member === "none")
-    return isForeign(row, leader, reports) ? [] : [diagnoseNonMember(row, status)];
+  if (member === "none") return isForeign(row, reports) ? [] : [diagnoseNonMember(row, status)];
   // If no member responds, the rows come from the outdated configuration of a removed node.
   const exclusion = reports.every((report) => report.exclusion !== undefined)
     ? reports.find((report) => report.id === id)?.exclusion
@@ -198,18 +212,12 @@ function diagnoseNode(
   if (exclusion !== undefined) return [{ type: "node warning", id, text: exclusion }];
   if (votingDisabledReason !== null) {
     const remedy = voteRemedy(row, status);
-    return [{ type: "voting disabled", peer, reason: votingDisabledReason, lostData, ...remedy }];
+    return [
+      { type: "voting disabled", peers: [peer], reason: votingDisabledReason, lostData, ...remedy },
+    ];
   }
   if (leader === null) return [];
-  if (cutOff !== null)
-    return [
-      {
-        type: "leader link down",
-        id,
-        leader,
-        reachableFrom: cutOff.filter((other) => other !== leader),
-      },
-    ];
+  if (cutOff !== null) return [{ type: "leader link down", ids: [id], leader }];
   const leaderReport = reports.find((report) => report.id === leader);
   const diagnostic =
     member !== "joining" || leaderReport === undefined ? null : diagnoseJoining(id, leaderReport);
@@ -244,17 +252,14 @@ export function diagnoseJoining(
 }
 
 /**
- * Reports whether a node belongs to a cluster other than the leader's, such as the predecessor of a
- * recovered cluster. Such a node prints its own advice.
+ * Reports whether a node belongs to a cluster other than that of the members, such as the
+ * predecessor of a recovered cluster. Such a node prints its own advice.
  */
-function isForeign(
-  { id }: NodeStatus,
-  leader: NodeId | null,
-  reports: readonly NodeReport[],
-): boolean {
-  const leaderClusterId = reports.find((report) => report.id === leader)?.clusterId ?? null;
-  const nodeClusterId = reports.find((report) => report.id === id)?.clusterId ?? null;
-  return leaderClusterId !== null && nodeClusterId !== null && leaderClusterId !== nodeClusterId;
+function isForeign({ id }: NodeStatus, reports: readonly NodeReport[]): boolean {
+  const ownId = memberReports(reports)[0]?.clusterId ?? null;
+  return reports.some(
+    (report) => report.id === id && ownId !== null && (report.clusterId ?? ownId) !== ownId,
+  );
 }
 
 function diagnoseNonMember(row: NodeStatus, { nodes: rows, reports }: ClusterStatus): Diagnostic {
@@ -262,37 +267,35 @@ function diagnoseNonMember(row: NodeStatus, { nodes: rows, reports }: ClusterSta
   const members = rows.filter((other) => other.member !== "none");
   const own = members.find((other) => other.id === id);
   if (own?.reachable === true) return { type: "duplicate id", peer: peerNameOfRow(row) };
-  if (own !== undefined) return { type: "data mismatch", id, createdAtMs: null };
+  if (own !== undefined) return { type: "data mismatch", ids: [id], createdAtMs: null };
   const ids = members.map((other) => other.id);
   const wasRemoved = reports.some(
     (report) => report.id === id && report.state === "member" && report.exclusion !== undefined,
   );
-  return { type: "non-member", id, members: ids, ...(wasRemoved && { wasRemoved }) };
+  return { type: "non-member", ids: [id], members: ids, ...(wasRemoved && { wasRemoved }) };
 }
 
-/**
- * Diagnoses a cluster in which too few voters still have their data. The diagnostic names the node
- * that has the longest remaining log.
- */
+/** Diagnoses a cluster that has no quorum while some of its voters run without their data. */
 function diagnoseDataLoss({
   votersWithoutData: lost,
-  voters,
+  leader,
   nodes: rows,
+  reports,
 }: ClusterStatus): readonly Diagnostic[] {
-  if (lost.length === 0) return [];
+  if (leader !== null) return [];
+  const nonMembers = rows.filter((row) => row.member === "none" && !isForeign(row, reports));
   // A non-member that reports a term still has a member's log, so its data directory was copied or
   // moved, not wiped.
-  const copies = rows.filter(({ member, id, term }) => {
-    return member === "none" && lost.includes(id) && term !== null;
-  });
+  const copies = nonMembers.filter(({ id, term }) => lost.includes(id) && term !== null);
   const [copy] = copies.toSorted((a, b) => (b.lastIndex ?? 0) - (a.lastIndex ?? 0));
   if (copy !== undefined) return [{ type: "data copied", id: copy.id, lost }];
-  const best = rows
-    .filter(({ member, role }) => member !== "none" && role !== "unreachable")
-    .map(({ id, lastIndex, commitIndex }) => {
-      return { id, entries: lastIndex ?? 0, knowsCommitted: (commitIndex ?? 0) > 0 };
-    })
-    .toSorted((a, b) => b.entries - a.entries)[0];
-  const needed = majorityOf(voters) - (voters - lost.length);
-  return [{ type: "quorum data lost", ids: lost, needed, longestLog: best ?? null }];
+  const idsOf = (nodes: readonly NodeStatus[]): NodeId[] => nodes.map(({ id }) => id);
+  const withData = rows.filter(({ member, role }) => member !== "none" && role !== "unreachable");
+  const quorumLoss = analyzeQuorumLoss(
+    idsOf(rows.filter(({ member }) => member === "voter")),
+    idsOf(withData),
+    idsOf(nonMembers.filter(({ term }) => term === null)),
+  );
+  if (quorumLoss === null || quorumLoss.emptyIds.length === 0 || withData.length === 0) return [];
+  return [{ type: "older cluster", peers: withData.map(peerNameOfRow), ...quorumLoss }];
 }

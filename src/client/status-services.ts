@@ -82,7 +82,6 @@ function diagnoseStoppedStore(members: readonly NodeReport[]): readonly ServiceD
       ids: [...new Set(stopped.map(({ node }) => node))],
       problem: first.problem?.split("\n", 1)[0] ?? "",
       restoreIndex: first.restoreIndex,
-      restoreId: members[0]?.initialVoters[0] ?? first.node,
       isStillServed: services.some(({ state }) => state === "serving"),
     },
   ];

@@ -12,7 +12,7 @@ import type { DiscoveryReport } from "../discovery/discovery.ts";
 import { NO_KEY_FINGERPRINT } from "../protocol/status-report.ts";
 import { fingerprintOf, formatKeyTag, hasKeyTag, type ClusterKey } from "../transport/key.ts";
 import type { Diagnostic } from "./diagnostics.ts";
-import type { InitialVotersGroup } from "./messages/bootstrap.ts";
+import type { InitialVotersGroup, OlderClusterDiagnostic } from "./messages/bootstrap.ts";
 import type { KeyMismatchDiagnostic } from "./messages/network.ts";
 
 /** The maximum number of host names, and of addresses of one name, that a message lists. */
@@ -82,6 +82,27 @@ export function groupByInitialVoters(
     group.nodeIds.push(id);
   }
   return [...groups.values()].sort((a, b) => b.nodeIds.length - a.nodeIds.length);
+}
+
+/** The voters whose data a cluster without a quorum lacks. */
+export type QuorumLoss = Pick<OlderClusterDiagnostic, "emptyIds" | "awaitedIds">;
+
+/**
+ * Explains a missing quorum. Returns null if the running voters that have their data form a quorum.
+ *
+ * @param withData - The running voters that still have their data.
+ * @param fresh - The nodes that are running without the cluster's data.
+ */
+export function analyzeQuorumLoss(
+  voters: readonly NodeId[],
+  withData: readonly NodeId[],
+  fresh: readonly NodeId[],
+): QuorumLoss | null {
+  const absent = voters.filter((id) => !withData.includes(id));
+  if (absent.length * 2 < voters.length) return null;
+  const emptyIds = absent.filter((id) => fresh.includes(id));
+  const isLost = emptyIds.length * 2 >= voters.length;
+  return { emptyIds, awaitedIds: isLost ? [] : absent.filter((id) => !fresh.includes(id)) };
 }
 
 /**

@@ -2,7 +2,6 @@
 
 import type { NodeId } from "../base/types.ts";
 import { CommandSuggestions } from "./command-suggestions.ts";
-import type { NodeLocation } from "./remedies.ts";
 
 /** The node or command that prints a diagnostic. */
 export interface MessageContext {
@@ -44,9 +43,4 @@ export function commandMessageContext(
   suggestions = new CommandSuggestions("raft"),
 ): MessageContext {
   return { self: 0, cluster, suggestions, stopMethod: null, machine: "this machine" };
-}
-
-/** Returns the location of the node that prints the message. */
-export function localNodeLocation({ self, machine, stopMethod }: MessageContext): NodeLocation {
-  return { node: self, machine, stopMethod: stopMethod };
 }

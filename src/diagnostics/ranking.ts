@@ -14,7 +14,6 @@ const RANKING = [
   "successor missing",
   "older cluster",
   "bootstrap conflict",
-  "quorum data lost",
   "initial members mismatch",
   "version mismatch",
   "key mismatch",
@@ -46,7 +45,6 @@ const RANKING = [
   "store unavailable",
   "store loading",
   "store full",
-  "trimmed",
 
   // The cluster works, but not with the intended nodes or settings.
   "duplicate id",

@@ -5,19 +5,19 @@
  * the library can use it. An `…Advice` function returns the commands that the executable adds.
  */
 
-import { formatList, formatNodes } from "../base/lists.ts";
+import { diskReserveBytes } from "../base/limits.ts";
 import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
+import { LOG_LIMITS } from "../storage/types.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import {
   advice,
   formatDayAndTime,
-  formatHost,
   lines,
   type PeerName,
   formatPeer,
   formatSize,
 } from "./format.ts";
-import { formatSpaceNeeded, retentionAdvice } from "./remedies.ts";
+import { guide, onHosts, retentionAdvice, wordsFor } from "./remedies.ts";
 
 /** Reports nodes that respond and vote, but have too little free disk space for new entries. */
 export interface DiskFullDiagnostic {
@@ -50,8 +50,8 @@ export interface StoreRetention {
 /** Says what ends the store's hold on the log. */
 function formatRetentionRemedy({ isIncomplete }: StoreRetention): string {
   return isIncomplete
-    ? "The log lacks a part of the store, so no node can load it and write a snapshot. The log cannot be trimmed until the store is emptied."
-    : "Those entries can be trimmed only after the store has written a newer snapshot. It does so once the log has grown enough, or when you run 'raft kv defrag' on the machine of any member.";
+    ? "The log lacks a part of the store, so no node can write a snapshot."
+    : "To release them with a newer snapshot, run 'raft kv defrag' on the machine of any member.";
 }
 
 /**
@@ -75,46 +75,38 @@ export function formatTrimBlocked(firstEntry: LogIndex, store: StoreRetention): 
   );
 }
 
-/** Says in two or three sentences how much log the store retains, and what ends that. */
+/** Says how much log the store retains, and what ends that. */
 export function formatStoreRetention(store: StoreRetention): string {
   return `The key-value store needs the entries from index ${store.firstIndex} on, and so retains ${formatSize(store.retainedBytes)} of the log. ${formatRetentionRemedy(store)}`;
 }
 
 /** Formats the message that says which nodes have a full disk, and how much space they need. */
 export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
-  const { peers, freeBytes, logBytes, diskBytes, suggestedLimitBytes } = diagnostic;
-  const { headroomBytes = 0, store } = diagnostic;
-  const nodes = formatNodes(peers.map(({ id }) => id));
-  const [has, resumes] =
-    peers.length === 1 ? ["has", "The node then resumes"] : ["have", "The nodes then resume"];
-  const share = `${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk`;
-  const usage =
-    suggestedLimitBytes === null && store === undefined
-      ? `The log uses only ${share}, so trimming it would not free enough space.`
-      : `The log uses ${share}, and at most ${formatSize(freeBytes)} is free.`;
+  const { peers, freeBytes, logBytes, diskBytes, headroomBytes = 0, store } = diagnostic;
+  const { nodes, has } = wordsFor(peers);
+  const { minSegmentBytes, maxSegmentBytes } = LOG_LIMITS;
+  const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * minSegmentBytes);
+  const neededBytes = reserveBytes + maxSegmentBytes + headroomBytes;
+  const retained =
+    store === undefined
+      ? ""
+      : `, of which the key-value store retains ${formatSize(store.retainedBytes)}`;
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
-    diskBytes > 0 && formatSpaceNeeded(diskBytes),
-    headroomBytes > 0 &&
-      `In addition, it keeps ${formatSize(headroomBytes)} free for the snapshots of the key-value store.`,
-    diskBytes > 0 && usage,
-    store !== undefined && formatStoreRetention(store),
-    store?.isIncomplete === false &&
-      "A snapshot needs as much free space as the keys take. If it does not fit, delete keys with 'raft kv delete'.",
-    `Free some disk space on ${formatList([...new Set(peers.map((peer) => formatHost(peer)))])}. ${resumes} automatically.`,
+    diskBytes > 0 &&
+      `The log uses ${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk${retained}. At most ${formatSize(freeBytes)} is free, and a node needs up to ${formatSize(neededBytes)}.`,
+    `Free some disk space${onHosts(peers)}. No restart is needed.`,
   );
 }
 
-/** Suggests the commands that let the log shrink on a full disk. Returns null if none helps. */
+/** Says how to let the log shrink on a full disk. Returns null if that would not help. */
 export function diskFullAdvice(
   { suggestedLimitBytes, store }: DiskFullDiagnostic,
   suggestions: CommandSuggestions,
 ): string | null {
-  const text = lines(
-    suggestedLimitBytes !== null && retentionAdvice(suggestedLimitBytes, suggestions),
-    store !== undefined && clearStoreAdvice(store, suggestions),
-  );
-  return text === "" ? null : text;
+  if (suggestedLimitBytes !== null) return retentionAdvice(suggestedLimitBytes, suggestions);
+  if (store === undefined) return null;
+  return `If you cannot, see ${guide(suggestions, "if-a-disk-is-full", "operations")}.`;
 }
 
 /** Formats the message for a read that failed because the log now starts at `firstIndex`. */
@@ -129,34 +121,33 @@ export function trimmedReadAdvice(firstIndex: LogIndex, suggestions: CommandSugg
 }
 
 /**
- * Formats the message for a node that cannot join because a member with a different data directory
- * has the same ID.
+ * Formats the message for nodes that cannot join because members with other data directories have
+ * their IDs.
  *
  * @param createdAtMs - The time of the cluster's bootstrap, or null to omit it.
- * @param isSelf - Whether the node that cannot join is the one that prints the message.
  */
 export function formatMemberExists(
-  id: NodeId,
+  ids: readonly NodeId[],
   cluster: string,
   createdAtMs: WallMs | null = null,
-  isSelf = false,
 ): string {
+  const { nodes, they, was } = wordsFor(ids);
   const created = createdAtMs === null ? "" : ` (created ${formatDayAndTime(createdAtMs)})`;
   return lines(
-    `node ${id} cannot rejoin cluster "${cluster}"${created}`,
-    `The cluster already has a member with ID ${id}, and that member used a different data directory. Its data was wiped or moved, or it ran on another machine.`,
-    `${isSelf ? "This" : "The new"} node will keep running, but it cannot vote until it replaces that old member.`,
+    `${nodes} cannot rejoin cluster "${cluster}"${created}`,
+    `The cluster knows ${nodes} with other data, so ${they} ${was} wiped, or started with another --id or on another machine than before.`,
   );
 }
 
-/** Suggests the commands that replace the member `id`, or start the node in another cluster. */
-export function memberExistsAdvice(id: NodeId, suggestions: CommandSuggestions): string {
-  return lines(
-    advice(
-      "To replace the old member, run this on the machine of any other member:",
-      suggestions.command(`members replace ${id}`),
-    ),
-    advice("If you meant to join a different cluster:", suggestions.upInCluster(id, "NAME")),
+/** Suggests the commands that let the running nodes replace the members with the same IDs. */
+export function memberExistsAdvice(
+  ids: readonly NodeId[],
+  suggestions: CommandSuggestions,
+): string {
+  const { them } = wordsFor(ids);
+  return advice(
+    `To let ${them} rejoin, leave ${them} running, and run this on the machine of any other member:`,
+    ...ids.map((id) => suggestions.command(`members replace ${id}`)),
   );
 }
 
@@ -174,8 +165,8 @@ export function formatTwoClusters(
     `One includes ${formatPeer(peers[0], true)}, and the other includes ${formatPeer(peers[1], true)}.` +
       (newer === null
         ? ""
-        : ` The cluster of node ${peers[newer].id} is the newer one; it was recovered or restored from the other's log.`),
-    "Their logs are separate, and a write could go to either cluster. Stop all nodes of one of them.",
+        : ` The cluster of node ${peers[newer].id} was recovered or restored from the other.`),
+    "Their logs are separate. Stop all nodes of one of them.",
   );
 }
 

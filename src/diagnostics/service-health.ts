@@ -26,22 +26,22 @@ export function diagnoseServices(
   node: PeerName & Pick<NodeReport, "services" | "leaderSinceMs">,
 ): readonly ServiceDiagnostic[] {
   const { id, userHost, dataDir, services = [], leaderSinceMs } = node;
-  const peer = { id, userHost, dataDir, address: node.address };
+  const peers = [{ id, userHost, dataDir, address: node.address }];
   return services.flatMap((service): ServiceDiagnostic | [] => {
     const { kind, state, address, restarts, problem } = service;
-    if (state === "down") return { type: "service down", peer, kind, problem };
+    if (state === "down") return { type: "service down", peers, kind, problem };
     // No service can work without a leader, and other diagnostics explain why there is none.
     if (state === "serving" || leaderSinceMs === null) return [];
     if (state === "waiting") {
       if (leaderSinceMs < LEADER_GRACE_MS) return [];
       const reason = "it gets no response from the leader, although its node does";
-      return { type: "service down", peer, kind, problem: problem ?? reason };
+      return { type: "service down", peers, kind, problem: problem ?? reason };
     }
     // Report a store that is still loading only if it has an etcd port, whose clients depend on
     // this node, or if it has restarted, because it may crash on every load. Users of `client.kv`
     // are not affected, because they use any node that is ready.
     const isMissed = kind === "store" && (address !== null || restarts > 0);
-    return isMissed ? { type: "store loading", peer } : [];
+    return isMissed ? { type: "store loading", peers } : [];
   });
 }
 
@@ -50,9 +50,9 @@ export function diagnoseServiceWarnings(
   node: PeerName & Pick<NodeReport, "services">,
 ): readonly ServiceDiagnostic[] {
   const { id, userHost, dataDir, address, services = [] } = node;
-  const peer = { id, userHost, dataDir, address };
+  const peers = [{ id, userHost, dataDir, address }];
   return services.flatMap(({ kind, warnings }) =>
-    warnings.map((text) => ({ type: "service warning", peer, kind, text }) as const),
+    warnings.map((text) => ({ type: "service warning", peers, kind, text }) as const),
   );
 }
 

@@ -33,7 +33,7 @@ export function nodeReadiness(report: NodeReport): Readiness {
   // whether another node is serving the store meanwhile.
   const isLoading = services?.some(({ kind, store }) => kind === "store" && store === null);
   if (failures.length === 0 && isLoading === true)
-    failures.push({ type: "store loading", peer: report });
+    failures.push({ type: "store loading", peers: [report] });
   return {
     failures: failures.map(summarize),
     warnings: diagnoseStoreSize(storeUsageOf([report]), [report.disk]).map(summarize),

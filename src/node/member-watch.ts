@@ -219,10 +219,10 @@ export class MemberWatch {
     const problems = status.peers.flatMap(({ id, state }): Diagnostic[] => {
       const reason = VOTING_DISABLED_REASONS[state];
       const lostData = state === "lost data";
-      return reason === undefined ? [] : [{ type, peer: peers.nameOf(id), reason, lostData }];
+      return reason === undefined ? [] : [{ type, peers: [peers.nameOf(id)], reason, lostData }];
     });
     const { votingDisabledReason: reason, hasLostData: lostData } = status;
-    if (reason !== null) problems.push({ type, peer: peers.nameOf(self.id), reason, lostData });
+    if (reason !== null) problems.push({ type, peers: [peers.nameOf(self.id)], reason, lostData });
     if (status.leader !== null || bootstrapper.isNonMember) return problems;
     const causes = this.#diagnoseNoLeader(members, status, nowMs);
     this.#trackQuorumLoss(causes);
@@ -253,10 +253,8 @@ export class MemberWatch {
     });
     const ids = unreachable.map(({ name }) => name.id);
     const quorum = majorityOf(voters);
-    if (voters - ids.length < quorum) {
-      const perPeer = unreachable.map((peer) => this.#unreachableDiagnostic(peer, nowMs, null));
-      return [{ type: "no quorum", ids, quorum, voters }, ...perPeer];
-    }
+    if (voters - ids.length < quorum)
+      return [{ type: "no quorum", peers: unreachable.map(({ name }) => name), quorum, voters }];
     // A quorum is reachable, so one of the unreachable voters may be the leader of the others.
     const localHost = peers.nameOf(self.id).address?.host ?? "HOST";
     return ids.length === 0 ? [] : [{ type: "undiscovered", ids, localHost }];
@@ -337,7 +335,7 @@ export class MemberWatch {
     const sinceMs = lastContactMs === null ? null : this.#deps.clock.wallMs() - unresponsiveMs;
     return {
       type: "unreachable",
-      peer,
+      peers: [peer],
       sinceMs,
       unresponsiveMs,
       stopped,

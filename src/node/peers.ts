@@ -422,30 +422,6 @@ export class Peers {
     return members.find((member) => member.id === id)?.incarnation ?? null;
   }
 
-  /**
-   * Returns the lowest node ID that is not known to be in use.
-   *
-   * The bootstrap record of a recovered cluster lists only one member, although the others have
-   * usually rejoined. The configured initial voters and the last known members therefore count as
-   * well.
-   *
-   * @param record - The bootstrap record of the cluster in which this node's ID is taken, if any.
-   */
-  findFreeId(record: BootstrapRecord | null): NodeId {
-    const { options } = this.#deps;
-    const members = this.#deps.core()?.configuration.members ?? [];
-    const usedIds = new Set([options.id, ...this.known.keys(), ...members.map(({ id }) => id)]);
-    if (record !== null)
-      for (const id of [
-        ...options.initialVoters,
-        ...record.initialMembers.map((member) => member.id),
-      ])
-        usedIds.add(id);
-    let id = 1;
-    while (usedIds.has(id)) id += 1;
-    return id;
-  }
-
   /** Returns the address at which other nodes can reach this node. */
   localAddress(): Address {
     const { host, port } = this.#deps.socket.address;

@@ -43,7 +43,7 @@ export interface ShutdownDependencies {
   readonly clock: Clock;
   readonly socket: Pick<UdpSocket, "close">;
   readonly endpoint: Pick<Endpoint, "connections" | "send" | "flush">;
-  readonly peers: Pick<Peers, "findFreeId" | "isForeign" | "isAnyMemberConnected">;
+  readonly peers: Pick<Peers, "isForeign" | "isAnyMemberConnected">;
   readonly directory: Pick<DataDirectory, "identity" | "close" | "abandon">;
   readonly scheduler: Pick<LoopScheduler, "schedule" | "stop">;
   readonly description: Pick<SelfDescription, "hello">;
@@ -146,14 +146,10 @@ export class Shutdown {
         durationSeconds: 0,
       });
     const sinceMs = clock.wallMs() - remote.uptimeMs;
-    const record = remote.bootstrapRecord ?? directory.identity.bootstrapRecord;
-    const freeId = peers.findFreeId(record);
     const diagnostic = {
       type: "id in use",
       peer,
       sinceMs,
-      freeId,
-      isBootstrapped: record !== null,
       hasOtherLog: directory.identity.member && peers.isForeign(remote),
       replacement: judgeReplacement(description.hello(), remote),
     } as const;

@@ -79,7 +79,7 @@ describe("a learner", () => {
         event.type === "diagnostic" &&
         event.diagnostic.type === "no quorum"
       )
-        reported.push(event.diagnostic.ids);
+        reported.push(event.diagnostic.peers.map(({ id }) => id));
     };
     if (isLost) for (const machine of [leader, follower]) machine.kill();
     else cluster.network.cut(leader.host, learner.host);

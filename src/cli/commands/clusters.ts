@@ -22,7 +22,7 @@ import { type Column, left, formatTable } from "../output/table.ts";
 export const clustersCommand: RaftCommand = {
   name: "clusters",
   overview: [
-    "The list includes other people's clusters. If several have your cluster's name and key, the command compares them, and prints the commands that remove all but one.",
+    "The list includes other people's clusters. If several have your cluster's name and key, the command compares them, and says how to remove all but one.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {

@@ -422,7 +422,8 @@ function formatRemainingNodes(
       (report) => `  Node ${report.id} (running ${onHost(report, false)}): ${formatLogEnd(report)}`,
     );
   const unreachable = (status === null ? [] : diagnoseCluster(status)).filter(
-    (diagnostic) => diagnostic.type === "unreachable" && !isLocal(diagnostic.peer.id),
+    (diagnostic) =>
+      diagnostic.type === "unreachable" && diagnostic.peers.some(({ id }) => !isLocal(id)),
   );
   return [
     `Cluster "${cluster}" has no leader as seen from this machine. State of its nodes:`,

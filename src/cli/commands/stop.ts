@@ -357,13 +357,11 @@ function formatQuorumLost(
   const stoppedVoters = before.nodes.filter(
     ({ id, member }) => ids.includes(id) && member === "voter",
   );
-  const diagnostics = stoppedVoters.map((row): Diagnostic => ({
-    type: "unreachable",
-    peer: peerNameOfRow(row),
-    ...stoppedState,
-  }));
+  const diagnostics: Diagnostic[] = [
+    { type: "unreachable", peers: stoppedVoters.map(peerNameOfRow), ...stoppedState },
+  ];
   for (const diagnostic of diagnoseCluster(before))
-    if (diagnostic.type === "unreachable" && !ids.includes(diagnostic.peer.id))
+    if (diagnostic.type === "unreachable" && diagnostic.peers.some(({ id }) => !ids.includes(id)))
       diagnostics.push(diagnostic);
   // A user who stops every voter with one command expects the cluster to stop.
   const isShutdown = stoppedVoters.length > 1 && stoppedVoters.length === before.voters;

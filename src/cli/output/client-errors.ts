@@ -38,7 +38,7 @@ export function formatErrorSummary(error: RaftError, suggestions = DEFAULT_SUGGE
 
 function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): string | null {
   if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, suggestions);
-  if (error.code === "MEMBER_EXISTS") return memberExistsAdvice(error.details.id, suggestions);
+  if (error.code === "MEMBER_EXISTS") return memberExistsAdvice([error.details.id], suggestions);
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
   if (error.code === "TRIM_BLOCKED")
     return clearStoreAdvice(error.details.store, suggestions) || null;

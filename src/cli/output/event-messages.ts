@@ -312,12 +312,16 @@ function diagnosticDurationMs({ diagnostic, durationSeconds }: EventOf<"diagnost
 
 function diagnosticFields(diagnostic: Diagnostic): LogMessage["fields"] {
   if (diagnostic.type === "no quorum")
-    return { unreachable: diagnostic.ids, quorum: diagnostic.quorum, voters: diagnostic.voters };
+    return {
+      unreachable: diagnostic.peers.map(({ id }) => id),
+      quorum: diagnostic.quorum,
+      voters: diagnostic.voters,
+    };
   if (diagnostic.type === "corrupt entries")
     return { corruptEntries: diagnostic.remaining, repairedEntries: diagnostic.repaired };
   if (diagnostic.type === "unreachable")
     return {
-      ...peerFields(diagnostic.peer),
+      ...peerFields(diagnostic.peers[0]!),
       lastContactAt: diagnostic.sinceMs === null ? null : formatTime(diagnostic.sinceMs),
       ...(diagnostic.voterCounts !== null && {
         reachableVoters: diagnostic.voterCounts.reachable,
@@ -331,6 +335,13 @@ function diagnosticFields(diagnostic: Diagnostic): LogMessage["fields"] {
   }
   if ("quotaBytes" in diagnostic)
     return { dataBytes: diagnostic.dataBytes, quotaBytes: diagnostic.quotaBytes };
+  // A node reports each member that does not vote, and each of its own services, separately.
+  if (
+    diagnostic.type === "voting disabled" ||
+    diagnostic.type === "service warning" ||
+    diagnostic.type === "store loading"
+  )
+    return peerFields(diagnostic.peers[0]!);
   if ("peer" in diagnostic) return peerFields(diagnostic.peer);
   if ("peers" in diagnostic) return { peers: diagnostic.peers.map(({ id }) => id) };
   if ("ids" in diagnostic) return { peers: diagnostic.ids };

@@ -51,7 +51,6 @@ export const EVENT_LEVELS = {
   "leader.timeout_changed": "info",
   "quorum.lost": "error",
   "quorum.restored": "info",
-  "quorum.data_lost": "error",
 
   "member.added": "info",
   "member.promoted": "info",
@@ -101,7 +100,6 @@ export const EVENT_LEVELS = {
   "log.cleaned": "info",
   "kv.cleared": "info",
   "log.missing_entries": "warn",
-  "log.read_trimmed": "warn",
 
   "storage.recovery": "warn",
   "storage.corrupt": "error",
@@ -213,7 +211,6 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "retention blocked": ["retention.blocked", "diagnostic.cleared"],
   "corrupt entries": ["storage.corrupt", "diagnostic.cleared"],
   "missing entries": ["log.missing_entries", "diagnostic.cleared"],
-  trimmed: ["log.read_trimmed", null],
   "disk full": ["disk.full", "disk.space_available"],
   "disk filling": ["disk.filling", "diagnostic.cleared"],
   "service down": ["service.down", "diagnostic.cleared"],
@@ -232,7 +229,6 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "corrupt log": ["storage.corrupt", "diagnostic.cleared"],
   "corrupt header": ["storage.corrupt_header", "diagnostic.cleared"],
   "headers repaired": ["storage.header_repaired", null],
-  "quorum data lost": ["quorum.data_lost", "diagnostic.cleared"],
   "node warning": ["peer.problem", "diagnostic.cleared"],
   "duplicate id": ["peer.duplicate_id", null],
   "id in use": ["node.id_in_use", null],

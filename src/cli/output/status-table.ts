@@ -139,7 +139,7 @@ export function formatHealth(
   removed: NodeId | null = null,
 ): readonly string[] {
   const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
-    diagnostic.type === "non-member" && diagnostic.id === removed
+    diagnostic.type === "non-member" && diagnostic.ids.join() === String(removed)
       ? { ...diagnostic, wasRemoved: true }
       : diagnostic,
   );

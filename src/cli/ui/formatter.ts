@@ -53,7 +53,7 @@ export function createPageFormatter(
     formatError: (error) => formatActionError(error, suggestions),
     formatRestartAdvice(id, status) {
       const row = status.nodes.find((candidate) => candidate.id === id)!;
-      return restartAdvice(peerNameOfRow(row), true, suggestionsFor(status, suggestions));
+      return restartAdvice([peerNameOfRow(row)], true);
     },
   };
 }

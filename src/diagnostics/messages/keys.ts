@@ -5,8 +5,9 @@ import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { NO_KEY_FINGERPRINT } from "../../protocol/status-report.ts";
 import type { KeyRefusal } from "../../transport/key-change.ts";
-import { advice, lines, shellQuote } from "../format.ts";
+import { advice, lines, type PeerName, shellQuote } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
+import { guide, wordsFor } from "../remedies.ts";
 
 /** Any of the diagnostics that this file describes. */
 export type KeyDiagnostic = KeyRotationDiagnostic | KeyFileDiagnostic;
@@ -68,8 +69,9 @@ export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
   "key rotation": (diagnostic, context) =>
     lines(
       formatRotationState(diagnostic),
-      ...formatKeysOfNodes(diagnostic),
-      diagnostic.clients.length > 0 &&
+      diagnostic.step !== "finish" && formatKeysOfNodes(diagnostic),
+      diagnostic.step === "finish" &&
+        diagnostic.clients.length > 0 &&
         `These clients have recently ${isFirstKey(diagnostic) ? "connected without a key" : "used the previous key"}: ${formatList(diagnostic.clients)}.`,
       formatNextStep(diagnostic, context),
     ),
@@ -78,7 +80,7 @@ export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
     const copy = "Copy the current key file of another node over it. No restart is needed.";
     const remedies = {
       exposed: advice("To restrict it, run this on that machine:", `chmod o= ${shellQuote(path)}`),
-      unrelated: `If the other nodes already use the key in that file, restart node ${self}. Otherwise, undo the change to that file, and change the key only with 'key rotate'.`,
+      unrelated: `If the other nodes already use the key in that file, restart node ${self}. Otherwise, undo the change to that file.`,
       "other cluster":
         "Copy the key file of another node over it, or move it away if this cluster has no key.",
       outdated: copy,
@@ -93,15 +95,19 @@ export const KEY_MESSAGES: MessageTable<KeyDiagnostic> = {
   },
 };
 
-/** Explains that member `id` is unreachable because of its key, and which key file to replace. */
-export function formatOtherKey(id: NodeId, { fingerprint, witness, leader }: OtherKey): string {
+/** Explains that members are unreachable because of their key, and which key file to replace. */
+export function formatOtherKey(
+  peers: readonly PeerName[],
+  { fingerprint, witness, leader }: OtherKey,
+): string {
   const format = (key: string): string => (key === NO_KEY_FINGERPRINT ? "no key" : `key ${key}`);
-  const [member, other] = [`node ${id}`, `node ${witness.id}`];
+  const { nodes: member, is, they, has } = wordsFor(peers);
+  const other = `node ${witness.id}`;
   const directions = { member: { from: member, to: other }, witness: { from: other, to: member } };
   // A side without a key has no file to copy, even if it has a leader.
   const source = leader === "member" ? fingerprint : witness.current;
   return lines(
-    `${member} is running, but it has ${format(fingerprint)}, and ${other} has ${format(witness.current)}`,
+    `${member} ${is} running, but ${they} ${has} ${format(fingerprint)}, and ${other} has ${format(witness.current)}`,
     formatKeyCopyAdvice(
       leader === null || source === NO_KEY_FINGERPRINT ? null : directions[leader],
     ),
@@ -117,7 +123,7 @@ export function formatOtherKey(id: NodeId, { fingerprint, witness, leader }: Oth
 export function formatKeyCopyAdvice(direction: { from: string; to: string } | null): string {
   const caveat = "Never copy a file from before a key rotation over a newer one.";
   if (direction === null)
-    return `Use the same raft.key file on both sides, and restart each node whose file you replace. 'raft key show' prints the fingerprint of a file. ${caveat}`;
+    return `Copy the same raft.key to all machines, and restart each node whose file you replace. ${caveat}`;
   const { from, to } = direction;
   return `Copy the key file from ${from}, whose side has a leader, to ${to}, and restart any node there. ${caveat}`;
 }
@@ -136,7 +142,7 @@ function formatRotationState({ step, nodes, source }: KeyRotationDiagnostic): st
   return `the key rotation is not finished on ${formatNodes(ids)}, where ${isFirstKey({ nodes }) ? risk : "the previous key and its certificates still work"}`;
 }
 
-function formatKeysOfNodes({ nodes, unknown }: KeyRotationDiagnostic): readonly string[] {
+function formatKeysOfNodes({ nodes, unknown }: KeyRotationDiagnostic): string {
   const format = (fingerprint: string): string =>
     fingerprint === NO_KEY_FINGERPRINT ? "clients without a key" : `key ${fingerprint}`;
   const groups = groupBy(nodes, ({ current, previous }) =>
@@ -151,7 +157,7 @@ function formatKeysOfNodes({ nodes, unknown }: KeyRotationDiagnostic): readonly 
         `${subject(group.map(({ id }) => id))} ${group.length === 1 ? "accepts" : "accept"} ${keys}.`,
     ),
     ...(unknown.length > 0 ? [`The keys of ${formatNodes(unknown)} are unknown.`] : []),
-  ];
+  ].join(" ");
 }
 
 function formatNextStep(
@@ -161,15 +167,12 @@ function formatNextStep(
   if (step === "finish")
     return advice(
       isFirstKey({ nodes })
-        ? `Next, give every raft client the key. A client of a port with --etcd-insecure needs a certificate, and must switch to it when the rotation finishes, not before. Then run this on the machine of node ${source.id}:`
+        ? `Next, give every client the key, or a certificate to use from the next step on. Then run this on the machine of node ${source.id}:`
         : `Next, make sure that every client has the new key or a certificate from it. Then run this on the machine of node ${source.id}:`,
       suggestions.command("key rotate --finish"),
     );
   if (step === "wait")
-    return suggestions.adminAdvice(
-      `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If a member is permanently lost, remove it instead:`,
-      `members remove ${unknown[0]}`,
-    );
+    return `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If you cannot, see ${guide(suggestions, "rotate-the-cluster-key", "operations")}.`;
   const targets = [...groupBy(nodesBehind(nodes, source), ({ file }) => file)].map(
     ([file, group]) => {
       const names = formatNodes(group.map(({ id }) => id));

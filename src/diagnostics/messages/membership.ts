@@ -3,20 +3,12 @@
  */
 
 import { formatNodes } from "../../base/lists.ts";
-import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../os/clock.ts";
-import { type CommandSuggestions, SAME_OPTIONS } from "../command-suggestions.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
-import {
-  CTRL_C,
-  formatMachineOf,
-  formatSizeChoice,
-  recoverAdvice,
-  sizeThatIncludes,
-} from "../remedies.ts";
+import { formatMachineOf, guide, wordsFor } from "../remedies.ts";
 import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
 
 /** Any of the membership diagnostics that this file describes. */
@@ -81,35 +73,29 @@ export interface IdInUseDiagnostic {
   readonly peer: PeerName;
   /** The time at which the other node was started. */
   readonly sinceMs: WallMs;
-  /** A node ID that is not known to be in use. */
-  readonly freeId: NodeId;
-  /**
-   * True if the cluster has been bootstrapped, so that a node with `freeId` must be added to it.
-   */
-  readonly isBootstrapped: boolean;
   /** True if the local node is a member of another cluster than the other node is. */
   readonly hasOtherLog: boolean;
   /** The certainty that the other node has replaced this one, or null if it has not. */
   readonly replacement: "certain" | "possible" | null;
 }
 
-/** Reports a running node that has not been added to the cluster, or that has been removed. */
+/** Reports running nodes that have not been added to the cluster, or that have been removed. */
 export interface NonMemberDiagnostic {
   readonly type: "non-member";
-  readonly id: NodeId;
+  readonly ids: readonly NodeId[];
   /** The IDs of the cluster's current members. */
   readonly members: readonly NodeId[];
-  /** True if the node has been a member, in which case the message does not suggest adding it. */
+  /** True if they have been members, in which case the message does not suggest adding them. */
   readonly wasRemoved?: boolean;
 }
 
 /**
- * Reports a node that cannot rejoin because the cluster has a different data directory on record
- * for its ID.
+ * Reports nodes that cannot rejoin because the cluster has different data directories on record for
+ * their IDs.
  */
 export interface DataMismatchDiagnostic {
   readonly type: "data mismatch";
-  readonly id: NodeId;
+  readonly ids: readonly NodeId[];
   /** The time at which the cluster was bootstrapped. Null if it is not known. */
   readonly createdAtMs: WallMs | null;
 }
@@ -148,10 +134,7 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
   "too few voters": ({ voters, intendedVoters }, { suggestions }) =>
     lines(
       `this cluster has only ${formatCount(voters, "voter")}, but it was recovered or restored from a cluster that had ${intendedVoters}`,
-      suggestions.adminAdvice(
-        "It cannot tolerate the failure of any voter. Start more nodes, then add each one by its node ID:",
-        "members add ID",
-      ),
+      `It cannot tolerate the failure of any voter. Add more nodes, as described in ${guide(suggestions, "add-the-other-nodes", "operations")}.`,
     ),
 
   "member too old": ({ id, version, requiredVersion }) =>
@@ -163,8 +146,7 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
   "duplicate id": ({ peer }) =>
     lines(
       `a second node with ID ${peer.id} was started ${onHost(peer)}`,
-      "If it belongs to another group, each group must restart all of its nodes with its own --cluster NAME.",
-      "Otherwise, stop the second node if it is still running, or start it with a different --id.",
+      "Each node needs its own ID, so restart that one with a different --id. If it belongs to another group, each group must instead restart all of its nodes with its own --cluster NAME.",
     ),
 
   "id in use": (diagnostic, context) =>
@@ -172,98 +154,50 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       ? formatIdInUse(diagnostic, context)
       : formatReplaced(diagnostic, context),
 
-  "non-member": ({ id, members, wasRemoved }, { self, cluster, suggestions, stopMethod }) => {
-    const stop = (id === self ? stopMethod : null) ?? suggestions.command(`stop ${id}`);
-    const place = id === self ? "" : suggestions.adminPlace;
+  "non-member": ({ ids, members, wasRemoved }, { cluster, suggestions }) => {
+    const { nodes, they, them, is, was } = wordsFor(ids);
     if (wasRemoved === true)
       return lines(
-        `node ${id} was removed from cluster "${cluster}", but it is still running`,
-        advice(`To stop it${place}:`, stop),
+        `${nodes} ${was} removed from cluster "${cluster}", but ${they} ${is} still running`,
+        suggestions.adminAdvice(`To stop ${them}:`, `stop ${ids.join(" ")}`),
       );
     return lines(
-      `node ${id} is not a member of cluster "${cluster}" (member IDs: ${members.join(", ")})`,
+      `${nodes} ${ids.length === 1 ? "is not a member" : "are not members"} of cluster "${cluster}" (member IDs: ${members.join(", ")})`,
       advice(
-        `It is running and waiting to be added. To add it, run this on ${formatMachineOf(members)}:`,
-        suggestions.command(`members add ${id}`),
+        `${capitalize(they)} ${is} running and waiting to be added. To add ${them}, run this on ${formatMachineOf(members)}:`,
+        suggestions.command(`members add ${ids.join(" ")}`),
       ),
-      stop === CTRL_C
-        ? "If it should not join, stop it with Ctrl-C."
-        : advice(`If it should not join, stop it${place}:`, stop),
-      startOverAdvice(id, members, suggestions),
     );
   },
 
-  "data mismatch": ({ id, createdAtMs }, { cluster, suggestions, self }) =>
-    lines(
-      formatMemberExists(id, cluster, createdAtMs, id === self),
-      memberExistsAdvice(id, suggestions),
-    ),
+  "data mismatch": ({ ids, createdAtMs }, { cluster, suggestions }) =>
+    lines(formatMemberExists(ids, cluster, createdAtMs), memberExistsAdvice(ids, suggestions)),
 
   "data copied": ({ id, lost }, { suggestions }) =>
     lines(
       `node ${id} cannot vote because its data directory is a copy`,
-      `The directory was moved, restored or cloned. If another process still uses the original directory, node ${id} could vote twice in one term. The node will keep running without a vote.`,
+      `The directory was moved, restored or cloned. If another process still uses the original, node ${id} could vote twice in one term.`,
       lost.length === 0
         ? advice(
-            `If the original directory is no longer in use, register the copy as node ${id} by running this on the machine of any other member:`,
+            "If the original is no longer in use, register the copy by running this on the machine of any other member:",
             suggestions.command(`members replace ${id}`),
           )
-        : lines(
-            `The cluster cannot register the copy as node ${id}, because it has no quorum without the original data of ${formatNodes(lost)}.`,
-            recoverAdvice(id, `the machine of node ${id}`, suggestions),
-          ),
+        : `The cluster has no quorum without the original data of ${formatNodes(lost)}. If that data is gone, see ${guide(suggestions, "recover-from-a-surviving-node", "operations")}.`,
     ),
 };
 
-/**
- * Explains how to get a new cluster of nodes 1 to `id`, for a user who has omitted `--size`.
- * Returns false if the IDs do not look like that mistake. In particular, the first member of a
- * restored cluster must never be told to start over.
- */
-function startOverAdvice(
-  id: NodeId,
-  members: readonly NodeId[],
-  suggestions: CommandSuggestions,
-): string | false {
-  const size = sizeThatIncludes(id, members);
-  if (size === null || members.length < DEFAULT_VOTER_COUNT || suggestions.localSize !== null)
-    return false;
-  return lines(
-    advice(
-      `Alternatively, start over with --size ${size}, which works only for a new cluster. To do so, first stop the nodes and delete all of the cluster's data. Run this on every machine:`,
-      suggestions.command("stop all"),
-      suggestions.command("wipe all"),
-    ),
-    advice(
-      `Then start each node with its own --id and ${formatSizeChoice(size)}, such as:`,
-      suggestions.up(id, ` --size ${size}`),
-    ),
-  );
-}
-
+// The message suggests no ID, because this node does not know all that are taken.
 function formatIdInUse(
-  { peer, sinceMs, freeId, isBootstrapped, hasOtherLog }: IdInUseDiagnostic,
-  { cluster, suggestions }: MessageContext,
+  { peer, sinceMs, hasOtherLog }: IdInUseDiagnostic,
+  { cluster }: MessageContext,
 ): string {
-  const heading = lines(
+  return lines(
     `node ${peer.id} of cluster "${cluster}" is already running`,
     `${capitalize(formatPeer(peer, true))} was started at ${formatHourAndMinute(sinceMs)}, and each node needs its own ID.`,
-  );
-  // Another ID or cluster name would start an empty node, and leave this node's log behind.
-  if (hasOtherLog)
-    return lines(
-      heading,
-      `That node belongs to a different cluster with the same name. To continue with this node's data, stop all nodes of that cluster, and start this node again ${SAME_OPTIONS}.`,
-    );
-  return lines(
-    heading,
-    advice(
-      "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
-      suggestions.upInCluster(peer.id, "NAME"),
-    ),
-    advice("If that node is yours, start this node with an unused ID:", suggestions.up(freeId)),
-    isBootstrapped &&
-      suggestions.adminAdvice("Then add it to the cluster:", `members add ${freeId}`),
+    // Another ID or cluster name would start an empty node, and leave this node's log behind.
+    hasOtherLog
+      ? "That node belongs to a different cluster with the same name. To continue with this node's data, stop all nodes of that cluster, and start this node again."
+      : "Start this node with an --id that no other node of yours has. If that node belongs to another group, instead restart all of your nodes with your own --cluster NAME.",
   );
 }
 
@@ -271,16 +205,12 @@ function formatReplaced(
   { peer, replacement }: IdInUseDiagnostic,
   { cluster, suggestions }: MessageContext,
 ): string {
-  const { id } = peer;
   const isCertain = replacement === "certain";
+  const wipe = `permanently delete this node's data with '${suggestions.executable} wipe'`;
   return lines(
-    `node ${id} of cluster "${cluster}" ${isCertain ? "was" : "may have been"} replaced, and now runs ${onHost(peer)}`,
+    `node ${peer.id} of cluster "${cluster}" ${isCertain ? "was" : "may have been"} replaced, and now runs ${onHost(peer)}`,
     isCertain
-      ? "Leave that node running. The data on this machine belongs to the old member."
-      : `Both nodes have been the member with ID ${id}. If this node is the newer one, stop the other one, and start this one again.`,
-    advice(
-      isCertain ? "To delete that data:" : "If this node is the older one, delete its data:",
-      suggestions.wipe(id),
-    ),
+      ? `The data on this machine belongs to the old member. Leave that node running, and ${wipe}.`
+      : `Both nodes have been the member with ID ${peer.id}. If this node is the newer one, stop the other one, and start this one again. Otherwise, ${wipe}.`,
   );
 }

@@ -3,14 +3,13 @@
  */
 
 import { formatNodes } from "../../base/lists.ts";
-import { capitalize } from "../../base/text.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { RelativeVersion } from "../../discovery/beacon.ts";
 import { formatDuration } from "../durations.ts";
-import { clusterFlag, formatKeyLocation } from "../command-suggestions.ts";
-import { advice, lines, type PeerName, formatPeer } from "../format.ts";
+import { formatKeyLocation } from "../command-suggestions.ts";
+import { formatRemoteName, lines } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
-import { formatOtherCluster, type OtherCluster } from "../other-cluster.ts";
+import { guide, wordsFor } from "../remedies.ts";
 import { formatKeyCopyAdvice } from "./keys.ts";
 
 /** Any of the network diagnostics that this file describes. */
@@ -84,14 +83,30 @@ export interface PeerBlockedDiagnostic {
   readonly blockedId: NodeId;
 }
 
-/** Reports a peer whose heartbeat interval or election timeout differs from the local node's. */
+/** Reports nodes whose heartbeat interval or election timeout differs from that of most nodes. */
 export interface TimingMismatchDiagnostic {
   readonly type: "timing mismatch";
-  readonly peer: PeerName;
-  /** The peer's timing settings, written as flags of `raft up`. */
-  readonly peerFlags: string;
-  /** The local node's timing settings, written as flags of `raft up`. */
-  readonly localFlags: string;
+  readonly ids: readonly NodeId[];
+  /** The largest group of nodes that have the same settings. */
+  readonly otherIds: readonly NodeId[];
+  /** The settings of that group, written as flags of `raft up`. */
+  readonly flags: string;
+}
+
+/** A node that was discovered under another cluster name. */
+export interface OtherCluster {
+  readonly id: NodeId;
+  /**
+   * The node that runs without a cluster key although the other node has one. Null if both nodes or
+   * neither have a key.
+   */
+  readonly missingKey: "local" | "remote" | null;
+  /** The IP address of the discovered node. */
+  readonly host: string;
+  /** The cluster name that the discovered node uses. */
+  readonly cluster: string;
+  /** The user and machine that run the discovered node, such as "ana@lab-08". */
+  readonly userHost: string;
 }
 
 /**
@@ -111,44 +126,35 @@ export interface UndiscoveredDiagnostic {
   readonly localHost: string;
 }
 
-/** Reports a member that is running but cannot communicate with the leader. */
+/** Reports members that are running but cannot communicate with the leader. */
 export interface LeaderLinkDownDiagnostic {
   readonly type: "leader link down";
-  readonly id: NodeId;
+  readonly ids: readonly NodeId[];
   readonly leader: NodeId;
-  /** The IDs of the other nodes that still receive messages from the member. */
-  readonly reachableFrom: readonly NodeId[];
 }
 
-/** Reports two followers that can both reach the leader, but cannot reach each other. */
+/** Reports pairs of followers that can both reach the leader, but cannot reach each other. */
 export interface FollowerLinkDownDiagnostic {
   readonly type: "follower link down";
-  readonly ids: readonly [NodeId, NodeId];
+  readonly links: readonly (readonly [NodeId, NodeId])[];
 }
 
 /** The ports that a firewall must allow, as the messages name them. */
 const PORTS = "UDP ports 7400-7499";
-/** The maximum number of other clusters that a message lists, because beacons can be forged. */
-const MAX_LISTED_CLUSTERS = 3;
+const FIREWALL_SECTION = "firewalls-and-networks-without-multicast";
 
 /** The function that formats the message of each network diagnostic. */
 export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
   "version mismatch": ({ host, version }, { suggestions }) =>
     lines(
       `the node at ${host} runs ${version === "older" ? "an older" : "a newer"} version of raft with an incompatible network protocol`,
-      "The two versions cannot be in one cluster, or serve each other's clients. To use the cluster of that node, use the same executable as it does.",
       version === "older"
-        ? advice(
-            "Do not just replace its executable. To move its data to this version, see:",
-            `${suggestions.executable} help changelog move-from-an-earlier-build`,
-          )
-        : "Before you replace the executable of a node that has data, read the change log of the newer version.",
+        ? `Use the same executable as it does. Do not just replace its executable, but see ${guide(suggestions, "move-from-an-earlier-build", "changelog")}.`
+        : "Use the same executable as it does. Before you replace the executable of a node that has data, read the change log of the newer version.",
     ),
 
   "key mismatch": ({ host, cause, keys }, { self, cluster, suggestions, machine }) => {
     const node = `the node at ${host}`;
-    // The command runs on another machine, where the options of this one would name wrong files.
-    const clientKey = `${suggestions.executable} key client${clusterFlag(cluster)}`;
     const directions = { local: { from: machine, to: host }, remote: { from: host, to: machine } };
     switch (cause) {
       case "different keys":
@@ -156,45 +162,35 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
           `${node} uses a different cluster key for "${cluster}"`,
           keys !== undefined &&
             `Its key has the fingerprint ${keys.remote}, and the key on ${machine} has ${keys.local}.`,
-          "If that node belongs to another cluster, change no key file.",
-          formatKeyCopyAdvice(keys?.leader ? directions[keys.leader] : null),
+          `${formatKeyCopyAdvice(keys?.leader ? directions[keys.leader] : null)} If that node belongs to another group, change no key file.`,
         );
       case "client key rejected":
         return lines(
           `${node} does not accept the client key in ${suggestions.keyFile}`,
-          advice(
-            `Replace that file with the client.key that this command writes on ${host} (add --key-file FILE if the node there has that option):`,
-            clientKey,
-          ),
+          `Replace that file with a new one from '${suggestions.executable} key client' on ${host}.`,
         );
       case "no local key":
         return lines(
           `${node} requires a cluster key for "${cluster}", but none was found on ${machine}`,
           `Copy raft.key from ${host} to ${machine}${self === 0 ? "" : `, then restart node ${self}`}. ${formatKeyLocation(cluster)}`,
-          self === 0 &&
-            advice(
-              `If you only need to append and read, copy a client key instead. To create one, run this on ${host}:`,
-              clientKey,
-            ),
         );
       case "no remote key":
         return lines(
           `${node} runs cluster "${cluster}" with no authentication, but ${machine} uses a cluster key`,
-          `To use the cluster key, copy ${suggestions.keyFile} to ${host}, and restart the node there. ${formatKeyLocation(cluster)}`,
+          `Copy ${suggestions.keyFile} to ${host}, and restart the node there. ${formatKeyLocation(cluster)}`,
           keys?.leader !== "local" &&
-            `To run without authentication instead, remove ${suggestions.keyFile} from ${machine}${self === 0 ? "" : `, and restart node ${self} with --key-file off`}.`,
+            `If the cluster should have no key, use --key-file off on ${machine} instead.`,
         );
     }
   },
 
-  "multicast blocked": ({ interface: interfaceAddress, suggestedHost }, { machine, self }) =>
+  "multicast blocked": ({ interface: address, suggestedHost }, { machine, self, suggestions }) =>
     lines(
-      `${machine} does not receive its own multicast packets on ${interfaceAddress}`,
+      `${machine} does not receive its own multicast packets on ${address}`,
       "Its firewall is probably dropping them, which prevents the automatic discovery of nodes.",
-      // A node needs addresses on both sides, because such a firewall admits only replies.
       self === 0
         ? `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`
-        : `Allow ${PORTS} in the firewall. If you may not, add the other machines to this node's --peers, and start every other node with --peers ${interfaceAddress}`,
+        : `Allow ${PORTS} in the firewall. If you may not, use --peers as described in ${guide(suggestions, FIREWALL_SECTION, "getting-started")}.`,
     ),
 
   "discovery failed": ({ text }) => text,
@@ -205,52 +201,51 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       `A firewall is probably blocking the traffic. Allow ${PORTS} on both machines.`,
     ),
 
-  "timing mismatch": ({ peer, peerFlags, localFlags }, { self }) =>
-    lines(
-      `${formatPeer(peer)} and node ${self} have different timing settings`,
-      `Node ${peer.id} uses ${peerFlags}.`,
-      `Node ${self} uses ${localFlags}.`,
-      "These settings must be the same on every node. Restart the node that has the wrong ones.",
-    ),
-
-  "cluster name mismatch": ({ discovered }, { cluster, suggestions, self, machine }) =>
-    lines(
-      `node ${self} and a node that it is waiting for may have been started with different cluster names`,
-      `Node ${self} uses the name "${cluster}". All nodes of a cluster must use the same --cluster name.`,
-      ...discovered
-        .slice(0, MAX_LISTED_CLUSTERS)
-        .map((other) => formatOtherCluster(other, { self, suggestions, machine })),
-      discovered.length > MAX_LISTED_CLUSTERS &&
-        advice(
-          `To list all ${discovered.length} discovered clusters:`,
-          `${suggestions.executable} clusters`,
-        ),
-    ),
-
-  undiscovered: ({ ids, localHost }, { suggestions }, durationSeconds) => {
-    const heading = `no response from ${formatNodes(ids)} for ${formatDuration(durationSeconds * 1_000)}`;
-    const firewall = `If ${ids.length === 1 ? "it is" : "they are"} running, a firewall is probably blocking the traffic. Allow ${PORTS}`;
-    if (suggestions.localSize !== null)
-      return lines(heading, `${firewall} on the loopback interface.`);
+  "timing mismatch": ({ ids, otherIds, flags }) => {
+    const { nodes, has } = wordsFor(ids);
     return lines(
-      heading,
-      `${firewall} on every machine.`,
-      `If the network has no multicast, start every other node with its usual options and --peers ${localHost}`,
+      `${nodes} ${has} different timing settings than ${formatNodes(otherIds)}`,
+      `They must be the same on every node. Unless you are changing them on all nodes, restart ${nodes} with ${flags}.`,
     );
   },
 
-  // This message suggests no command, because the node is running and only the network is at fault.
-  "leader link down": ({ id, leader, reachableFrom }) =>
-    lines(
-      `node ${id} is running but cannot communicate with the leader, node ${leader}`,
-      reachableFrom.length > 0 &&
-        `${capitalize(formatNodes(reachableFrom))} still ${reachableFrom.length === 1 ? "receives" : "receive"} messages from node ${id}.`,
-      `Check the network between nodes ${id} and ${leader}, and allow ${PORTS} in both directions.`,
-    ),
+  "cluster name mismatch": ({ discovered }, { cluster, suggestions, self, machine }) => {
+    // Only one node is named, because beacons can be forged in any number.
+    const { id, host, userHost, missingKey, cluster: name } = discovered[0]!;
+    const rest = discovered.length > 1 ? ` '${suggestions.executable} clusters' lists more.` : "";
+    // The key file also sets the cluster name, so a node that lacks it usually has the wrong name.
+    const remedies = {
+      local: `node ${self} lacks the key file, which sets the name. Copy raft.key from ${host} to ${machine}, next to the executable, and restart node ${self}`,
+      remote: `it lacks the key file, which sets the name. Copy ${suggestions.keyFile} from ${machine} to ${host}, next to the executable, and restart node ${id}`,
+      neither: "restart the node that has the wrong name with the right --cluster",
+    };
+    return lines(
+      `nodes ${self} and ${id} may have been started with different cluster names`,
+      `Node ${self} uses "${cluster}", and node ${id} at ${host} (${formatRemoteName(userHost)}) uses "${name}".${rest}`,
+      `If both are yours, ${remedies[missingKey ?? "neither"]}. Otherwise, start your own node ${id}.`,
+    );
+  },
 
-  "follower link down": ({ ids }) =>
+  undiscovered: ({ ids, localHost }, { self }, durationSeconds) => {
+    const { nodes, they, is } = wordsFor(ids);
+    return lines(
+      `no response from ${nodes} for ${formatDuration(durationSeconds * 1_000)}`,
+      `If ${they} ${is} running, the network has no multicast, or a firewall blocks ${PORTS}.`,
+      `Restart node ${self} with --peers and the address of one other node (its own is ${localHost}). The others need no restart.`,
+    );
+  },
+
+  "leader link down": ({ ids, leader }) => {
+    const { nodes, is } = wordsFor(ids);
+    return lines(
+      `${nodes} ${is} running but cannot communicate with the leader, node ${leader}`,
+      `Check the network between them, and allow ${PORTS} in both directions.`,
+    );
+  },
+
+  "follower link down": ({ links }) =>
     lines(
-      `${formatNodes(ids)} cannot reach each other`,
+      `${links.map((ids) => formatNodes(ids)).join(", and ")} cannot reach each other`,
       "If the current leader fails, they may be unable to elect a new one.",
       `Check the network between them, and allow ${PORTS} in both directions.`,
     ),

@@ -2,11 +2,11 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { MAX_QUOTA_BYTES } from "../../protocol/kv/limits.ts";
 import type { ServiceReport, StoreUsage } from "../../protocol/status-report.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
-import { advice, asParagraph, formatSize, lines, onHost, type PeerName } from "../format.ts";
+import { asParagraph, formatSize, lines, type PeerName } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
+import { guide, onHosts, wordsFor } from "../remedies.ts";
 
 /** Any of the service diagnostics that this file describes. */
 export type ServiceDiagnostic =
@@ -22,13 +22,13 @@ export type ServiceDiagnostic =
 /** Reports a service that fails its clients' requests. */
 export interface ServiceDownDiagnostic extends Pick<ServiceReport, "kind" | "problem"> {
   readonly type: "service down";
-  readonly peer: PeerName;
+  readonly peers: readonly PeerName[];
 }
 
 /** Reports a problem that a service has found, and in spite of which it serves its clients. */
 export interface ServiceWarningDiagnostic extends Pick<ServiceReport, "kind"> {
   readonly type: "service warning";
-  readonly peer: PeerName;
+  readonly peers: readonly PeerName[];
   /** One line that says what is wrong, and further lines with the remedy. */
   readonly text: string;
 }
@@ -36,7 +36,7 @@ export interface ServiceWarningDiagnostic extends Pick<ServiceReport, "kind"> {
 /** Reports a store service that does not serve requests yet. */
 export interface StoreLoadingDiagnostic {
   readonly type: "store loading";
-  readonly peer: PeerName;
+  readonly peers: readonly PeerName[];
 }
 
 /** Reports that the key-value store is in use, but that no reachable member has loaded it. */
@@ -54,8 +54,6 @@ export interface StoreStoppedDiagnostic {
   readonly problem: string;
   /** The highest value of `raft restore --to` that leaves the entry out. */
   readonly restoreIndex: LogIndex;
-  /** The node ID to restore as. It must be that of an initial member. */
-  readonly restoreId: NodeId;
   /** True if another service still serves the store. Its next snapshot lets the others start. */
   readonly isStillServed: boolean;
 }
@@ -86,42 +84,40 @@ const UNAVAILABLE_CAUSES = {
 
 /** The function that formats the message of each service diagnostic. */
 export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
-  "service down": ({ peer, kind, problem }, { self }) =>
+  "service down": ({ peers, kind, problem }, { self }) =>
     lines(
-      `the ${kind} service of node ${peer.id} is down`,
+      `the ${kind} service of ${wordsFor(peers).nodes} is down`,
       problem !== null && problem.replace(/^.*/, asParagraph),
-      self !== peer.id && `For details, see the node's log ${onHost(peer, false)}.`,
+      self === 0 && `For details, see the node's log${onHosts(peers)}.`,
     ),
 
-  "service warning": ({ peer, kind, text }) =>
+  "service warning": ({ peers, kind, text }) =>
     lines(
-      `the ${kind} service of node ${peer.id} needs attention`,
+      `the ${kind} service of ${wordsFor(peers).nodes} needs attention`,
       text.replace(/^.*/, asParagraph),
     ),
 
-  "store loading": ({ peer }) =>
-    lines(
-      `node ${peer.id} is still loading the key-value store`,
-      "Its store service serves no requests until it has finished.",
-    ),
+  "store loading": ({ peers }) => {
+    const { nodes, is } = wordsFor(peers);
+    return lines(
+      `${nodes} ${is} still loading the key-value store`,
+      "A store service serves no requests until it has finished.",
+    );
+  },
 
   "store unavailable": ({ cause }) =>
     lines("no node can serve the key-value store", UNAVAILABLE_CAUSES[cause]),
 
-  "store stopped": ({ ids, problem, restoreIndex, restoreId, isStillServed }, { suggestions }) =>
+  "store stopped": ({ ids, problem, restoreIndex, isStillServed }, { suggestions }) =>
     lines(
       `the store service has stopped on ${formatNodes(ids)}`,
       asParagraph(problem),
-      isStillServed &&
-        suggestions.adminAdvice(
-          "Another node still serves the store. Do not restart it. Let it write a new snapshot, from which the stopped services then start:",
-          "kv defrag",
-        ),
-      advice(
-        `${isStillServed ? "Only if that fails, return" : "Return"} the cluster to index ${restoreIndex}, which loses all later entries. Follow 'raft help operations undo-a-bad-write', with these commands:`,
-        suggestions.command("backup DIR"),
-        suggestions.command(`restore DIR --id ${restoreId} --to ${restoreIndex}`),
-      ),
+      isStillServed
+        ? suggestions.adminAdvice(
+            "Another node still serves the store. Do not restart it. Let it write a new snapshot, from which the stopped services then start:",
+            "kv defrag",
+          )
+        : `Restore the cluster with --to ${restoreIndex}, which loses all later entries. Follow ${guide(suggestions, "undo-a-bad-write", "operations")}.`,
     ),
 
   "store memory low": (
@@ -143,14 +139,13 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
     usage.diskLimitBytes !== undefined
       ? lines(
           `the key-value store is outgrowing a disk: it holds ${formatSize(usage.dataBytes)}, and the disk has room for a store of about ${formatSize(usage.diskLimitBytes)}`,
-          `The log needs at least three times the size of the store, so the disk will be full before the store reaches its quota of ${formatSize(usage.quotaBytes)}. Free some disk space, or use larger disks.`,
-          deleteKeysAdvice(suggestions),
+          `The log needs at least three times the size of the store, so the disk will be full before the store reaches its quota of ${formatSize(usage.quotaBytes)}.`,
+          "Free some disk space, or use larger disks.",
         )
       : lines(
           `the key-value store is nearly full: it holds ${formatStoreSize(usage)}`,
           "Once it is full, it refuses writes that add data.",
           deleteKeysAdvice(suggestions),
-          raiseQuotaAdvice(usage.quotaBytes, suggestions),
         ),
 
   "store full": (usage, { suggestions }) =>
@@ -158,7 +153,6 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       `the key-value store is full: it holds ${formatStoreSize(usage)}`,
       `It refuses writes that add more than ${formatSize(Math.max(0, usage.quotaBytes - usage.dataBytes))}. Reads, deletions and lease renewals still work.`,
       deleteKeysAdvice(suggestions),
-      raiseQuotaAdvice(usage.quotaBytes, suggestions),
     ),
 };
 
@@ -169,13 +163,5 @@ export function formatStoreSize(usage: Pick<StoreUsage, "dataBytes" | "quotaByte
 }
 
 function deleteKeysAdvice(suggestions: CommandSuggestions): string {
-  return advice(
-    "To make room, permanently delete the keys that you no longer need, such as all that start with PREFIX:",
-    suggestions.command("kv delete --prefix PREFIX"),
-  );
-}
-
-function raiseQuotaAdvice(quotaBytes: number, suggestions: CommandSuggestions): string | false {
-  if (quotaBytes >= MAX_QUOTA_BYTES) return false;
-  return suggestions.adminAdvice("Or raise the quota, to at most 2GiB:", "kv quota SIZE");
+  return `Permanently delete the keys that you no longer need, with '${suggestions.executable} kv delete'. If you need them all, see ${guide(suggestions, "the-quota", "etcd")}.`;
 }

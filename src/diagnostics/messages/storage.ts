@@ -1,9 +1,9 @@
 /** Diagnostics for corrupt data, full disks and the trimming of the log. */
 
-import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
-import { DAY_MS, formatDuration, HOUR_MS } from "../durations.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import type { CommandSuggestions } from "../command-suggestions.ts";
+import { formatDuration } from "../durations.ts";
 import {
-  advice,
   formatCount,
   formatEntryCount,
   lines,
@@ -12,7 +12,7 @@ import {
   formatSize,
 } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
-import { rebuildAdvice, retentionAdvice, trimCorruptionAdvice } from "../remedies.ts";
+import { formatWipeClause, guide, rebuildAdvice, retentionAdvice, wordsFor } from "../remedies.ts";
 import {
   clearStoreAdvice,
   diskFullAdvice,
@@ -20,8 +20,6 @@ import {
   formatDiskFull,
   formatStoreRetention,
   type StoreRetention,
-  formatTrimmedRead,
-  trimmedReadAdvice,
 } from "../request-failures.ts";
 
 /** Any of the storage diagnostics that this file describes. */
@@ -31,7 +29,6 @@ export type StorageDiagnostic =
   | RetentionBlockedDiagnostic
   | CorruptEntriesDiagnostic
   | MissingEntriesDiagnostic
-  | TrimmedDiagnostic
   | DiskFullDiagnostic
   | DiskFillingDiagnostic
   | CorruptLogDiagnostic
@@ -50,7 +47,6 @@ export interface ClockSkewDiagnostic {
  */
 export interface RetentionDelayedDiagnostic {
   readonly type: "retention delayed";
-  readonly policy: RetentionPolicy;
 }
 
 /** Reports a store that keeps the log above its limits because it gets no new snapshot. */
@@ -80,14 +76,6 @@ export interface MissingEntriesDiagnostic {
   readonly firstIndex: LogIndex;
 }
 
-/** Reports an attempt to read an entry that has been trimmed. */
-export interface TrimmedDiagnostic {
-  readonly type: "trimmed";
-  readonly requestedIndex: LogIndex;
-  /** The index of the oldest entry that is still in the log. */
-  readonly firstIndex: LogIndex;
-}
-
 /** Reports a disk that will soon be full if the log keeps growing at its current rate. */
 export interface DiskFillingDiagnostic {
   readonly type: "disk filling";
@@ -100,10 +88,10 @@ export interface DiskFillingDiagnostic {
   readonly suggestedLimitBytes: number | null;
 }
 
-/** Reports a member whose log has corruption that has not been repaired yet. */
+/** Reports members whose logs have corruption that has not been repaired yet. */
 export interface CorruptLogDiagnostic {
   readonly type: "corrupt log";
-  readonly id: NodeId;
+  readonly peers: readonly PeerName[];
   /**
    * The first index after the corruption. Null if deleting the entries before that index is not
    * advisable.
@@ -111,6 +99,8 @@ export interface CorruptLogDiagnostic {
   readonly intactFrom: LogIndex | null;
   /** True if the cluster has a leader, which is needed to trim the log. */
   readonly hasLeader: boolean;
+  /** True if the cluster has no other member, which could repair the log. */
+  readonly isOnlyMember: boolean;
 }
 
 /** Reports a member with a segment file in which both copies of the header are corrupt. */
@@ -136,20 +126,12 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       "The age limit of the retention policy depends on these clocks. Set the correct time on every machine.",
     ),
 
-  "retention delayed": ({ policy: { bytes, ageMs } }, { suggestions }) => {
-    const size = bytes === null ? "" : `${bytes / 1e6}MB `;
-    const age = ageMs ?? 0;
-    const limit =
-      age % DAY_MS === 0 ? `${age / DAY_MS}d` : `${Number((age / HOUR_MS).toFixed(3))}h`;
-    return lines(
+  "retention delayed": () =>
+    lines(
       "trimming of expired entries is delayed for up to an hour",
-      "The leader has recently restarted, or a clock has jumped. A wrong clock could make entries expire too early, so the leader waits before it deletes them. No action is needed.",
-      suggestions.adminAdvice(
-        "Setting the current retention policy again ends the wait. If the clocks are correct and you want to permanently delete the expired entries now, run:",
-        `retention ${size}${limit}`,
-      ),
-    );
-  },
+      "The leader has recently restarted, or a clock has jumped. A wrong clock could make entries expire too early, so the leader waits before it deletes them.",
+      "No action is needed.",
+    ),
 
   "retention blocked": ({ store }, { suggestions }) =>
     lines(
@@ -166,9 +148,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       );
     return lines(
       `${formatEntryCount(remaining)} on the disk of ${machine} ${remaining === 1 ? "is" : "are"} corrupt and cannot be read`,
-      "The node repairs its log as soon as it can reach a member that has an intact copy.",
-      intactFrom !== null &&
-        `If no member has an intact copy, ${trimCorruptionAdvice(intactFrom, suggestions)}`,
+      repairAdvice(intactFrom, suggestions),
     );
   },
 
@@ -176,12 +156,6 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     lines(
       `entries before index ${firstIndex} are missing on ${machine}, because its node has not finished catching up`,
       "The node continues when it reaches a leader. Until then, use another node for a recovery.",
-    ),
-
-  trimmed: ({ requestedIndex, firstIndex }, { suggestions }) =>
-    lines(
-      formatTrimmedRead(requestedIndex, firstIndex),
-      trimmedReadAdvice(firstIndex, suggestions),
     ),
 
   "disk full": (diagnostic, { suggestions }) =>
@@ -194,27 +168,15 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       suggestedLimitBytes !== null && retentionAdvice(suggestedLimitBytes, suggestions),
     ),
 
-  "corrupt log": ({ id, intactFrom, hasLeader }, { suggestions }) => {
-    const heading = lines(
-      `the log of node ${id} is corrupt`,
-      "The node repairs its log as soon as it can reach a member that has an intact copy.",
-    );
-    if (intactFrom === null) return heading;
-    if (hasLeader)
-      return lines(
-        heading,
-        `If no member has an intact copy, ${trimCorruptionAdvice(intactFrom, suggestions)}`,
-      );
+  "corrupt log": ({ peers, intactFrom, hasLeader, isOnlyMember }, { suggestions }) => {
+    const heading = `the log of ${wordsFor(peers).nodes} is corrupt`;
+    const section = guide(suggestions, "the-log-is-corrupt");
+    if (hasLeader || (intactFrom === null && !isOnlyMember))
+      return lines(heading, repairAdvice(intactFrom, suggestions));
     return lines(
       heading,
-      advice(
-        "If no member has an intact copy, stop the node and restore a backup. For instructions:",
-        `${suggestions.executable} restore --help`,
-      ),
-      advice(
-        "To read the intact entries, run the following, where DIR is the node's data directory. Add --from INDEX to read the entries after the corruption:",
-        suggestions.command("log --offline DIR"),
-      ),
+      `No other member can repair it. To save the intact entries or restore a backup, see ${section}.`,
+      isOnlyMember && `If you do not need the log, ${formatWipeClause(peers, suggestions)}.`,
     );
   },
 
@@ -224,10 +186,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       "The node may be unable to start again after it stops.",
       isReplaceable
         ? rebuildAdvice(peer, suggestions)
-        : advice(
-            "Keep it running until the other voters are healthy, and back up the log now:",
-            suggestions.command("backup DIR"),
-          ),
+        : `Keep it running until the other voters are healthy, and back up the log now with '${suggestions.executable} backup'.`,
     ),
 
   "headers repaired": ({ count }, { machine }) =>
@@ -236,3 +195,16 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       `The disk of ${machine} may be failing.`,
     ),
 };
+
+/**
+ * Says how corrupt entries are repaired or, if no member seems to have a copy, how to trim the log
+ * up to `intactFrom`.
+ */
+function repairAdvice(intactFrom: LogIndex | null, suggestions: CommandSuggestions): string {
+  if (intactFrom === null)
+    return "A node repairs its log as soon as it can reach a member that has an intact copy, so keep all members running.";
+  return suggestions.adminAdvice(
+    `If no member has an intact copy, new members cannot join until the corrupt entries are trimmed. To permanently delete all entries before index ${intactFrom}, including the intact ones:`,
+    `trim --before ${intactFrom}`,
+  );
+}

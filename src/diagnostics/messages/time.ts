@@ -4,7 +4,7 @@ import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import type { CertificateReport } from "../../protocol/status-report.ts";
 import { formatDuration } from "../durations.ts";
-import { advice, lines } from "../format.ts";
+import { lines } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 
 /** Any of the diagnostics that this file describes. */
@@ -47,10 +47,8 @@ const MAX_DATE_MS = 8.64e15;
 
 const CLOCK_EFFECTS =
   "Timestamps of entries, retention by age and the checks of certificates depend on the clocks.";
-const SYNCHRONIZE_ADVICE = advice(
-  "Correct each wrong clock and keep it synchronized. No restart is needed. On Linux with systemd:",
-  "sudo timedatectl set-ntp true",
-);
+const SYNCHRONIZE_ADVICE =
+  "Correct each wrong clock and keep it synchronized. No restart is needed.";
 
 /** The function that formats the message of each diagnostic in this file. */
 export const TIME_MESSAGES: MessageTable<TimeDiagnostic> = {
@@ -67,7 +65,6 @@ export const TIME_MESSAGES: MessageTable<TimeDiagnostic> = {
     lines(
       `${formatClocks(ids)} earlier than an entry of the log`,
       `The time is ${formatUtc(clockMs)} there, but the entry was written at ${formatUtc(logTimeMs)}.`,
-      CLOCK_EFFECTS,
       SYNCHRONIZE_ADVICE,
       "If the time is right, a clock was ahead when the entry was written. This message then ends after a week.",
     ),

@@ -3,10 +3,12 @@
  * results of discovery. Performs no I/O.
  */
 
-import { formatNodes } from "../../base/lists.ts";
+import { formatNodes, groupBy } from "../../base/lists.ts";
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import {
+  analyzeQuorumLoss,
+  type QuorumLoss,
   groupByInitialVoters,
   diagnoseDiscovery,
   formatResolvedNames,
@@ -15,7 +17,7 @@ import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
-import type { Member, RaftTimings } from "../../raft/types.ts";
+import type { Member } from "../../raft/types.ts";
 import { whichIsSuccessor } from "../../protocol/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
 import { formatTimings } from "../types.ts";
@@ -133,20 +135,19 @@ function diagnoseLookups(
 }
 
 /**
- * Returns a diagnostic for each connected peer whose heartbeat interval or election timeout
- * differs.
+ * Reports the nodes whose heartbeat interval or election timeout differs from that of most nodes. A
+ * tie goes to the lowest ID, so that all nodes give the same advice.
  */
 export function diagnoseTimings(
-  hellos: Iterable<NodeHello>,
-  timings: RaftTimings,
+  self: Pick<NodeHello, "id" | "timings">,
+  hellos: readonly Pick<NodeHello, "id" | "timings">[],
 ): readonly Diagnostic[] {
-  const localFlags = formatTimings(timings);
-  return [...hellos].flatMap((hello) => {
-    const peerFlags = formatTimings(hello.timings);
-    return peerFlags === localFlags
-      ? []
-      : { type: "timing mismatch", peer: nameOf(hello), peerFlags, localFlags };
-  });
+  const nodes = [self, ...hellos].toSorted((a, b) => a.id - b.id);
+  const groups = groupBy(nodes, ({ timings }) => formatTimings(timings));
+  if (groups.size === 1) return [];
+  const [flags, usual] = [...groups].toSorted(([, a], [, b]) => b.length - a.length)[0]!;
+  const ids = nodes.filter((node) => !usual.includes(node)).map(({ id }) => id);
+  return [{ type: "timing mismatch", ids, otherIds: usual.map(({ id }) => id), flags }];
 }
 
 /**
@@ -259,7 +260,7 @@ function diagnoseForeignRecords(
     const sameCluster = members.filter(
       (hello) => hello.bootstrapRecord !== null && isSameRecord(hello.bootstrapRecord, record),
     );
-    const { clusterId, createdAtMs, lastIndex: entries } = first;
+    const { clusterId, createdAtMs } = first;
     const observed = cluster?.clusterId === clusterId ? cluster : null;
     const ids = (observed?.members ?? record.initialMembers).map(({ id }) => id);
     const voters = votersOf(record, observed).map(({ id }) => id);
@@ -267,22 +268,14 @@ function diagnoseForeignRecords(
     const withData = sameCluster.map(({ id }) => id);
     const quorumLoss =
       observed?.isActive === true ? null : analyzeQuorumLoss(voters, withData, [id, ...fresh]);
-    if (quorumLoss !== null && phase === "waiting") {
-      const peer = nameOf(first);
-      diagnostics.push({
-        type: "older cluster",
-        peer,
-        createdAtMs,
-        entries,
-        selfIsOlder: false,
-        ...quorumLoss,
-      });
-    } else if (ids.includes(state.id)) diagnostics.push({ type: "data mismatch", id, createdAtMs });
-    else diagnostics.push({ type: "non-member", id, members: ids });
+    if (quorumLoss !== null && quorumLoss.emptyIds.length > 0 && phase === "waiting")
+      diagnostics.push(olderClusterDiagnostic(sameCluster.map(nameOf), quorumLoss));
+    else if (ids.includes(id)) diagnostics.push({ type: "data mismatch", ids: [id], createdAtMs });
+    else diagnostics.push({ type: "non-member", ids: [id], members: ids });
   } else if (phase === "non-member") {
     const initialVoters =
       accepted[0]?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? state.initialVoters;
-    diagnostics.push({ type: "not initial member", id, initialVoters });
+    diagnostics.push({ type: "not initial member", ids: [id], initialVoters });
   }
   return diagnostics;
 }
@@ -343,13 +336,13 @@ function diagnoseAsMember(
       awaitedSuccessorOf(successors) === undefined,
   );
   const { id, hasJoined } = state;
+  const self = { id, userHost: null, address: null, dataDir: null };
   const diagnostics: Diagnostic[] = [];
   const members = conflicting.filter(hasLog);
   const peers = conflicting.filter((hello) => !hasLog(hello));
   const [other] = members;
   if (peers.length > 0) diagnostics.push(conflictDiagnostic(peers, members, true));
   else if (other !== undefined) {
-    const self = { id, userHost: null, address: null, dataDir: null };
     const newer = whichIsSuccessor(record, other.bootstrapRecord);
     diagnostics.push({ type: "two clusters", peers: [self, nameOf(other)], newer });
   }
@@ -362,8 +355,8 @@ function diagnoseAsMember(
     const all = cluster?.members ?? record.initialMembers;
     const originals = withData.map((hello) => hello.id);
     const quorumLoss = analyzeQuorumLoss(ids, originals, [id, ...hellos.map((hello) => hello.id)]);
-    if (all.some((entry) => entry.id === id))
-      diagnostics.push({ type: "data copied", id, lost: quorumLoss?.lost ?? [] });
+    const lost = quorumLoss?.awaitedIds.length === 0 ? quorumLoss.emptyIds : [];
+    if (all.some((entry) => entry.id === id)) diagnostics.push({ type: "data copied", id, lost });
     return diagnostics;
   }
   const present = [id, ...withData.map((hello) => hello.id)];
@@ -371,15 +364,15 @@ function diagnoseAsMember(
     ({ id, bootstrapRecord }) =>
       bootstrapRecord === null && ids.includes(id) && !present.includes(id),
   );
-  const [peer] = fresh;
   const wiped = fresh.map(({ id }) => id);
   const quorumLoss = cluster?.isActive === true ? null : analyzeQuorumLoss(ids, present, wiped);
-  // Omit the creation time and the number of entries, because this node logged them when it
-  // started.
-  const known = { createdAtMs: null, entries: null, selfIsOlder: true };
-  if (peer !== undefined && quorumLoss !== null)
-    diagnostics.push({ type: "older cluster", peer: nameOf(peer), ...known, ...quorumLoss });
+  if (wiped.length > 0 && quorumLoss !== null)
+    diagnostics.push(olderClusterDiagnostic([self, ...withData.map(nameOf)], quorumLoss));
   return diagnostics;
+}
+
+function olderClusterDiagnostic(peers: readonly PeerName[], quorumLoss: QuorumLoss): Diagnostic {
+  return { type: "older cluster", peers: peers.toSorted((a, b) => a.id - b.id), ...quorumLoss };
 }
 
 /** Builds the diagnostic for nodes that have accepted different bootstrap records. */
@@ -390,25 +383,4 @@ function conflictDiagnostic(
 ): Diagnostic {
   const [peerNames, memberNames] = [peers.map(nameOf), members.map(nameOf)];
   return { type: "bootstrap conflict", peers: peerNames, members: memberNames, selfIsMember };
-}
-
-/**
- * Explains a missing quorum. Returns null if the connected voters that have their data form a
- * quorum.
- *
- * @param withData - The connected voters that still have their data.
- * @param fresh - The nodes that are running without the cluster's data.
- * @returns `otherMembers` lists the voters that are not running here. `lost` lists the voters
- *   without data if they make a quorum impossible, and is empty otherwise.
- */
-function analyzeQuorumLoss(
-  voters: readonly NodeId[],
-  withData: readonly NodeId[],
-  fresh: readonly NodeId[],
-): { readonly otherMembers: readonly NodeId[]; readonly lost: readonly NodeId[] } | null {
-  const absent = voters.filter((id) => !withData.includes(id));
-  if (absent.length * 2 < voters.length) return null;
-  const lost = absent.filter((id) => fresh.includes(id));
-  const otherMembers = absent.filter((id) => !fresh.includes(id));
-  return { otherMembers, lost: lost.length * 2 < voters.length ? [] : lost };
 }

@@ -210,8 +210,8 @@ export class Bootstrapper {
     const { id } = self;
     const ids = members.map((member) => member.id);
     return ids.includes(id)
-      ? { type: "data mismatch", id, createdAtMs }
-      : { type: "non-member", id, members: ids, wasRemoved: true };
+      ? { type: "data mismatch", ids: [id], createdAtMs }
+      : { type: "non-member", ids: [id], members: ids, wasRemoved: true };
   }
 
   /**
@@ -347,7 +347,7 @@ export class Bootstrapper {
     const successor = this.#awaitedSuccessor;
     if (successor !== undefined) return this.#deps.superseded.diagnostics(successor);
     this.#maybeReportWaiting();
-    const timings = diagnoseTimings(bootstrapState.hellos, options.timings);
+    const timings = diagnoseTimings({ ...options, id: this.#deps.self.id }, bootstrapState.hellos);
     const hosts = peers.reachableHosts();
     // A node in a key rotation announces its previous key, which this node may have dropped. The
     // connection proves that they still share a key.
@@ -400,8 +400,7 @@ export class Bootstrapper {
     );
     if (ids.length === 0 || this.#reportedWaitingFor === ids.join()) return;
     this.#reportedWaitingFor = ids.join();
-    const initialVoters = bootstrapState.effectiveVoters;
-    const diagnostic = { type: "not bootstrapped", ids, initialVoters } as const;
+    const diagnostic = { type: "not bootstrapped", ids } as const;
     emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
   }
 

@@ -56,20 +56,9 @@ export class SupersededReport {
     const lastIndex = this.#deps.log()?.lastIndex ?? 0;
     const lastCommonIndex = this.#lastCommonIndex;
     const entries = lastCommonIndex === null ? null : lastIndex - lastCommonIndex;
-    const { id, dataDir } = options;
-    const from = (lastCommonIndex ?? 0) + 1;
+    const { id } = options;
     const own = directory.clusterId ?? "";
-    return [
-      {
-        type: "superseded",
-        id,
-        clusterId: own,
-        successor: clusterId,
-        entries,
-        firstUniqueIndex: from,
-        dataDir,
-      },
-    ];
+    return [{ type: "superseded", id, clusterId: own, successor: clusterId, entries }];
   }
 
   /**

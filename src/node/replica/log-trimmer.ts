@@ -144,8 +144,7 @@ export class LogTrimmer {
   get diagnostics(): readonly Diagnostic[] {
     const { diagnostics } = this.#snapshotDemand;
     if (this.lacksAgreedTime) return [{ type: "clock skew" }, ...diagnostics];
-    const { policy } = this.#deps.log.state.summary.retention;
-    return this.#isDelayed ? [{ type: "retention delayed", policy }, ...diagnostics] : diagnostics;
+    return this.#isDelayed ? [{ type: "retention delayed" }, ...diagnostics] : diagnostics;
   }
 
   /** @param replacesIndex - The index of the policy to replace, or null for a dry run. */

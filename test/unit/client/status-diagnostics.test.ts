@@ -24,7 +24,7 @@ describe("diagnoseCluster", () => {
     const stopped = unreachableRow(3, { lastContactWallMs: localTime(14, 12), stopped: true });
     const unreachable = {
       type: "unreachable",
-      peer: peerNameOfRow(stopped),
+      peers: [peerNameOfRow(stopped)],
       sinceMs: localTime(14, 12),
       unresponsiveMs: 500,
       voterCounts: null,
@@ -36,7 +36,7 @@ describe("diagnoseCluster", () => {
     expect(diagnostics).toEqual([
       {
         ...unreachable,
-        peer: peerNameOfRow(unreachableRow(2)),
+        peers: [peerNameOfRow(unreachableRow(2))],
         sinceMs: null,
         stopped: false,
         suspended: "suspended",
@@ -49,7 +49,9 @@ describe("diagnoseCluster", () => {
     const diagnose = (...rows: readonly NodeStatus[]): unknown =>
       diagnoseCluster(clusterStatus(rows));
     const members = [1, 2, 3];
-    expect(diagnose(...voters, nonMemberRow(4))).toEqual([{ type: "non-member", id: 4, members }]);
+    expect(diagnose(...voters, nonMemberRow(4))).toEqual([
+      { type: "non-member", ids: [4], members },
+    ]);
     expect(diagnose(...voters, nonMemberRow(2))).toEqual([
       { type: "duplicate id", peer: peerNameOfRow(nonMemberRow(2)) },
     ]);
@@ -57,24 +59,33 @@ describe("diagnoseCluster", () => {
     // unreachable member.
     expect(
       diagnose(nodeStatus(1, {}), unreachableRow(2), nodeStatus(3, {}), nonMemberRow(2)),
-    ).toEqual([{ type: "data mismatch", id: 2, createdAtMs: null }]);
+    ).toEqual([{ type: "data mismatch", ids: [2], createdAtMs: null }]);
   });
 
-  it("names the node with the longest log if too many voters have lost their data to form a quorum", () => {
-    const rows = (commitIndex: number): readonly NodeStatus[] => [
-      nodeStatus(1, { lastIndex: 57, commitIndex }),
-      ...[unreachableRow(2), unreachableRow(3), nonMemberRow(2), nonMemberRow(3)],
-    ];
-    const dataLost = { type: "quorum data lost", ids: [2, 3], needed: 1 };
-    const longestLog = { id: 1, entries: 57, knowsCommitted: true };
-    const diagnose = (commitIndex: number): unknown =>
-      diagnoseCluster(
-        clusterStatus(rows(commitIndex), { leader: null, votersWithoutData: [2, 3] }),
-      );
-    expect(diagnose(57)).toEqual([{ ...dataLost, longestLog }]);
-    expect(diagnose(0)).toEqual([
-      { ...dataLost, longestLog: { ...longestLog, knowsCommitted: false } },
+  it("reports the same problem on several nodes once", () => {
+    const lastHeard = (id: number) => unreachableRow(id, { lastContactWallMs: localTime(14, id) });
+    const rows = [...voters, lastHeard(4), lastHeard(5), nonMemberRow(6), nonMemberRow(7)];
+    expect(diagnoseCluster(clusterStatus(rows))).toMatchObject([
+      { type: "unreachable", peers: [{ id: 4 }, { id: 5 }], sinceMs: localTime(14, 5) },
+      { type: "non-member", ids: [6, 7] },
     ]);
+  });
+
+  it("does not suggest replacing a wiped member if there is no quorum to do so", () => {
+    const diagnose = (...wiped: number[]): unknown => {
+      const rows = [nodeStatus(1, {}), unreachableRow(2), unreachableRow(3)];
+      const all = [...rows, ...wiped.map((id) => nonMemberRow(id))];
+      return diagnoseCluster(clusterStatus(all, { leader: null }));
+    };
+    const older = { type: "older cluster", peers: [{ id: 1 }] };
+    expect(diagnose(2, 3)).toMatchObject([{ ...older, emptyIds: [2, 3], awaitedIds: [] }]);
+    expect(diagnose(2)).toMatchObject([
+      { ...older, emptyIds: [2], awaitedIds: [3] },
+      { type: "unreachable", peers: [{ id: 3 }] },
+    ]);
+  });
+
+  it("tells copied data directories from wiped ones", () => {
     // These non-members run on copies of the voters' data directories, so the data is not lost.
     const copies = [1, 2].map((id) => nonMemberRow(id, { term: 2, lastIndex: 50 + id }));
     const all = clusterStatus([unreachableRow(1), unreachableRow(2), ...copies], {
@@ -100,10 +111,10 @@ describe("diagnoseCluster", () => {
       nodeStatus(3, votingDisabled),
     ];
     expect(diagnoseCluster(clusterStatus(rows))).toEqual([
-      { type: "leader link down", id: 1, leader: 2, reachableFrom: [3] },
+      { type: "leader link down", ids: [1], leader: 2 },
       {
         type: "voting disabled",
-        peer: peerNameOfRow(nodeStatus(3, {})),
+        peers: [peerNameOfRow(nodeStatus(3, {}))],
         reason: votingDisabled.votingDisabledReason,
         lostData: false,
       },
@@ -133,8 +144,8 @@ describe("diagnoseCluster", () => {
     const diagnose = (changes: Partial<ClusterStatus>): unknown =>
       diagnoseCluster(clusterStatus(rows, { bootstrapped: false, leader: null, ...changes }));
     expect(diagnose({ waitingFor: [3] })).toEqual([
-      { type: "not bootstrapped", ids: [3], initialVoters: [1, 2, 3] },
-      { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
+      { type: "not bootstrapped", ids: [3] },
+      { type: "not initial member", ids: [5], initialVoters: [1, 2, 3] },
     ]);
     const groups = [1, 5].map((id) => ({ initialVoters: [id], nodeIds: [id] }));
     expect(diagnose({ disagreement: groups })).toEqual([

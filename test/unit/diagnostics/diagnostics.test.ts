@@ -18,6 +18,8 @@ import {
   formatFileRemoved,
   formatIdentityProblem,
 } from "../../../src/diagnostics/directory-errors.ts";
+import { asParagraph } from "../../../src/diagnostics/format.ts";
+import { wrapAtWords } from "../../../src/diagnostics/terminal-width.ts";
 import { formatDirectoryLocked } from "../../../src/diagnostics/lock-errors.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import type { KeyRotationDiagnostic } from "../../../src/diagnostics/messages/keys.ts";
@@ -34,9 +36,15 @@ function rotation(
 }
 
 const host = "10.0.0.9";
+const FIVE_NODES = [1, 2, 3, 4, 5].map((id) => ({
+  ...LAB_NODES[1],
+  id,
+  userHost: `ana@lab-${String(id + 6).padStart(2, "0")}`,
+}));
+const lastNodes = (count: number) => FIVE_NODES.slice(-count);
 const unreachable = {
   type: "unreachable",
-  peer: LAB_NODES[2],
+  peers: [LAB_NODES[2]],
   sinceMs: localTime(14, 12, 30),
   unresponsiveMs: 9_000,
   stopped: false,
@@ -46,7 +54,6 @@ const unreachable = {
 const MEMBERS_UNKNOWN =
   "it cannot be sure who the members are, because its log has corrupt entries that may include a membership change";
 const SUSPENDED = `suspended (Ctrl-Z, PID 4711)\nTo resume it, run "fg" in its terminal. To kill it:\n    kill -9 4711`;
-const dataLost = { type: "quorum data lost", needed: 1 } as const;
 const diskWithSmallLog = {
   freeBytes: 512e6,
   logBytes: 16e6,
@@ -58,10 +65,7 @@ const superseded = {
   id: 2,
   clusterId: "5f3c19ab".padEnd(32, "0"),
   successor: "9c01d2e4".padEnd(32, "0"),
-  firstUniqueIndex: 918_205,
-  dataDir: "/data/2",
 } as const;
-const older = { type: "older cluster", otherMembers: [3], lost: [] } as const;
 
 function otherClusters(
   count: number,
@@ -88,7 +92,8 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "multicast blocked", interface: "10.0.0.7", suggestedHost: null },
   { type: "discovery failed", text: 'cannot resolve the peer "lab-8" to an IPv4 address' },
   { type: "peer blocked", reachableFrom: 2, blockedId: 3 },
-  { type: "not bootstrapped", ids: [2, 3] },
+  { type: "not bootstrapped", ids: [3] },
+  { type: "not bootstrapped", ids: [2, 3, 4, 5] },
   {
     type: "initial members mismatch",
     groups: [
@@ -105,9 +110,9 @@ const EXAMPLES: readonly Diagnostic[] = [
   },
   {
     type: "timing mismatch",
-    peer: LAB_NODES[2],
-    peerFlags: "--heartbeat-interval 500ms --election-timeout 1500ms",
-    localFlags: "--heartbeat-interval 50ms --election-timeout 250ms",
+    ids: [4, 5],
+    otherIds: [1, 2, 3],
+    flags: "--heartbeat-interval 50ms --election-timeout 250ms",
   },
   { type: "cluster name mismatch", discovered: otherClusters(1) },
   { type: "cluster name mismatch", discovered: [{ ...otherClusters(1)[0]!, missingKey: "local" }] },
@@ -118,16 +123,36 @@ const EXAMPLES: readonly Diagnostic[] = [
   // The list of clusters must be shortened, because an attacker can forge any number of beacons.
   { type: "cluster name mismatch", discovered: otherClusters(171) },
   { type: "undiscovered", ids: [3], localHost: "10.0.0.7" },
-  { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 },
-  { type: "no quorum", ids: [3], quorum: 2, voters: 3 },
+  { type: "no quorum", peers: lastNodes(4), quorum: 3, voters: 5 },
+  { type: "no quorum", peers: [LAB_NODES[2]], quorum: 2, voters: 2 },
+  { ...unreachable, peers: lastNodes(4) },
+  { ...unreachable, peers: lastNodes(2), stopped: true },
+  {
+    ...unreachable,
+    peers: lastNodes(2),
+    otherKey: {
+      fingerprint: "4e5f6a7b",
+      witness: { id: 1, current: "0a1b2c3d" },
+      leader: "witness",
+    },
+  },
   unreachable,
   { ...unreachable, voterCounts: { reachable: 4, total: 5 } },
   { ...unreachable, voterCounts: { reachable: 1, total: 3 } },
   { ...unreachable, voterCounts: { reachable: 2, total: 3 } },
   { ...unreachable, stopped: true },
   { ...unreachable, sinceMs: null, suspended: SUSPENDED },
-  { type: "leader link down", id: 3, leader: 1, reachableFrom: [2] },
-  { type: "follower link down", ids: [2, 3] },
+  { type: "leader link down", ids: [3], leader: 1 },
+  { type: "follower link down", links: [[2, 3]] },
+  {
+    type: "follower link down",
+    links: [
+      [2, 4],
+      [2, 5],
+      [3, 4],
+      [3, 5],
+    ],
+  },
   { type: "joining", id: 4, entries: 61, totalEntries: 100, waitingFor: [] },
   { type: "joining", id: 4, entries: 100, totalEntries: 100, waitingFor: [3] },
   { type: "joining", id: 4, entries: 0, totalEntries: 0, waitingFor: [4] },
@@ -135,7 +160,7 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "member too old", id: 3, version: "2.0.0", requiredVersion: "2.1.0" },
   { type: "clock skew" },
   { type: "missing entries", firstIndex: 900 },
-  { type: "retention delayed", policy: { bytes: 30e9, ageMs: 30 * 86_400_000 } },
+  { type: "retention delayed" },
   {
     type: "retention blocked",
     store: { firstIndex: 5_001, retainedBytes: 9e8, isIncomplete: false },
@@ -146,13 +171,17 @@ const EXAMPLES: readonly Diagnostic[] = [
   },
   { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
   { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
-  { type: "trimmed", requestedIndex: 17, firstIndex: 5_000 },
   { type: "disk full", ...diskWithSmallLog, peers: [LAB_NODES[3]] },
-  { type: "disk full", ...diskWithSmallLog, peers: [LAB_NODES[1], LAB_NODES[3]] },
   {
     type: "disk full",
     ...diskWithSmallLog,
-    peers: [LAB_NODES[1], LAB_NODES[3]],
+    peers: FIVE_NODES,
+    store: { firstIndex: 5_001, retainedBytes: 9e6, isIncomplete: false },
+  },
+  {
+    type: "disk full",
+    ...diskWithSmallLog,
+    peers: lastNodes(3),
     logBytes: 41e9,
     suggestedLimitBytes: 30e9,
   },
@@ -163,24 +192,49 @@ const EXAMPLES: readonly Diagnostic[] = [
     fullInMs: 12 * 86_400_000,
     suggestedLimitBytes: 30e9,
   },
-  { type: "stalled", peer: LAB_NODES[3], stalledMs: 12_000, cause: "disk" },
-  { type: "stalled", peer: LAB_NODES[3], stalledMs: 12_000, cause: "leader's log" },
-  { type: "stalled", peer: LAB_NODES[3], stalledMs: 12_000, cause: "unknown" },
-  { type: "corrupt log", id: 3, intactFrom: null, hasLeader: true },
-  { type: "corrupt log", id: 3, intactFrom: 5_000, hasLeader: true },
-  { type: "corrupt log", id: 3, intactFrom: 5_000, hasLeader: false },
+  { type: "stalled", peers: lastNodes(4), stalledMs: 12_000, cause: "disk" },
+  { type: "stalled", peers: [LAB_NODES[3]], stalledMs: 12_000, cause: "leader's log" },
+  { type: "stalled", peers: [LAB_NODES[3]], stalledMs: 12_000, cause: "unknown" },
+  {
+    type: "corrupt log",
+    peers: [LAB_NODES[3]],
+    intactFrom: null,
+    hasLeader: true,
+    isOnlyMember: false,
+  },
+  {
+    type: "corrupt log",
+    peers: [LAB_NODES[3]],
+    intactFrom: 5_000,
+    hasLeader: true,
+    isOnlyMember: false,
+  },
+  {
+    type: "corrupt log",
+    peers: [LAB_NODES[3]],
+    intactFrom: 5_000,
+    hasLeader: false,
+    isOnlyMember: false,
+  },
+  {
+    type: "corrupt log",
+    peers: [LAB_NODES[1]],
+    intactFrom: null,
+    hasLeader: false,
+    isOnlyMember: true,
+  },
   { type: "corrupt header", peer: LAB_NODES[3], isReplaceable: true },
   { type: "corrupt header", peer: LAB_NODES[3], isReplaceable: false },
   { type: "headers repaired", count: 2 },
   {
     type: "service down",
-    peer: LAB_NODES[3],
+    peers: [LAB_NODES[3]],
     kind: "store",
     problem: "its process does not respond\nIt may be busy.",
   },
   {
     type: "service warning",
-    peer: LAB_NODES[3],
+    peers: [LAB_NODES[3]],
     kind: "http",
     text: "cannot use --tls-ca ca.crt: the file is empty\nIt must be a PEM file.",
   },
@@ -212,7 +266,7 @@ const EXAMPLES: readonly Diagnostic[] = [
     clients: ['the certificate "app"', "a client at 10.0.0.9"],
   },
   rotation("drop", ["0000000b", null], ["0000000b", "0000000a"]),
-  { type: "store loading", peer: LAB_NODES[3] },
+  { type: "store loading", peers: [LAB_NODES[3]] },
   { type: "store unavailable", cause: "loading" },
   { type: "store unavailable", cause: "down" },
   {
@@ -220,7 +274,6 @@ const EXAMPLES: readonly Diagnostic[] = [
     ids: [1, 2, 3],
     problem: "the key-value store cannot apply the command at index 4711: an integer is truncated",
     restoreIndex: 4_710,
-    restoreId: 1,
     isStillServed: false,
   },
   {
@@ -228,7 +281,6 @@ const EXAMPLES: readonly Diagnostic[] = [
     ids: [3],
     problem: "the key-value store cannot load the snapshot at index 4711: its format is unknown",
     restoreIndex: 4_710,
-    restoreId: 1,
     isStillServed: true,
   },
   {
@@ -241,29 +293,27 @@ const EXAMPLES: readonly Diagnostic[] = [
   },
   { type: "store filling", dataBytes: 39e6, quotaBytes: 48e6 },
   { type: "store full", dataBytes: 47.1e6, quotaBytes: 48e6 },
-  { type: "voting disabled", peer: LAB_NODES[3], reason: MEMBERS_UNKNOWN, lostData: false },
+  { type: "voting disabled", peers: [LAB_NODES[3]], reason: MEMBERS_UNKNOWN, lostData: false },
   {
     type: "voting disabled",
-    peer: LAB_NODES[3],
+    peers: [LAB_NODES[3]],
     reason: MEMBERS_UNKNOWN,
     lostData: false,
     remedy: "new term",
   },
   {
     type: "voting disabled",
-    peer: LAB_NODES[3],
+    peers: [LAB_NODES[3]],
     reason: "its log differs from the leader's log at committed index 5",
     lostData: false,
     remedy: "replace",
   },
   {
     type: "voting disabled",
-    peer: LAB_NODES[3],
+    peers: [LAB_NODES[3]],
     reason: "its disk lost entry 5, which it had acknowledged",
     lostData: true,
   },
-  { ...dataLost, ids: [2, 3], longestLog: { id: 1, entries: 57, knowsCommitted: true } },
-  { ...dataLost, ids: [2], longestLog: { id: 1, entries: 57, knowsCommitted: false } },
   {
     type: "node warning",
     id: 2,
@@ -274,8 +324,6 @@ const EXAMPLES: readonly Diagnostic[] = [
     type: "id in use",
     peer: LAB_NODES[1],
     sinceMs: localTime(14, 5),
-    freeId: 4,
-    isBootstrapped: true,
     hasOtherLog: false,
     replacement,
   })),
@@ -283,34 +331,21 @@ const EXAMPLES: readonly Diagnostic[] = [
     type: "id in use",
     peer: LAB_NODES[1],
     sinceMs: localTime(14, 5),
-    freeId: 4,
-    isBootstrapped: true,
     hasOtherLog: true,
     replacement: null,
   },
-  // The message must suggest --size if that can select the node, and otherwise --voters.
-  { type: "not initial member", id: 4, initialVoters: [1, 2, 3] },
-  { type: "not initial member", id: 17, initialVoters: [1, 2, 3] },
-  { type: "not initial member", id: 1, initialVoters: [2, 3, 4] },
-  { type: "not initial member", id: 5, initialVoters: [1] },
-  { type: "non-member", id: 4, members: [1, 2, 3] },
-  { type: "non-member", id: 1, members: [2, 3, 4] },
-  // Node 4 does not print this message itself, so the advice is `raft stop` instead of Ctrl-C.
-  { type: "non-member", id: 4, members: [1] },
-  { type: "data mismatch", id: 1, createdAtMs: localTime(14, 5) },
-  { type: "data mismatch", id: 4, createdAtMs: null },
+  { type: "not initial member", ids: [4], initialVoters: [1, 2, 3] },
+  { type: "not initial member", ids: [4, 5], initialVoters: [1, 2, 3] },
+  { type: "non-member", ids: [4], members: [1, 2, 3] },
+  { type: "non-member", ids: [4, 5], members: [1, 2, 3] },
+  { type: "non-member", ids: [4], members: [1, 2, 3], wasRemoved: true },
+  { type: "data mismatch", ids: [1], createdAtMs: localTime(14, 5) },
+  { type: "data mismatch", ids: [4, 5], createdAtMs: null },
   { type: "data copied", id: 1, lost: [] },
   { type: "data copied", id: 1, lost: [1, 2] },
-  { ...older, peer: LAB_NODES[2], createdAtMs: localTime(14, 5), entries: 42, selfIsOlder: false },
-  { ...older, peer: LAB_NODES[2], createdAtMs: null, entries: null, selfIsOlder: true },
-  {
-    ...older,
-    peer: LAB_NODES[3],
-    createdAtMs: null,
-    entries: 42,
-    selfIsOlder: false,
-    lost: [1, 2],
-  },
+  { type: "older cluster", peers: [LAB_NODES[3]], emptyIds: [1], awaitedIds: [2] },
+  { type: "older cluster", peers: [LAB_NODES[3]], emptyIds: [1, 2], awaitedIds: [] },
+  { type: "older cluster", peers: lastNodes(2), emptyIds: [1, 2, 3], awaitedIds: [] },
   { ...superseded, entries: 14 },
   { ...superseded, entries: 0 },
   { ...superseded, entries: null },
@@ -350,6 +385,30 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     expect(new Set(EXAMPLES.map(({ type }) => type))).toEqual(new Set(Object.keys(MESSAGES)));
   });
 
+  it("fits every message into 7 rows of 80 columns", () => {
+    const commands = new CommandSuggestions("raft", " --cluster ana");
+    const tooLong = EXAMPLES.flatMap((diagnostic) =>
+      [0, 1].map((self) => {
+        const context = { ...commandMessageContext("ana", commands), self };
+        return wrapAtWords(asParagraph(formatDiagnostic(diagnostic, context, 10)), 80);
+      }),
+    ).filter((text) => text.match(/.{1,80}/g)!.length > 7);
+    expect(tooLong).toEqual([]);
+  });
+
+  it("names only sections that the guides have", async () => {
+    const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
+    const references = [...text.matchAll(/raft help ([a-z-]+) ([a-z-]+)/g)];
+    expect(references.length).toBeGreaterThan(10);
+    for (const [, guide = "", section] of references)
+      expect(await formatGuide(guide, "raft", section)).not.toBeNull();
+  });
+
+  it("prints no command that depends on how a node was installed", () => {
+    const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
+    expect(text).not.toMatch(/raft (up|wipe|recover|restore) |systemctl/);
+  });
+
   it("avoids 'here' and 'this machine' in a message if other machines also show that message", () => {
     const quoted = EXAMPLES.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
     for (const diagnostic of quoted)
@@ -361,7 +420,8 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
       const lines = format(diagnostic).split("\n");
       expect(lines[0]).not.toMatch(/^[A-Z]|\.$/);
       for (const [index, line] of lines.entries()) {
-        if (!line.includes("./raft ")) continue;
+        // A quoted name refers to a command or a guide, and takes no arguments that could be wrong.
+        if (!/(?<!')\.\/raft /.test(line)) continue;
         expect(line).toMatch(/^ {4}\.\/raft /);
         expect(lines[index - 1]).toMatch(/:$|^ {4}\.\/raft /);
       }
@@ -374,7 +434,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     const command =
       /.*:\n(?: {4}.*\n)*? {4}\.\/raft (members \w|transfer-leader|retention \w|trim|resume|stop [2-9]|kv (clear|defrag|quota \w))/g;
     const steps = text.match(command) ?? [];
-    expect(steps.length).toBeGreaterThan(20);
+    expect(steps.length).toBeGreaterThan(10);
     expect(steps.filter((step) => !/\bon (the machine of|this machine|lab-)/.test(step))).toEqual(
       [],
     );
@@ -383,27 +443,9 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
   it("warns about data loss before suggesting a destructive command", () => {
     const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
     const steps =
-      text.match(/.*\n(?: {4}\.\/raft stop.*\n)? {4}\.\/raft (wipe|recover|trim|retention)/g) ?? [];
+      text.match(/.*(?:'|\n {4})\.\/raft (wipe|trim|retention|kv (clear|delete))/g) ?? [];
     expect(steps.length).toBeGreaterThan(10);
-    for (const step of steps) expect(step).toMatch(/delete|will be lost/);
-  });
-
-  it("suggests `raft stop` before `raft wipe` if the node runs in the background", () => {
-    const diagnostic = {
-      ...older,
-      peer: LAB_NODES[2],
-      createdAtMs: null,
-      entries: null,
-      selfIsOlder: true,
-    };
-    const context = {
-      ...commandMessageContext("raft", suggestions),
-      self: 1,
-      stopMethod: "./raft stop 1",
-    };
-    expect(formatDiagnostic(diagnostic, context)).toContain(
-      ":\n    ./raft stop 1\n    ./raft wipe 1\n",
-    );
+    for (const step of steps) expect(step).toMatch(/permanently delete/i);
   });
 });
 
@@ -424,12 +466,11 @@ function directoryMessages(): readonly string[] {
 }
 
 describe("the commands that messages suggest", () => {
-  const local = new CommandSuggestions("./raft", "", 3);
-  const text = EXAMPLES.map((diagnostic) => `${format(diagnostic)}\n${format(diagnostic, local)}`)
+  const text = EXAMPLES.map((diagnostic) => format(diagnostic))
     .concat(directoryMessages())
     .join("\n");
   const commands = new Map(
-    [...text.matchAll(/\.\/raft ([a-z-]+)([^.,;)\n]*)/g)].map(([line, name = "", rest = ""]) => {
+    [...text.matchAll(/\.\/raft ([a-z-]+)([^.,;)'\n]*)/g)].map(([line, name = "", rest = ""]) => {
       return [line.trim(), [name, rest]] as const;
     }),
   );

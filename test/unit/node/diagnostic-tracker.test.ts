@@ -24,7 +24,7 @@ function reportTimes(
   return reported;
 }
 
-const NON_MEMBER: Diagnostic = { type: "non-member", id: 4, members: [1, 2, 3] };
+const NON_MEMBER: Diagnostic = { type: "non-member", ids: [4], members: [1, 2, 3] };
 
 describe("DiagnosticTracker", () => {
   it("repeats the warning about a lasting problem at growing intervals, up to once every 10 minutes", () => {
@@ -43,7 +43,7 @@ describe("DiagnosticTracker", () => {
 
   it("does not report a problem as resolved if only its details change", () => {
     const tracker = new DiagnosticTracker();
-    const changed: Diagnostic = { type: "non-member", id: 4, members: [1, 2] };
+    const changed: Diagnostic = { type: "non-member", ids: [4], members: [1, 2] };
     for (const nowMs of [0, 2_000]) tracker.update([NON_MEMBER], nowMs);
     expect(tracker.update([changed], 2_100)).toEqual([]);
     expect(tracker.update([], 2_200)).toEqual([
@@ -67,7 +67,7 @@ describe("DiagnosticTracker", () => {
   it("reports a problem again only if it now affects different nodes", () => {
     const dataMismatch = (createdAtMs: number): Diagnostic => ({
       type: "data mismatch",
-      id: 2,
+      ids: [2],
       createdAtMs,
     });
     expect(reportTimes(9, dataMismatch)).toEqual([2]);

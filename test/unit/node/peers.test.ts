@@ -1,7 +1,6 @@
 /** Tests what a node knows and reports about its peers: admin rights, liveness and addresses. */
 
 import { describe, expect, it } from "vitest";
-import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { peerReports, type PeerReportDependencies } from "../../../src/node/peer-reports.ts";
 import { Peers, type PeersDependencies } from "../../../src/node/peers.ts";
 import type { Endpoint } from "../../../src/transport/endpoint.ts";
@@ -176,29 +175,6 @@ describe("Peers.liveIncarnation (the ID of a peer's current data directory)", ()
       memberIncarnation === null ? [] : [{ id: 4, incarnation: memberIncarnation }],
     );
     expect(peers.liveIncarnation(4, NOW_MS)).toBe(expected);
-  });
-});
-
-describe("Peers.findFreeId", () => {
-  it.each([
-    ["suggests the ID of a missing initial voter before the cluster is created", null, null, 3],
-    ["skips the IDs of the initial members of an existing cluster", [1, 2, 3], null, 4],
-    [
-      "does not suggest the node ID of an initial voter, even if the cluster was recovered from a single node",
-      [1],
-      null,
-      4,
-    ],
-    ["skips the IDs of all members that this node knows", [1], [1, 2, 3, 4], 5],
-  ])("%s", (_, initialIds, members, freeId) => {
-    const { peers } = setUp(
-      [],
-      members?.map((id) => ({ id, incarnation: `${id}a` })),
-    );
-    peers.handleHello(helloOf({ id: 2 }), { host: "10.0.0.2", port: 1 }, 0);
-    const record =
-      initialIds === null ? null : { initialMembers: initialIds.map((id) => ({ id })) };
-    expect(peers.findFreeId(record as BootstrapRecord | null)).toBe(freeId);
   });
 });
 

@@ -88,7 +88,7 @@ describe("Shutdown of a new node with a duplicate node ID", () => {
       clock: { monotonicMs: () => time.nowMs, wallMs: () => 0, after: time.after.bind(time) },
       description: { hello: () => helloOf({ ...local, bootstrapRecord }) },
       directory: { identity: { bootstrapRecord: null }, abandon: () => {} },
-      peers: { findFreeId: () => 4 },
+      peers: {},
       discovery: () => null,
       log: () => undefined,
       endpoint: { connections: () => [], flush: () => {} },

@@ -76,7 +76,12 @@ describe("createEventFormatter", () => {
 
   it("logs a loss of quorum exactly once for each outage", () => {
     const formatEvent = createEventFormatter(1, "raft", suggestions);
-    const diagnostic = { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 } as const;
+    const diagnostic = {
+      type: "no quorum",
+      peers: [peer(2), peer(3)],
+      quorum: 2,
+      voters: 3,
+    } as const;
     const lost = { type: "diagnostic", diagnostic, durationSeconds: 0 } as const;
     const restored = { type: "quorum restored", leader: 1, term: 2, outageMs: 900 } as const;
     const events = [
@@ -145,7 +150,7 @@ describe("createEventFormatter", () => {
     };
     const diagnostic = {
       type: "unreachable",
-      peer: peer(2),
+      peers: [peer(2)],
       voterCounts: null,
       ...contact,
     } as const;

@@ -154,14 +154,16 @@ describe("diagnoseBootstrap", () => {
 });
 
 describe("diagnoseTimings", () => {
-  it("reports only the peers whose timing settings differ from the local settings", () => {
+  it("names the same node on every node, which is the one that differs from most", () => {
     const { timings } = helloOf({ id: 1 });
-    const hellos = [
-      helloOf({ id: 2 }),
-      { ...helloOf({ id: 3 }), timings: { ...timings, heartbeatMs: 500 } },
+    const nodes = [
+      { id: 1, timings: { ...timings, heartbeatMs: 500 } },
+      { id: 2, timings },
+      { id: 3, timings },
     ];
-    expect(diagnoseTimings(hellos, timings)).toMatchObject([
-      { type: "timing mismatch", peer: { id: 3 } },
-    ]);
+    for (const self of nodes) {
+      const others = nodes.filter((node) => node !== self);
+      expect(diagnoseTimings(self, others)).toMatchObject([{ ids: [1], otherIds: [2, 3] }]);
+    }
   });
 });
