@@ -20,7 +20,6 @@ import { indexGaps } from "../protocol/successor.ts";
 import type { TimeLimit } from "./call.ts";
 import { ignoreRaftError, isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {
-  MIN_DISCOVERY_MS,
   unreachableError,
   timeoutError,
   progressUnknownError,
@@ -42,7 +41,7 @@ import {
 import type { RpcClient } from "./rpc.ts";
 import { diagnoseJoining } from "./status-diagnostics.ts";
 import { isComplete, mergeStatus } from "./status.ts";
-import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "./timeouts.ts";
+import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "./timeouts.ts";
 import type { ClusterStatus, RetentionInfo, LeaderInfo, TransferResult } from "./types.ts";
 import {
   checkArgument,

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { DiskFullDiagnostic, StoreRetention } from "../diagnostics/request-failures.ts";
+import type { StoreRetention } from "../diagnostics/request-failures.ts";
 import type { KvEntry } from "./kv/entry.ts";
 import type { LockInfo } from "./lock-keys.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
@@ -15,18 +15,15 @@ export interface RaftErrorDetails {
   /** The client could not open its UDP socket. */
   SOCKET_FAILED: undefined;
   /** Some nodes respond, but the client cannot reach a leader. */
-  NO_LEADER: LeaderlessDetails;
+  NO_LEADER: StatusDetails;
   /** The cluster is still waiting for some of its initial members to start. */
-  NOT_BOOTSTRAPPED: LeaderlessDetails;
+  NOT_BOOTSTRAPPED: StatusDetails;
   /** Some nodes respond, but the node that the call needs did not respond in time. */
   NO_RESPONSE: undefined;
   /** The leader could not accept the request before the timeout, for example due to overload. */
   BUSY: undefined;
   /** Too few voters have enough free disk space to commit new entries. */
-  DISK_FULL: {
-    /** The affected nodes and their disk usage. Null if those nodes have not reported it. */
-    readonly diskFull: DiskFullDiagnostic | null;
-  };
+  DISK_FULL: StatusDetails;
   /** The client already holds the maximum amount of unacknowledged entries. */
   QUEUE_FULL: undefined;
   /** A retried append is blocked because an earlier append of its session is not in the log. */
@@ -43,7 +40,7 @@ export interface RaftErrorDetails {
     readonly lock: LockInfo;
   };
   /** The cluster responds, but no node has served the key-value store before the timeout. */
-  STORE_UNAVAILABLE: undefined;
+  STORE_UNAVAILABLE: StatusDetails;
   /** The client or session was closed before the request had any effect. Use a new one. */
   CLOSED: undefined;
   /** The caller aborted an append before it had any effect. */
@@ -51,11 +48,9 @@ export interface RaftErrorDetails {
 
   /** The request may or may not have been applied. To retry an append without creating a
    *  duplicate, pass `RaftError.requestId` as the `requestId` option. */
-  OUTCOME_UNKNOWN: {
+  OUTCOME_UNKNOWN: StatusDetails & {
     /** Whether the cluster has since been replaced, as described for `CLUSTER_REPLACED`. */
     readonly isClusterReplaced: boolean;
-    /** The nodes whose full disks keep the request from committing. Null if none are known. */
-    readonly diskFull: DiskFullDiagnostic | null;
   };
   /** A node's copy of the requested entries is corrupt. */
   CORRUPT_LOG: undefined;
@@ -153,9 +148,9 @@ export interface RaftErrorDetails {
   REJECTED: undefined;
 }
 
-/** The details of an error that occurred because the cluster has no leader. */
-export interface LeaderlessDetails {
-  /** The state of the cluster, if the reachable nodes confirm that it has no leader; else null. */
+/** The details of an error whose cause lies in the state of the cluster. */
+export interface StatusDetails {
+  /** The state that the reachable nodes report, or null if it does not explain the failure. */
   readonly status: ClusterStatus | null;
 }
 
@@ -213,7 +208,7 @@ class CodedError<Code extends RaftErrorCode> extends Error {
   /** The first part of `message`, which says what failed and why. It may have several lines. */
   readonly summary: string;
   /** The middle part of `message`, which names a likely cause or a helpful option, or null. The
-   *  commands and the HTTP gateway omit the hint, because they explain `details` themselves. */
+   *  commands omit the hint, because they diagnose `details` with what they know of the machine. */
   readonly hint: string | null;
   /** The last part of `message`, which says what the caller can do. Null if there is no advice. */
   readonly advice: string | null;
@@ -288,10 +283,9 @@ export function ignoreRaftError(error: unknown): undefined {
   return undefined;
 }
 
-/** Returns the full disks that an error reports as its cause, or null if it reports none. */
-export function diskFullOf(error: RaftError): DiskFullDiagnostic | null {
-  const mayReportDisks = error.code === "DISK_FULL" || error.code === "OUTCOME_UNKNOWN";
-  return mayReportDisks ? error.details.diskFull : null;
+/** Returns the state of the cluster that explains an error, or null if the error has none. */
+export function statusOfError({ details }: RaftError): ClusterStatus | null {
+  return details !== undefined && "status" in details ? details.status : null;
 }
 
 /** Returns an error with the code, details and hint of `error`, but with another message. */

@@ -6,51 +6,43 @@
 import { formatNodes } from "../base/lists.ts";
 import { isError } from "../base/realm.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import type { Diagnostic } from "../diagnostics/diagnostics.ts";
+import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import { diagnoseDiscovery, formatResolvedNames } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
-import { asParagraph, formatCount, PARTITION_CAVEAT } from "../diagnostics/format.ts";
+import { asParagraph, lines } from "../diagnostics/format.ts";
+import { commandMessageContext, type MessageContext } from "../diagnostics/message-context.ts";
 import { formatUnreachableSince } from "../diagnostics/messages/availability.ts";
-import {
-  formatDiskFull,
-  formatTrimBlocked,
-  formatTrimmedRead,
-} from "../diagnostics/request-failures.ts";
+import { formatTrimBlocked, formatTrimmedRead } from "../diagnostics/request-failures.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Rejection, RejectionCode } from "../protocol/responses.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { type Call, REJECTION_ACTIONS, type CallTarget } from "./call.ts";
+import { causeOfFailure, diagnoseStatus, diagnoseUnreachable } from "./diagnosis.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import {
   reworded,
   RaftError,
   RETRY_WILL_FAIL,
   SAFE_TO_RETRY,
-  diskFullOf,
+  statusOfError,
   type RaftErrorDetails,
   type RaftErrorOptions,
+  type StatusDetails,
 } from "./errors.ts";
 import { isLate } from "./failure-detector.ts";
 import type { LeaderTracker } from "./leader-tracker.ts";
 import type { Submission } from "./send-queue.ts";
-import { diagnoseDisks } from "./status-diagnostics.ts";
 import { lacksDiskQuorum } from "./status-quorum.ts";
 import { peerNameOfRow } from "./status-rows.ts";
 import { mergeStatus } from "./status.ts";
-import type { ClusterStatus, RetentionInfo, UnreachableDetails } from "./types.ts";
+import { MIN_DISCOVERY_MS } from "./timeouts.ts";
+import type { ClusterStatus, RetentionInfo } from "./types.ts";
 
 /**
  * A node counts as responsive if it sent a datagram within this time, even if the failed call was
  * shorter.
  */
 const RECENT_CONTACT_MS = 1_000;
-/** The maximum number of other clusters that an error names. A classroom can have dozens. */
-const MAX_LISTED_CLUSTERS = 5;
-/**
- * The shortest wait from which the client concludes that a node is down. Discovery queries are sent
- * once a second, so a shorter wait may not include a complete round.
- */
-export const MIN_DISCOVERY_MS = 950;
 const SAME_ID_ADVICE =
   "It is safe to retry with the same request ID. Do not change the ID, because an earlier attempt may have succeeded.";
 const NO_LEADER_REACHABLE = "no leader is reachable from this machine";
@@ -123,62 +115,33 @@ export function unreachableError(
   const details = {
     cluster: key.cluster,
     unrelatedClusterId: unrelated?.hello.clusterId ?? undefined,
-    hasNodeKey: key.node !== null,
+    auth: key.auth,
     interfaces: report.interfaces,
     methods: report.methods,
     seconds: waitedMs / 1_000,
     discovered: groupByCluster(report.discovered, key),
     diagnostics: diagnoseDiscovery(report, key),
   };
-
-  const note =
-    unrelated === undefined
-      ? ""
-      : `\nAnother cluster with that name runs at ${unrelated.address.host}. It was ignored, because your data on this machine does not belong to it.`;
-  const summary = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}${note}`;
+  const summary = `cannot reach cluster "${key.cluster}": no node responded within ${formatLatency(waitedMs)}`;
   return new RaftError("UNREACHABLE", [summary, ...formatResolvedNames(report)].join("\n"), {
     details,
     requestId: name,
-    hint:
-      formatIncompatibleNode(details.diagnostics, key.auth === "none") ??
-      formatOtherClusters(details),
+    hint: asParagraph(diagnoseUnreachable(details, programMessageContext(key.cluster)).message),
     advice: name === null ? advice : SAME_ID_ADVICE,
   });
 }
 
-/** Names the discovered clusters that the caller may have meant. Returns null if there are none. */
-function formatOtherClusters({
-  cluster,
-  discovered,
-  unrelatedClusterId,
-}: UnreachableDetails): string | null {
-  if (unrelatedClusterId !== undefined)
-    return `To use the other cluster, connect with the clusterId "${unrelatedClusterId}".`;
-  const names = new Set(discovered.map((other) => other.cluster));
-  if (names.size === 0 || names.has(cluster)) return null;
-  const listed = [...names].slice(0, MAX_LISTED_CLUSTERS).map((name) => `"${name}"`);
-  if (names.size > listed.length) listed.push("...");
-  return `Other clusters were found: ${listed.join(", ")}. To use one, connect with its name.`;
+/** Returns the details and the hint of an error that the state of the cluster explains. */
+export function explainedBy(status: ClusterStatus | null): RaftErrorOptions & {
+  readonly details: StatusDetails;
+} {
+  const cause =
+    status && causeOfFailure(diagnoseStatus(status, programMessageContext(status.cluster)));
+  return { details: { status }, hint: cause && asParagraph(cause.message) };
 }
 
-/**
- * Describes a discovered node that the client cannot connect to. Returns null if there is none.
- *
- * @param hasNoKey - Whether the client is unauthenticated.
- */
-function formatIncompatibleNode(
-  diagnostics: readonly Diagnostic[],
-  hasNoKey: boolean,
-): string | null {
-  for (const diagnostic of diagnostics) {
-    if (diagnostic.type === "key mismatch" && hasNoKey)
-      return `A node was found at ${diagnostic.host}, but it requires a cluster key, and this client has none. Name the key file with the option keyFile or the variable RAFT_KEY_FILE.`;
-    if (diagnostic.type === "key mismatch")
-      return `A node was found at ${diagnostic.host}, but its authentication does not match this client's key.`;
-    if (diagnostic.type === "version mismatch")
-      return `A node was found at ${diagnostic.host}, but it uses an incompatible protocol version.`;
-  }
-  return null;
+function programMessageContext(cluster: string): MessageContext {
+  return commandMessageContext(cluster, new CommandSuggestions("raft", clusterFlag(cluster)));
 }
 
 /**
@@ -236,7 +199,7 @@ export function appendError(
       new RaftError("OUT_OF_ORDER", `${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`),
       append,
     );
-  return notAppendedError(diagnoseTimeout(call?.lastRejection ?? null, context), append);
+  return notAppendedError(classifyTimeout(call?.lastRejection ?? null, context), append);
 }
 
 function expiredRequestIdError(append: Append, wasAppended: boolean): RaftError {
@@ -364,7 +327,7 @@ export function timeoutError(
       ? new RaftError("NO_RESPONSE", explanation, { advice: SAFE_TO_RETRY })
       : new RaftError("NOT_A_MEMBER", explanation, { advice: RETRY_WILL_FAIL });
   }
-  const reason = diagnoseTimeout(rejection, context);
+  const reason = classifyTimeout(rejection, context);
   return reworded(reason, reason.summary, { advice: SAFE_TO_RETRY });
 }
 
@@ -383,7 +346,7 @@ function interruptedError(
   // A missing response is no evidence of a problem, because the request may be a long poll.
   const hasProblem = waitedMs >= MIN_DISCOVERY_MS && diagnosis.code !== "NO_RESPONSE";
   return new RaftError(code, `the request was canceled: ${interruption}`, {
-    hint: hasProblem ? asParagraph(diagnosis.summary) : null,
+    hint: hasProblem ? lines(asParagraph(diagnosis.summary), diagnosis.hint ?? false) : null,
     advice: INTERRUPTION_ADVICE[interruption],
   });
 }
@@ -436,7 +399,7 @@ export function delayReason(id: NodeId | null, context: FailureContext): RaftErr
   const targetId = id ?? context.tracker.leader?.id ?? null;
   if (targetId !== null && responsive.includes(targetId)) return null;
   return id === null
-    ? diagnoseTimeout(null, context)
+    ? classifyTimeout(null, context)
     : new RaftError("NO_RESPONSE", formatUnresponsiveNode(id, context));
 }
 
@@ -478,7 +441,7 @@ function memberIdsIfNonMember(id: NodeId, context: FailureContext): readonly Nod
 }
 
 /** Returns the status of the cluster according to the latest reports of the responsive nodes. */
-function statusOf(context: FailureContext): ClusterStatus {
+export function statusOf(context: FailureContext): ClusterStatus {
   const { tracker } = context;
   const ids = responsiveNodeIds(context);
   const responsive = tracker
@@ -524,9 +487,8 @@ function unacknowledgedError(
   const isExplained = tracker.leader === null || lacksDiskQuorum(statusOf(context));
   const incomplete = `did not complete the request within ${time}`;
   if (!isExplained) return errorWith(incomplete);
-  const reason = diagnoseTimeout(call.lastRejection, context);
-  const summary = `${sent} ${incomplete}\n${asParagraph(reason.summary)}`;
-  return outcomeUnknownError(summary, details, { diskFull: diskFullOf(reason) });
+  const status = statusOfError(classifyTimeout(call.lastRejection, context));
+  return outcomeUnknownError(`${sent} ${incomplete}`, details, { status });
 }
 
 /** Returns an `OUTCOME_UNKNOWN` error. By default, its details name no specific cause. */
@@ -535,8 +497,9 @@ export function outcomeUnknownError(
   options: RaftErrorOptions = {},
   causes: Partial<RaftErrorDetails["OUTCOME_UNKNOWN"]> = {},
 ): RaftError {
-  const details = { isClusterReplaced: false, diskFull: null, ...causes };
-  return new RaftError("OUTCOME_UNKNOWN", summary, { ...options, details });
+  const details = { isClusterReplaced: false, status: null, ...causes };
+  const { hint } = explainedBy(details.status);
+  return new RaftError("OUTCOME_UNKNOWN", summary, { hint, ...options, details });
 }
 
 /**
@@ -553,14 +516,14 @@ function responsiveNodeIds({ tracker, nowMs, waitedMs }: FailureContext): readon
 }
 
 /**
- * Determines why a request timed out although some nodes respond. For example, the cluster may have
- * no leader, may not be bootstrapped yet, or may be busy. The returned error has no advice.
+ * Chooses the error for a request that timed out although some nodes respond. For example, the
+ * cluster may have no leader, may not be bootstrapped yet, or may be busy. The error has no advice.
  */
-function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): RaftError {
+function classifyTimeout(rejection: Rejection | null, context: FailureContext): RaftError {
   const { tracker } = context;
-  const { cluster } = tracker.key;
   const status = statusOf(context);
-  if (rejection?.code === "disk full" || lacksDiskQuorum(status)) return diskFullError(context);
+  if (rejection?.code === "disk full" || lacksDiskQuorum(status))
+    return new RaftError("DISK_FULL", REJECTION_REASONS["disk full"], explainedBy(status));
   if (rejection !== null && explainsFailure(rejection))
     return new RaftError("BUSY", rejectionReason(rejection));
   const responsive = responsiveNodeIds(context);
@@ -595,25 +558,16 @@ function diagnoseTimeout(rejection: Rejection | null, context: FailureContext): 
           details: { status: null },
         });
   if (!status.bootstrapped) {
-    const summary = withReachable(`cluster "${cluster}" has not been bootstrapped yet`);
-    return new RaftError("NOT_BOOTSTRAPPED", summary, { details: { status } });
+    const summary = "the cluster has not been bootstrapped yet";
+    return new RaftError("NOT_BOOTSTRAPPED", summary, explainedBy(status));
   }
-  const ids = status.nodes
-    .filter(({ id, member }) => member === "voter" && !responsive.includes(id))
-    .map(({ id }) => id);
-  const { voters } = status;
-  const missing =
-    ids.length === 0 ? "" : `, but ${formatNodes(ids)} ${ids.length === 1 ? "is" : "are"} not`;
-  const needed = majorityOf(voters);
-  const heading = voters - ids.length < needed ? NO_LEADER_REACHABLE : "the cluster has no leader";
-  const caveat = ids.length >= needed ? ` ${PARTITION_CAVEAT}` : "";
-  const quorum = `Electing a leader requires a quorum of ${needed} out of ${formatCount(voters, "voter")}.`;
-  const electing =
-    voters - ids.length < needed ? "" : " That is a quorum, but no leader has been elected yet.";
-  const reachability = asParagraph(`${reachable}${missing}`);
-  const summary = `${heading}\n${quorum} ${reachability}${electing}${caveat}`;
-  const details = { status: isLeaderDenied && status.leader === null ? status : null };
-  return new RaftError("NO_LEADER", summary, { details });
+  // Without a quorum in reach, the client cannot tell whether the other nodes have a leader.
+  const voters = status.nodes.filter(
+    ({ id, member }) => member === "voter" && responsive.includes(id),
+  );
+  const summary =
+    voters.length < majorityOf(status.voters) ? NO_LEADER_REACHABLE : "the cluster has no leader";
+  return new RaftError("NO_LEADER", summary, explainedBy(status));
 }
 
 /**
@@ -639,13 +593,4 @@ export function trimBlockedError(
     details: { store },
     advice: RETRY_WILL_FAIL,
   });
-}
-
-function diskFullError(context: FailureContext): RaftError {
-  const [diagnostic] = diagnoseDisks(statusOf(context));
-  const reason = REJECTION_REASONS["disk full"];
-  const diskFull = diagnostic?.type === "disk full" ? diagnostic : null;
-  const summary =
-    diskFull === null ? reason : `${reason}\n${asParagraph(formatDiskFull(diskFull))}`;
-  return new RaftError("DISK_FULL", summary, { details: { diskFull } });
 }

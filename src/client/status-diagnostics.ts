@@ -3,6 +3,7 @@
  * its table. Performs no I/O.
  */
 
+import { groupBy } from "../base/lists.ts";
 import type { ClusterId, NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import { analyzeQuorumLoss } from "../diagnostics/discovery-problems.ts";
@@ -74,7 +75,7 @@ export function diagnoseCluster(
   const intended = intendedVoterCount(status.voters, status.reports);
   if (intended > status.voters)
     diagnostics.push({ type: "too few voters", voters: status.voters, intendedVoters: intended });
-  return [...mergeDiagnostics(diagnostics), ...rotation, ...nodeWarnings(status)];
+  return [...mergeDiagnostics(diagnostics), ...rotation, ...nodeWarnings(status, diagnostics)];
 }
 
 /** Returns the successor cluster for which the nodes of a leaderless cluster wait, or null. */
@@ -150,7 +151,7 @@ function voteRemedy(
  * Reports the members whose disks are full. If no disk is full, reports the disk that will fill up
  * first, if any.
  */
-export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Diagnostic[] {
+function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Diagnostic[] {
   const members = rows.filter(({ member }) => member !== "none");
   const usages = members.flatMap((row) => {
     return row.disk === null ? [] : { ...row.disk, peer: peerNameOfRow(row), isFull: row.diskFull };
@@ -160,14 +161,21 @@ export function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Diagnost
 }
 
 /**
- * Returns the warnings from the nodes' own reports. A warning that several nodes report appears
- * once.
+ * Returns the warnings from the nodes' own reports, except for the types that are already `known`.
+ * If several nodes report the same type of problem, only the first of them is quoted.
  */
-function nodeWarnings({ reports }: ClusterStatus): readonly Diagnostic[] {
-  const reporterByText = new Map(
-    reports.flatMap(({ id, warnings }) => warnings.map((text) => [text, id])),
-  );
-  return [...reporterByText].map(([text, id]) => ({ type: "node warning", id, text }));
+function nodeWarnings(
+  { reports }: ClusterStatus,
+  known: readonly Diagnostic[] = [],
+): readonly Diagnostic[] {
+  const all = reports
+    .flatMap(({ id, warnings }) => warnings.map((each) => ({ id, ...each })))
+    .filter(({ type }) => !known.some((diagnostic) => diagnostic.type === type));
+  return [...groupBy(all, ({ type }) => type)].map(([reportedType, group]) => {
+    const { id, text } = group[0]!;
+    const others = [...new Set(group.map((each) => each.id))].slice(1);
+    return { type: "node warning", id, text, reportedType, others };
+  });
 }
 
 /**

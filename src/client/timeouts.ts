@@ -13,3 +13,9 @@ export const DEFAULT_SEND_TIMEOUT_MS = 5_000;
 export const CHANGE_TIMEOUT_MS = 15_000;
 /** The time for which a TLS port waits for one node's list of revoked certificates. */
 export const REVOCATION_POLL_TIMEOUT_MS = 1_000;
+
+/**
+ * The shortest wait from which the client concludes that a node is down. Discovery queries are sent
+ * once a second, so a shorter wait may not include a complete round.
+ */
+export const MIN_DISCOVERY_MS = 950;

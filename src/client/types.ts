@@ -325,8 +325,8 @@ export interface UnreachableDetails {
    * machine do not belong to it. To use that cluster, pass the ID as the option `clusterId`.
    */
   readonly unrelatedClusterId?: string;
-  /** Whether the client's key also permits starting a node. */
-  readonly hasNodeKey: boolean;
+  /** "key" if the client has a cluster key, or "none" if it has no authentication. */
+  readonly auth: "none" | "key";
   /** The addresses of the local network interfaces from which the client searched. */
   readonly interfaces: readonly string[];
   /** The discovery methods that the client tried, such as "multicast" and "broadcast". */

@@ -172,11 +172,16 @@ export function labeled(label: "error" | "warning" | "note", message: string): s
 /** Formats a message without a label: the first line becomes a sentence, and the remaining lines
  *  are indented. */
 export function asParagraph(message: string): string {
+  return indentContinuation(asSentences(message));
+}
+
+/** Turns a message into lines that can follow the first line of another message. */
+export function asSentences(message: string): string {
   const [first = "", ...rest] = message.split("\n");
   // A line can start with a host name, a path or a flag, whose case must not change.
   const text = /^[a-z]+[ ,]/.test(first) ? capitalize(first) : first;
   const sentence = /[.:?]$/.test(text) ? text : `${text}.`;
-  return indentContinuation([sentence, ...rest].join("\n"));
+  return [sentence, ...rest].join("\n");
 }
 
 /** Returns `sentence`, which should end in a colon, followed by each command on its own line. */

@@ -5,8 +5,29 @@
 
 import type { Diagnostic } from "./diagnostics.ts";
 
-/** Every type of diagnostic. A cause precedes its symptoms, and an outage precedes a risk. */
+/** The problems that only a client looks for. They have no {@link Diagnostic} and no log event. */
+type ClientProblemType =
+  | ("local node suspended" | "local node stopped" | "local node silent" | "unsupported data")
+  | ("no network" | "timeout too short" | "unrelated cluster" | "cluster not found")
+  | ("slow election" | "open port" | "uneven ports" | "inherited backup");
+
+type RankedType = Diagnostic["type"] | ClientProblemType;
+
+/** A problem as a user reads it. */
+export interface Diagnosis {
+  readonly type: RankedType;
+  /** A line that says what is wrong, followed by the cause and one remedy. */
+  readonly message: string;
+}
+
+/** Every type of problem. A cause precedes its symptoms, and an outage precedes a risk. */
 const RANKING = [
+  // The command cannot see the cluster from this machine.
+  "local node suspended",
+  "unsupported data",
+  "unrelated cluster",
+  "no network",
+
   // Nodes that are running cannot form one cluster.
   "id in use",
   "two clusters",
@@ -19,8 +40,14 @@ const RANKING = [
   "key mismatch",
   "cluster name mismatch",
   "peer blocked",
+
+  // No node responds, or some cannot be discovered.
+  "local node stopped",
   "multicast blocked",
   "discovery failed",
+  "timeout too short",
+  "local node silent",
+  "cluster not found",
 
   // A member is missing, or cannot do its work. Repairs that need a leader come last.
   "not bootstrapped",
@@ -37,6 +64,7 @@ const RANKING = [
   "leader link down",
   "stalled",
   "node warning",
+  "slow election",
   "no quorum",
 
   // The cluster commits entries, but some clients fail.
@@ -71,16 +99,31 @@ const RANKING = [
   "headers repaired",
   "clock skew",
   "retention delayed",
-] as const satisfies readonly Diagnostic["type"][];
+
+  // The operator may have chosen this.
+  "open port",
+  "uneven ports",
+  "inherited backup",
+] as const satisfies readonly RankedType[];
 
 /** Returns the position of a type in the ranking. The type to repair first has the lowest. */
-export function rankOf(type: Diagnostic["type"]): number {
+export function rankOf(type: RankedType): number {
   // This call does not compile if the ranking lacks a type.
   return RANKING.indexOf(type);
 }
 
+/** Reports whether a value, such as the type of a warning in a status report, has a rank. */
+export function isRankedType(value: unknown): value is RankedType {
+  return RANKING.some((type) => type === value);
+}
+
+/** Reports whether a problem of this type can be the reason why a request has failed. */
+export function mayFailRequests(type: RankedType): boolean {
+  return rankOf(type) <= rankOf("store full");
+}
+
 /** Sorts diagnostics by rank. Diagnostics of the same type keep their order. */
-export function rankDiagnostics<Ranked extends Diagnostic>(
+export function rankDiagnostics<Ranked extends { readonly type: RankedType }>(
   diagnostics: readonly Ranked[],
 ): readonly Ranked[] {
   return diagnostics.toSorted((a, b) => rankOf(a.type) - rankOf(b.type));

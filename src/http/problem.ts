@@ -3,10 +3,15 @@
  * client can distinguish the gateway's errors from those of a proxy.
  */
 
-import { RaftError, diskFullOf, isClusterReplaced, type RaftErrorCode } from "../client/errors.ts";
+import {
+  RaftError,
+  isClusterReplaced,
+  statusOfError,
+  type RaftErrorCode,
+} from "../client/errors.ts";
 import { failureJson } from "../client/json.ts";
 import { parseRequestId } from "../client/request-id.ts";
-import { asParagraph, formatSize } from "../diagnostics/format.ts";
+import { asParagraph, lines } from "../diagnostics/format.ts";
 
 /** The value of the Retry-After header in 429 and 503 responses, in seconds. */
 const RETRY_AFTER_S = "1";
@@ -158,8 +163,7 @@ function formatDetail(error: RaftError): string {
 
 /** Formats what failed and why as a single line. */
 function formatCause(error: RaftError): string {
-  const cause = asParagraph(error.summary).replace(/\s*\n\s*/g, " ");
-  const limitBytes = diskFullOf(error)?.suggestedLimitBytes ?? null;
-  if (limitBytes === null) return cause;
-  return `${cause} Alternatively, limit the log to ${formatSize(limitBytes)}.`;
+  // The further lines of a diagnosis are for the operator, and may contain shell commands.
+  const diagnosis = statusOfError(error) === null ? null : error.hint?.split("\n")[0];
+  return lines(asParagraph(error.summary), diagnosis ?? false).replace(/\s*\n\s*/g, " ");
 }

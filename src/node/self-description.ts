@@ -13,6 +13,7 @@ import {
 } from "../diagnostics/disk-usage.ts";
 import { formatHost } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
+import { rankDiagnostics } from "../diagnostics/ranking.ts";
 import {
   diagnoseServices,
   diagnoseServiceWarnings,
@@ -312,7 +313,7 @@ export class SelfDescription {
   }
 
   /** Formats the reported problems that only this node can detect, for the status report. */
-  #warnings(): readonly string[] {
+  #warnings(): NodeReport["warnings"] {
     const { options, diagnostics, peers } = this.#deps;
     // Name this machine explicitly, because the report is usually read on another machine.
     const machine = formatHost(peers.nameOf(options.id), false);
@@ -322,9 +323,10 @@ export class SelfDescription {
       machine,
     };
     const localOnly = diagnostics.reported.filter(({ type }) => NODE_LOCAL_TYPES.has(type));
-    const warnings = localOnly.map((diagnostic) =>
-      formatDiagnostic(diagnostic, context).slice(0, MAX_TEXT_CHARACTERS),
-    );
+    const warnings = rankDiagnostics(localOnly).map((diagnostic) => ({
+      type: diagnostic.type,
+      text: formatDiagnostic(diagnostic, context).slice(0, MAX_TEXT_CHARACTERS),
+    }));
     return warnings.slice(0, MAX_WARNINGS);
   }
 

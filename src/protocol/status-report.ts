@@ -367,8 +367,8 @@ export const nodeReport = struct({
   awaitedSuccessor: optional(id16),
   /** One line that says why the node serves no client, if it knows that it is not a member. */
   exclusion: optional(messageText),
-  /** Messages for the user about problems that only this node can detect. */
-  warnings: list(multilineText, MAX_WARNINGS),
+  /** The problems that only this node can detect, each with its type of diagnostic and message. */
+  warnings: list(struct({ type: messageText, text: multilineText }), MAX_WARNINGS),
   peers: list(peerReport, MAX_PEERS),
   /** The problems that reduce fault tolerance. Undefined for a non-member. */
   health: optional(health),

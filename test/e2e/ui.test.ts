@@ -12,7 +12,6 @@ import {
   until,
 } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient } from "../support/e2e/http-fixture.ts";
-import { withoutTimeoutNotice } from "../support/e2e/process-fixture.ts";
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const isLinux = process.platform === "linux";
@@ -44,7 +43,7 @@ function allCommandLines(): string {
 /** Returns the lines of a verdict, with every number replaced, because times change. */
 function linesOf({ summary, details, problems }: Health): readonly string[] {
   const paragraphs = problems.map((lines) => lines.map(({ text }) => text).join("\n"));
-  return normalize(withoutTimeoutNotice([summary, ...details, ...paragraphs].join("\n\n")));
+  return normalize([summary, ...details, ...paragraphs].join("\n\n"));
 }
 
 function normalize(text: string): readonly string[] {

@@ -156,7 +156,7 @@ describe("a cleaning", () => {
     const options = { from: "oldest", stale: true, node: follower.id } as const;
     await expect(fixture.read(options)).rejects.toThrow(/entry 1 is missing/);
     const { reports } = await fixture.wait(fixture.client.status());
-    expect(reports[0]!.warnings.join()).toMatch(/entries before index \d+ are missing/);
+    expect(JSON.stringify(reports[0]!.warnings)).toMatch(/entries before index \d+ are missing/);
   });
 
   it("never sends a reader of the oldest entries past copies that a node does not have yet", async () => {

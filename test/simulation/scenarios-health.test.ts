@@ -6,8 +6,9 @@
 import { describe, expect, it } from "vitest";
 import { checkExitCode, formatStatus } from "../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
+import { diagnoseStatus } from "../../src/client/diagnosis.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
-import { CommandSuggestions } from "../../src/diagnostics/command-suggestions.ts";
+import { commandMessageContext } from "../../src/diagnostics/message-context.ts";
 import { parseSegmentName, headerCopyName } from "../../src/storage/log/file-names.ts";
 import { FAST_DISK, type FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
@@ -26,7 +27,10 @@ async function startCluster(nodes = 3) {
 }
 
 function statusText(status: ClusterStatus): string {
-  return formatStatus(status, new CommandSuggestions("raft"));
+  const context = commandMessageContext(status.cluster);
+  return formatStatus(status, diagnoseStatus(status, context), context.suggestions, {
+    isVerbose: true,
+  });
 }
 
 function setSyncMs(machine: FaultyMachine, syncMs: number): void {

@@ -104,7 +104,7 @@ describe("a key rotation", () => {
     }
     setKey(next, wiped.id);
     await fixture.runFor(30);
-    expect(wiped.node!.report().warnings.join()).not.toContain("key");
+    expect(JSON.stringify(wiped.node!.report().warnings)).not.toContain("key");
   });
 
   it("makes a node that was left out report the different keys", async () => {
@@ -112,7 +112,7 @@ describe("a key rotation", () => {
     await fixture.runFor(10);
     setKey(both, 1, 2);
     setKey(key, 1, 2);
-    const warnings = () => fixture.machine(3).node!.report().warnings.join();
+    const warnings = () => JSON.stringify(fixture.machine(3).node!.report().warnings);
     await fixture.runUntil("the warning", () => warnings().includes("requires a cluster key"), 200);
   });
 });

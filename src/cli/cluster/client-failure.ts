@@ -1,47 +1,38 @@
 /**
- * Turns an error of the client library into the error that ends a command, and adds what is known
- * about the nodes on this machine.
+ * Turns an error of the client library into the error that ends a command, and adds the diagnosis
+ * that `raft status` would print first.
  */
 
+import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { RaftError, isClusterReplaced } from "../../client/errors.ts";
-import { failureJson } from "../../client/json.ts";
-import { diagnoseCluster } from "../../client/status-diagnostics.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import {
-  asParagraph,
-  formatDayAndTime,
-  formatEntryCount,
-  shellQuote,
-} from "../../diagnostics/format.ts";
+  causeOfFailure,
+  diagnoseUnreachable,
+  formatOtherClusters,
+} from "../../client/diagnosis.ts";
+import { RaftError, isClusterReplaced, statusOfError } from "../../client/errors.ts";
+import { failureJson } from "../../client/json.ts";
+import type { UnreachableDetails } from "../../client/types.ts";
+import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
+import { asSentences, lines, shellQuote } from "../../diagnostics/format.ts";
+import { commandMessageContext } from "../../diagnostics/message-context.ts";
+import type { Diagnosis } from "../../diagnostics/ranking.ts";
+import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CLUSTER_VARIABLE, formatVariable, inheritedClusterId } from "../../lookup/variables.ts";
+import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
 import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
 import {
   tryInspect,
-  readInitialVoters,
   type LocalNode,
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
-import { formatDiagnosticParagraphs, suggestionsForLocalCluster } from "../output/status-table.ts";
-import type { ClusterTarget } from "./target.ts";
-import { type LocalNodeSummary, formatUnreachable } from "./unreachable-message.ts";
-
-/**
- * The diagnostics that explain why a cluster has no leader. Only `raft status` shows the others.
- */
-const NO_LEADER_CAUSES: ReadonlySet<Diagnostic["type"]> = new Set([
-  "not bootstrapped",
-  "initial members mismatch",
-  "unreachable",
-  "successor missing",
-]);
+import { diagnoseFromThisMachine } from "../output/status-report.ts";
+import type { CommandClient } from "./with-client.ts";
 
 /**
  * Converts a `RaftError` to a `CommandError` with the matching exit code. Returns any other error
@@ -53,104 +44,88 @@ const NO_LEADER_CAUSES: ReadonlySet<Diagnostic["type"]> = new Set([
 export function explainClientError(
   error: unknown,
   context: CommandContext,
-  { cluster, suggestions }: ClusterTarget,
+  commandClient: Pick<CommandClient, "client" | "cluster" | "suggestions">,
   targetNodeId: NodeId | null,
   includeAdvice: boolean,
 ): unknown {
   if (!(error instanceof RaftError)) return error;
-  const withMessage = (text: string): CommandError =>
-    new CommandError(text, exitCodeOf(error), failureJson(error));
-
-  const allNodes = findLocalNodes(context.machine);
-  const text = includeAdvice
-    ? formatClientError(error, suggestions)
-    : formatErrorSummary(error, suggestions);
+  const { cluster, suggestions } = commandClient;
+  const { machine } = context;
+  const nodes = findLocalNodes(machine).filter((node) => node.cluster === cluster);
+  const status = statusOfError(error);
+  let cause: Diagnosis | null = null;
   if (error.code === "UNREACHABLE") {
-    const details = error.details;
-    const nodes = allNodes.filter((node) => node.cluster === details.cluster);
-    const summaries = summarizeLocalNodes(nodes, suggestions);
-    // If a local node has this name, the name is not the mistake.
-    const origin =
-      nodes.length === 0 && context.machine.environment[CLUSTER_VARIABLE] === cluster
-        ? `\n${capitalize(formatVariable(CLUSTER_VARIABLE, context.machine.envFile))} names cluster "${cluster}".`
-        : "";
-    return withMessage(
-      `${text}\n${formatUnreachable(details, summaries, context.argv, suggestions)}${origin}`,
-    );
+    const local = diagnoseSilentNodes(nodes, error.details, suggestions.executable);
+    cause = diagnoseUnreachable(error.details, commandMessageContext(cluster, suggestions), local);
+  } else if (status !== null) {
+    cause = causeOfFailure(diagnoseFromThisMachine(status, commandClient, machine));
+  } else if (error.isRetryable) {
+    const targets = nodes.filter(({ id }) => id === targetNodeId);
+    cause = diagnoseSuspended(targets, cluster)[0] ?? null;
   }
-  const lines = [text];
-  if (isClusterReplaced(error) && inheritedClusterId(cluster, context.machine.environment))
-    lines.push(
+  const message = lines(
+    includeAdvice ? formatClientError(error, suggestions) : formatErrorSummary(error, suggestions),
+    ...(cause?.type === "cluster not found" ? formatSearchLimits(cluster, machine) : []),
+    cause !== null && asSentences(cause.message),
+    isClusterReplaced(error) &&
+      Boolean(inheritedClusterId(cluster, machine.environment)) &&
       "This command inherited the old cluster ID from an enclosing 'raft lock', through RAFT_CLUSTER_ID. Restart that outer command.",
-    );
-  if (error.isRetryable) {
-    const isLeaderless = error.code === "NO_LEADER" || error.code === "NOT_BOOTSTRAPPED";
-    const status = isLeaderless ? error.details.status : null;
-    const suspended = describeSuspendedNodes(allNodes, cluster);
-    const suspension = targetNodeId === null ? undefined : suspended.get(targetNodeId);
-    if (suspension !== undefined) lines.push(asParagraph(`node ${targetNodeId} is ${suspension}`));
-    else if (status !== null) {
-      const diagnostics = diagnoseCluster(status, suspended);
-      const reasons = diagnostics.filter(({ type }) => NO_LEADER_CAUSES.has(type));
-      lines.push(...formatDiagnosticParagraphs(reasons, status, suggestions));
-    }
-  }
-  return withMessage(lines.join("\n"));
+  );
+  return new CommandError(message, exitCodeOf(error), failureJson(error));
 }
 
-/**
- * Describes the state and the data of local nodes, which must all belong to one cluster. Omits a
- * stopped node that never joined a bootstrapped cluster, because it has no entries.
- */
-export function summarizeLocalNodes(
+/** Returns the facts about this machine that may explain why a search has found no cluster. */
+function formatSearchLimits(
+  cluster: string,
+  machine: HostEnvironment,
+): readonly (string | false)[] {
+  return [
+    machine.environment[CLUSTER_VARIABLE] === cluster &&
+      `${capitalize(formatVariable(CLUSTER_VARIABLE, machine.envFile))} names cluster "${cluster}".`,
+    connectedInterfaces().length === 0 && asSentences(describeMissingNetwork()),
+  ];
+}
+
+/** Explains why the cluster's nodes on this machine have not responded. */
+function diagnoseSilentNodes(
   nodes: readonly LocalNode[],
-  suggestions: CommandSuggestions,
-): readonly LocalNodeSummary[] {
-  const initialVoters = nodes
-    .map(({ directory }) => readInitialVoters(directory))
-    .find((ids) => ids !== null);
-  const [{ cluster } = { cluster: "" }] = nodes;
-  const localSuggestions = suggestionsForLocalCluster(
-    cluster,
-    initialVoters ?? [],
-    nodes,
-    suggestions,
-  );
-  const suspended = describeSuspendedNodes(nodes, cluster);
-  let hasUnsupportedData = false;
-  return nodes.flatMap((node): LocalNodeSummary | [] => {
-    const { id, lock, directory, dataDir } = node;
-    const name = `node ${id} of cluster "${cluster}" is`;
+  details: UnreachableDetails,
+  executable: string,
+): readonly Diagnosis[] {
+  const diagnoses = [...diagnoseSuspended(nodes, details.cluster)];
+  for (const { id, directory } of nodes) {
     const reason = unsupportedReasonOf(directory);
-    if (reason !== null) {
-      // The advice is the same for all such nodes.
-      if (hasUnsupportedData) return [];
-      hasUnsupportedData = true;
-      const action = `use the data of node ${id} in ${directory}`;
-      const text = formatUnsupportedData(action, reason, suggestions.executable);
-      return { text, startCommand: null, isSuspended: false };
-    }
-    if (lock !== null) {
-      const state = suspended.get(id) ?? "running on this machine, but does not respond";
-      return { text: `${name} ${state}`, startCommand: null, isSuspended: suspended.has(id) };
-    }
-    const data = tryInspect(directory);
-    if (data === null || (data.identity?.createdAtMs ?? null) === null) return [];
-    const { entries, lastUsedMs } = data;
-    const where = dataDir === null ? "" : ` ${shellQuote(dataDir)}`;
-    const used = lastUsedMs === null ? "" : ` and was last used ${formatDayAndTime(lastUsedMs)}`;
-    const contents =
-      entries === null
-        ? ""
-        : `\nIts data directory${where} has ${formatEntryCount(entries)}${used}.`;
-    // `up --local` starts only the initial members.
-    const isInitial = initialVoters?.includes(id) === true;
-    const startCommand = ((isInitial ? localSuggestions : null) ?? suggestions).up(node);
-    return {
-      text: `${name} on this machine, but is not running${contents}`,
-      startCommand,
-      wipeCommand: suggestions.withExplicitCluster(cluster).wipe(node),
-      isSuspended: false,
-    };
-  });
+    if (reason === null) continue;
+    const action = `use the data of node ${id} in ${directory}`;
+    const message = formatUnsupportedData(action, reason, executable);
+    diagnoses.push({ type: "unsupported data", message });
+  }
+  const subject = (group: readonly LocalNode[]): string =>
+    `${formatNodes([...new Set(group.map(({ id }) => id))])} ${group.length === 1 ? "is" : "are"}`;
+  const running = nodes.filter(({ lock }) => lock !== null);
+  if (running.length > 0) {
+    const message = `${subject(running)} running on this machine, but no response has arrived\nLook for the reason in the output of node ${running[0]!.id}.`;
+    diagnoses.push({ type: "local node silent", message });
+  }
+  // A node that never joined a bootstrapped cluster has no entries.
+  const stopped = nodes.filter(
+    ({ lock, directory }) =>
+      lock === null && (tryInspect(directory)?.identity?.createdAtMs ?? null) !== null,
+  );
+  const [first] = stopped;
+  if (first === undefined) return diagnoses;
+  const message = lines(
+    `${subject(stopped)} on this machine, but not running`,
+    first.dataDir !== null && `The data of node ${first.id} is in ${shellQuote(first.dataDir)}.`,
+    formatOtherClusters(details, "add --cluster NAME"),
+    `Start ${stopped.length === 1 ? "it" : "them"} again, with the command that you used before.`,
+  );
+  return [...diagnoses, { type: "local node stopped", message }];
+}
+
+function diagnoseSuspended(nodes: readonly LocalNode[], cluster: string): readonly Diagnosis[] {
+  return [...describeSuspendedNodes(nodes, cluster)].map(([id, state]) => ({
+    type: "local node suspended",
+    message: `node ${id} is ${state}`,
+  }));
 }

@@ -7,7 +7,7 @@ import type { RaftClient } from "../../client/client.ts";
 import { ignoreRaftError } from "../../client/errors.ts";
 import { findUnconfirmedNodes, type UnconfirmedNode } from "../../client/status-revocations.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { advice } from "../../diagnostics/format.ts";
+import { advice, labeled } from "../../diagnostics/format.ts";
 import { sleep } from "../../os/clock.ts";
 import {
   findRevocation,
@@ -20,7 +20,7 @@ import { hasCheckDigits } from "../../service/tls/serials.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { formatOpenPorts } from "../output/open-ports.ts";
+import { diagnoseOpenPorts } from "../output/open-ports.ts";
 import { formatCertificate } from "../output/revocations.ts";
 import { findDoubt, readRevocationTarget, type RevocationTarget } from "./revocation-target.ts";
 import { type CommandClient, withClient } from "./with-client.ts";
@@ -165,7 +165,10 @@ async function awaitEnforcement(
     if (unconfirmed.length === 0 || clock.monotonicMs() >= deadlineMs) {
       const ids = new Set(status.nodes.map(({ id }) => id));
       for (const { id } of unconfirmed) ids.delete(id);
-      return { list, confirmed: [...ids], unconfirmed, openPorts: formatOpenPorts(status.reports) };
+      const openPorts = diagnoseOpenPorts(status.reports).map(({ message }) =>
+        labeled("warning", message),
+      );
+      return { list, confirmed: [...ids], unconfirmed, openPorts };
     }
     await sleep(clock, STATUS_INTERVAL_MS, signal);
     signal.throwIfAborted();

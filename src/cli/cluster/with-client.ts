@@ -18,12 +18,14 @@ import { customFlag, pickFlags } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
-import { formatErrorSummary } from "../output/client-errors.ts";
 import { explainClientError } from "./client-failure.ts";
 import { type ClusterTarget, readTarget } from "./target.ts";
 
-/** The time after which a command tells the user why it is still waiting for the cluster. */
-const WAIT_NOTICE_DELAY_MS = 1_200;
+/**
+ * The time after which a command tells the user why it is still waiting for the cluster. Most
+ * commands have reached their default timeout by then, and print only their error.
+ */
+const WAIT_NOTICE_DELAY_MS = DEFAULT_CALL_TIMEOUT_MS + 500;
 
 /** The options of every command that contacts a running cluster. */
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
@@ -104,10 +106,16 @@ export async function withClient<Code extends number = ExitCode>(
     timingFlags: () => formatTimingFlags(client.timings ?? DEFAULT_TIMINGS),
   });
   const explain = (error: unknown, includeAdvice = true): unknown =>
-    explainClientError(error, context, { ...target, suggestions }, targetNodeId, includeAdvice);
+    explainClientError(
+      error,
+      context,
+      { client, cluster, suggestions },
+      targetNodeId,
+      includeAdvice,
+    );
   const isTimeoutSpecified = args.text("timeout") !== null;
   const cancelWaitNotice = reportsLongWait
-    ? scheduleWaitNotice(client, targetNodeId, suggestions, context)
+    ? scheduleWaitNotice(client, targetNodeId, context)
     : () => {};
   try {
     const { auth } = key;
@@ -202,7 +210,6 @@ export function readClientSettings(
 function scheduleWaitNotice(
   client: RaftClient,
   targetNodeId: NodeId | null,
-  suggestions: CommandSuggestions,
   { clock, terminal }: CommandContext,
 ): () => void {
   if (!terminal.stderrIsTerminal) return () => {};
@@ -214,9 +221,7 @@ function scheduleWaitNotice(
     const reason = await client.diagnoseDelay(targetNodeId, clock.monotonicMs() - startMs);
     if (reason === null) return report();
     if (!cancellation.signal.aborted)
-      terminal.printMessage(
-        asParagraph(`still waiting: ${formatErrorSummary(reason, suggestions)}`),
-      );
+      terminal.printMessage(asParagraph(`still waiting: ${reason.summary}`));
   };
   void report();
   return () => cancellation.abort();

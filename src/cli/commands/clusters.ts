@@ -1,13 +1,13 @@
 /** `raft clusters` lists all clusters that respond to discovery on this network. */
 
 import { formatAddress } from "../../base/hosts.ts";
+import { formatNodes } from "../../base/lists.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
-import { formatClusterState } from "../cluster/unreachable-message.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
@@ -154,3 +154,11 @@ const COLUMNS: readonly Column<DiscoveredCluster>[] = [
   left("STATE", formatClusterState),
   left("NODES", ({ nodes }) => nodes.map((node) => `${node.id} (${node.userHost})`).join(", ")),
 ];
+
+/**
+ * Returns a cluster's state in a few words, such as "leader bob@lab-21" or "waiting for node 3".
+ */
+function formatClusterState({ leader, waitingFor }: DiscoveredCluster): string {
+  if (leader !== null) return `leader ${leader.userHost || `node ${leader.id}`}`;
+  return waitingFor.length > 0 ? `waiting for ${formatNodes(waitingFor)}` : "no leader";
+}

@@ -120,9 +120,10 @@ export const membersCommand: RaftCommand = {
       const status = await commandClient.client.status();
       const isJson = args.isEnabled("json");
       const removed = action === "remove" ? ids[0] : null;
+      const format = args.isEnabled("verbose") ? "verbose" : "brief";
       const text = isJson
         ? formatMembersJson(status)
-        : formatStatusReport(status, commandClient, context, false, removed);
+        : formatStatusReport(status, commandClient, context, format, removed);
       await context.terminal.writeOutput(`${text}\n`);
       return 0;
     });

@@ -4,6 +4,7 @@
  */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { messageOf } from "../../base/text.ts";
 import { RaftError } from "../../client/errors.ts";
 import { type SendOptions } from "../../client/options.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
@@ -17,7 +18,6 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-cl
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
 import { readUserFile } from "../host/user-file.ts";
-import { formatErrorSummary } from "../output/client-errors.ts";
 import { formatAppendResult } from "../output/entries.ts";
 
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
@@ -136,7 +136,7 @@ function findEntryProblems(entries: readonly string[], executable: string): read
  * tells the user how to avoid a duplicate.
  */
 async function sendEntries(
-  { client, timeoutMs, suggestions }: SenderClient,
+  { client, timeoutMs, suggestions, explain }: SenderClient,
   entries: readonly string[] | Uint8Array,
   options: SendOptions,
   args: ArgumentReader,
@@ -151,7 +151,7 @@ async function sendEntries(
       throw new CommandError("interrupted: this command appended nothing", exitCodeOf(error));
     const { requestId } = error;
     if (error.code !== "OUTCOME_UNKNOWN" || requestId === null) throw error;
-    const summary = formatErrorSummary(error, suggestions);
+    const summary = messageOf(explain(error, false));
     if (error.details.isClusterReplaced) {
       const message = advice(
         `${summary}\nThe old cluster may have committed the append. Check whether the new cluster has it before you send it again:`,

@@ -7,7 +7,7 @@ import { fetchStatus } from "../cluster/fetch-status.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { formatStatusReport } from "../output/status-report.ts";
+import { formatStatusReport, type StatusFormat } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
@@ -23,7 +23,7 @@ const ERASE_LINE_END = "\u001b[K";
 export const statusCommand: RaftCommand = {
   name: "status",
   overview: [
-    `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". Each problem is then explained, with the commands that fix it.`,
+    `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". The problem to repair first follows, with its remedy. The others are often its symptoms, so only --verbose shows them.`,
     "LAST is the node's last log index, COMMIT is its commit index, and LAG is the number of committed entries by which it trails the leader. CONTACT is the time since its last message, RTT is the network round-trip time, and FSYNC is the duration of its recent disk syncs. A narrow terminal omits some columns.",
   ],
   notes: [
@@ -38,10 +38,11 @@ export const statusCommand: RaftCommand = {
       "Print the status, or the error, as one JSON object; with --watch, one object per refresh",
     ),
     ...CLIENT_FLAGS,
+    verbose: customFlag("verbose", "Show all problems, the services and the size of the store"),
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, storeLog: {snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}, lastBackup: {timeMs, ageMs, inherited}}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, storeLog: {snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}, lastBackup: {timeMs, ageMs, inherited}, problems: [{type, message}]}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -87,6 +88,7 @@ export const statusCommand: RaftCommand = {
         "The last complete run of `raft backup`, by the cluster's clock; null if there has been none. ageMs is negative if that clock has gone back",
       ],
       ["inherited", "True if that backup was made before the cluster was restored or recovered"],
+      ["problems", "All problems, starting with the one to repair first"],
       ["any field", "Null if its value is unknown"],
     ],
   },
@@ -98,13 +100,14 @@ export const statusCommand: RaftCommand = {
   ],
   exitCodes: [3, 4, 6, 8, 130],
   async run(args, context) {
-    const asJson = args.isEnabled("json");
+    const textFormat = args.isEnabled("verbose") ? "verbose" : "brief";
+    const format = args.isEnabled("json") ? "json" : textFormat;
     const isWatch = args.isEnabled("watch");
     const show = async (commandClient: CommandClient): Promise<ExitCode> => {
-      if (isWatch) return watch(commandClient, context, asJson);
+      if (isWatch) return watch(commandClient, context, format);
       const status = await fetchStatus(commandClient);
       await context.terminal.writeOutput(
-        `${formatStatusReport(status, commandClient, context, asJson)}\n`,
+        `${formatStatusReport(status, commandClient, context, format)}\n`,
       );
       return args.isEnabled("check") ? checkExitCode(status) : 0;
     };
@@ -115,13 +118,14 @@ export const statusCommand: RaftCommand = {
 async function watch(
   commandClient: CommandClient,
   context: CommandContext,
-  asJson: boolean,
+  format: StatusFormat,
 ): Promise<ExitCode> {
+  const asJson = format === "json";
   const { terminal, signal } = context;
   const redraw = terminal.stdoutIsTerminal && !asJson;
   if (redraw) await terminal.writeOutput(CURSOR_HOME + ERASE_BELOW);
   while (!signal.aborted) {
-    const text = await fetchStatusText(commandClient, context, asJson);
+    const text = await fetchStatusText(commandClient, context, format);
     if (signal.aborted) break;
     // Tables in a file or a pipe have an empty line between them.
     const output = redraw
@@ -144,14 +148,14 @@ async function watch(
 async function fetchStatusText(
   commandClient: CommandClient,
   context: CommandContext,
-  asJson: boolean,
+  format: StatusFormat,
 ): Promise<string> {
   try {
-    return formatStatusReport(await fetchStatus(commandClient), commandClient, context, asJson);
+    return formatStatusReport(await fetchStatus(commandClient), commandClient, context, format);
   } catch (error) {
     const failure = commandClient.explain(error);
     if (!(failure instanceof CommandError)) throw failure;
-    return asJson
+    return format === "json"
       ? JSON.stringify({ error: failure.message, ...failure.details })
       : labeled("error", failure.message);
   }

@@ -272,7 +272,7 @@ function formatRunningNodeAdvice(
     return "Corruption found in a segment header. No action is needed: the node checks its headers regularly and will repair this one from a spare copy.";
   return problem === null
     ? advice(
-        "Corruption found in log entries. The node repairs them from another member when it reads them from disk. If they are recent entries, restart the node first, because it serves those from memory. To make it read the log:",
+        "Corruption found in log entries. If another member has an intact copy, the node repairs them when it reads them from disk. Otherwise, restore a backup. If they are recent entries, restart the node first, because it serves those from memory. To make it read the log:",
         suggestions.command(`log --node ${id}`),
       )
     : advice(
@@ -309,7 +309,7 @@ function formatStoppedNodeAdvice(
   if (cannotStart)
     return `Corruption found. The node cannot start with this data.\n${rejoinAdvice(suggestions.executable)}`;
   return advice(
-    "Corruption found in log entries. The node repairs them from another member when it reads them. Start the node, and then make it read its log:",
+    "Corruption found in log entries. If no other member has an intact copy, restore a backup. Otherwise, the node repairs them when it reads them. Start the node, and then make it read its log:",
     suggestions.command(`log --node ${id}`),
   );
 }

@@ -1,12 +1,11 @@
 /** Formats the errors of the client library for the command line. The library's messages name no
  *  commands, so this file adds them according to each error's code and details. */
 
-import { diskFullOf, RaftError, type RaftErrorCode } from "../../client/errors.ts";
+import { RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { lines } from "../../diagnostics/format.ts";
 import {
   clearStoreAdvice,
-  diskFullAdvice,
   memberExistsAdvice,
   trimmedReadAdvice,
   twoClustersAdvice,
@@ -42,10 +41,5 @@ function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): s
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
   if (error.code === "TRIM_BLOCKED")
     return clearStoreAdvice(error.details.store, suggestions) || null;
-  const diskFull = diskFullOf(error);
-  if (diskFull === null) return null;
-  // Indent the advice to match the message's paragraph about full disks. An `OUTCOME_UNKNOWN`
-  // message indents that paragraph more deeply.
-  const indent = " ".repeat(error.code === "OUTCOME_UNKNOWN" ? 4 : 2);
-  return diskFullAdvice(diskFull, suggestions)?.replace(/^/gm, indent) ?? null;
+  return null;
 }

@@ -7,11 +7,11 @@
 import { isLoopback } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import { listServices, type ServiceRow } from "../../client/status-services.ts";
-import { labeled } from "../../diagnostics/format.ts";
+import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import type { NodeReport } from "../../protocol/status-report.ts";
 
-/** Returns a paragraph for each of `--etcd` and `--http` that only some of the members serve. */
-export function formatUnevenPorts(members: readonly NodeReport[]): readonly string[] {
+/** Reports each of `--etcd` and `--http` that only some of the members serve. */
+export function diagnoseUnevenPorts(members: readonly NodeReport[]): readonly Diagnosis[] {
   // The ports of `raft up --local` belong to the whole cluster.
   if (members.some(({ isInLocalCluster }) => isInLocalCluster === true)) return [];
   const ids = members.map(({ id }) => id).toSorted((a, b) => a - b);
@@ -20,48 +20,43 @@ export function formatUnevenPorts(members: readonly NodeReport[]): readonly stri
     const serving = ids.filter((id) => ports.some((it) => it.node === id && it.kind === kind));
     const others = ids.filter((id) => !serving.includes(id));
     if (serving.length === 0 || others.length === 0) return [];
-    return `Only some members serve ${option}: it is on for ${formatNodes(serving)}, and off for ${formatNodes(others)}.`;
+    const message = `only some members serve ${option}: it is on for ${formatNodes(serving)}, and off for ${formatNodes(others)}`;
+    return { type: "uneven ports", message } as const;
   });
 }
 
-/** Returns a paragraph for each kind of access that the cluster key or a port does not prevent. */
-export function formatOpenPorts(reports: readonly NodeReport[]): readonly string[] {
+/** Reports each kind of access that the cluster key or a port does not prevent. */
+export function diagnoseOpenPorts(reports: readonly NodeReport[]): readonly Diagnosis[] {
   const services = listServices(reports);
   // During the rotation to a first key, one node that accepts clients without a key is enough.
   const isKeyless = reports.some(({ auth }) => auth === "none");
-  const paragraphs: string[] = [];
+  const diagnoses: Diagnosis[] = [];
   const add = (matches: (service: ServiceRow) => boolean, format: (ports: string) => string) => {
     const ports = formatPorts(services.filter(matches));
-    if (ports !== "") paragraphs.push(format(ports));
+    if (ports !== "") diagnoses.push({ type: "open port", message: format(ports) });
   };
   add(
     ({ access }) => access === "insecure",
     (ports) =>
-      labeled(
-        "warning",
-        `anyone who can reach ${ports} can read and write all keys, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd security'.`,
-      ),
+      `anyone who can reach ${ports} can read and write all keys, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd security'.`,
   );
   if (isKeyless) {
     add(
       ({ access }) => access === "certificate" || access === "token",
       (ports) =>
-        labeled(
-          "warning",
-          `raft's own commands can bypass the authentication of ${ports}, because the cluster accepts clients without a key\nTo require one, follow 'raft help operations rotate-the-cluster-key' to its end.`,
-        ),
+        `clients without a cluster key can bypass the authentication of ${ports} with raft's own commands\nTo require a key, follow 'raft help operations rotate-the-cluster-key' to its end.`,
     );
-    return paragraphs;
+    return diagnoses;
   }
   add(
     ({ access }) => access === "local",
-    (ports) => `Every user of the same machine can use ${ports} without the cluster key.`,
+    (ports) => `every user of the same machine can use ${ports} without the cluster key`,
   );
   add(
     isPlainHttpOnNetwork,
-    (ports) => `Anyone who can reach ${ports} can read /status and /metrics.`,
+    (ports) => `anyone who can reach ${ports} can read /status and /metrics`,
   );
-  return paragraphs;
+  return diagnoses;
 }
 
 function isPlainHttpOnNetwork({ kind, access, address }: ServiceRow): boolean {

@@ -5,9 +5,14 @@
 
 import { isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
+import { diagnoseStatus } from "../../client/diagnosis.ts";
 import { statusJson } from "../../client/json.ts";
+import { memberReports } from "../../client/status-reports.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
-import { labeled } from "../../diagnostics/format.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
+import { commandMessageContext } from "../../diagnostics/message-context.ts";
+import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { formatTimingValue } from "../../node/types.ts";
 import { connectedInterfaces, describeMissingNetwork, userAtHost } from "../../os/host.ts";
@@ -20,8 +25,15 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import { formatHealth, formatStatus, isElecting } from "./status-table.ts";
+import { diagnoseOpenPorts, diagnoseUnevenPorts } from "./open-ports.ts";
+import { formatStatus, isElecting } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
+
+/** The election timeout from which a wait for an election needs an explanation. */
+const LONG_ELECTION_TIMEOUT_MS = 5_000;
+
+/** The amount of detail in a status: the first problem, everything, or everything as JSON. */
+export type StatusFormat = "brief" | "verbose" | "json";
 
 /**
  * Formats the cluster status as JSON, or as a table followed by the health summary and advice.
@@ -30,63 +42,65 @@ import { terminalColumns } from "./terminal.ts";
  */
 export function formatStatusReport(
   status: ClusterStatus,
-  { client, suggestions }: CommandClient,
+  commandClient: CommandClient,
   { machine }: CommandContext,
-  asJson = false,
+  format: StatusFormat,
   removed: NodeId | null = null,
 ): string {
-  if (asJson) return JSON.stringify(statusJson(status));
-  const { shown, suspended, warnings } = addLocalKnowledge(status, client.timings, machine);
+  const problems = diagnoseFromThisMachine(status, commandClient, machine, removed);
+  if (format === "json") return JSON.stringify({ ...statusJson(status), problems });
   const columns = terminalColumns();
-  const text = formatStatus(shown, suggestions, columns, suspended, removed);
-  return wrapAtWords([text, ...warnings].join("\n\n"), columns);
+  const options = { isVerbose: format === "verbose", columns };
+  return wrapAtWords(formatStatus(status, problems, commandClient.suggestions, options), columns);
 }
 
-/** Returns the paragraphs of `raft status` that follow the table, starting with the summary. */
-export function formatHealthReport(
+/** Returns the ranked problems of a cluster, including those that only this machine can see. */
+export function diagnoseFromThisMachine(
   status: ClusterStatus,
-  { client, suggestions }: CommandClient,
-  { machine }: CommandContext,
-): readonly string[] {
-  const { shown, suspended, warnings } = addLocalKnowledge(status, client.timings, machine);
-  return [...formatHealth(shown, suggestions, suspended), ...warnings];
-}
-
-function addLocalKnowledge(
-  status: ClusterStatus,
-  timings: CommandClient["client"]["timings"],
+  { client, suggestions }: Pick<CommandClient, "client" | "suggestions">,
   machine: CommandContext["machine"],
-) {
+  removed: NodeId | null = null,
+): readonly Diagnosis[] {
   const localNodes = status.healthy ? [] : findLocalNodes(machine);
+  const diagnoses = [
+    ...diagnoseNetwork(status),
+    ...diagnoseSlowElection(status, client.timings?.electionMinMs ?? 0),
+    ...diagnoseOpenPorts(status.reports),
+    ...diagnoseUnevenPorts(memberReports(status.reports)),
+    ...diagnoseInheritedBackup(status, suggestions),
+  ];
+  return diagnoseStatus(
+    withLocalSuccessors(status, localNodes),
+    commandMessageContext(status.cluster, suggestions),
+    { diagnoses, suspended: describeSuspendedNodes(localNodes, status.cluster), removed },
+  );
+}
+
+/** Reports that this machine has no network, if nodes on other machines fail to respond. */
+function diagnoseNetwork({ nodes }: ClusterStatus): readonly Diagnosis[] {
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
-  const isOffline = status.nodes.some(isRemote) && connectedInterfaces().length === 0;
-  return {
-    shown: withLocalSuccessors(status, localNodes),
-    suspended: describeSuspendedNodes(localNodes, status.cluster),
-    warnings: [
-      ...(isOffline ? [formatNetworkWarning()] : []),
-      ...explainSlowElection(status, timings?.electionMinMs ?? 0),
-    ],
-  };
+  if (!nodes.some(isRemote) || connectedInterfaces().length > 0) return [];
+  const message = `${describeMissingNetwork()}\nThe nodes on other machines may be running normally.\nCheck this machine's network cable or Wi-Fi.`;
+  return [{ type: "no network", message }];
 }
 
-/** The election timeout from which a wait for an election needs an explanation. */
-const LONG_ELECTION_TIMEOUT_MS = 5_000;
-
-/** Returns a paragraph if the cluster is electing a leader and a node has a long timeout. */
-function explainSlowElection(status: ClusterStatus, timeoutMs: number): readonly string[] {
+function diagnoseSlowElection(status: ClusterStatus, timeoutMs: number): readonly Diagnosis[] {
   if (!isElecting(status) || timeoutMs < LONG_ELECTION_TIMEOUT_MS) return [];
-  return [
-    `At least one node runs with --election-timeout ${formatTimingValue(timeoutMs)}, so the election can take that long or longer.`,
-  ];
+  const message = `at least one node runs with --election-timeout ${formatTimingValue(timeoutMs)}, so the election can take that long or longer`;
+  return [{ type: "slow election", message }];
 }
 
-function formatNetworkWarning(): string {
-  return labeled(
-    "warning",
-    `${describeMissingNetwork()}\nThe nodes on other machines may be running normally. Check this machine's network first.`,
+function diagnoseInheritedBackup(
+  { lastBackup }: ClusterStatus,
+  suggestions: CommandSuggestions,
+): readonly Diagnosis[] {
+  if (lastBackup?.inherited !== true) return [];
+  const message = lines(
+    "the last backup was made before the restore or recovery",
+    advice("Back up this cluster to a new directory:", suggestions.command("backup NEW-DIR")),
   );
+  return [{ type: "inherited backup", message }];
 }
 
 /** Marks the members whose data on this machine was recovered into another cluster. The other

@@ -2,13 +2,12 @@
  * Formats a cluster status for `raft status`. Performs no I/O.
  *
  * The table has one row for each member, even an unreachable one, followed by running non-members.
- * After the table come the services, if there are any, a health summary, and a paragraph for each
- * problem, with its remedy.
+ * After the table come a health summary and the first problem, so that the status fits on one
+ * screen. `--verbose` adds the other problems and the services.
  */
 
-import { formatAddress, isLoopback } from "../../base/hosts.ts";
-import type { NodeId } from "../../base/types.ts";
-import { awaitedSuccessor, diagnoseCluster } from "../../client/status-diagnostics.ts";
+import { formatAddress } from "../../base/hosts.ts";
+import { awaitedSuccessor } from "../../client/status-diagnostics.ts";
 import { acceptsDroppedKey } from "../../client/status-keys.ts";
 import { canStore } from "../../client/status-quorum.ts";
 import {
@@ -22,17 +21,14 @@ import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { formatDuration, formatLatency, HOUR_MS } from "../../diagnostics/durations.ts";
-import { advice, asParagraph, formatCount, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
+import { asParagraph, formatCount, lines, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { formatStoreSize } from "../../diagnostics/messages/services.ts";
-import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
-import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
+import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { NO_KEY_FINGERPRINT } from "../../protocol/status-report.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { memberReports } from "../../client/status-reports.ts";
-import { formatOpenPorts, formatUnevenPorts } from "./open-ports.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
 import { styleText } from "node:util";
 
@@ -71,26 +67,28 @@ export function checkExitCode(status: ClusterStatus): ExitCode {
 /**
  * Formats the table, the health summary and the problems, without a final newline.
  *
- * @param suspended - The nodes whose processes are suspended on this machine, each with the
- *   instruction that resumes it.
- * @param removed - The node that the current command has just removed, if any.
+ * @param problems - All problems, in the order of their rank.
  */
 export function formatStatus(
   status: ClusterStatus,
+  problems: readonly Diagnosis[],
   suggestions: CommandSuggestions,
-  terminalColumns?: number,
-  suspended: ReadonlyMap<NodeId, string> = new Map(),
-  removed: NodeId | null = null,
+  { isVerbose = false, columns }: { isVerbose?: boolean; columns?: number } = {},
 ): string {
-  const table = formatTable(COLUMNS, status.nodes, terminalColumns, MAX_STATUS_TABLE_WIDTH);
-  return [
-    table,
-    ...formatServices(status, terminalColumns),
-    ...formatUnevenPorts(memberReports(status.reports)),
-    ...formatOpenPorts(status.reports),
-    ...formatLastBackup(status, suggestions),
-    ...formatHealth(status, suggestions, suspended, removed),
-  ].join("\n\n");
+  const shown = isVerbose ? problems : problems.slice(0, 1);
+  const omitted = problems.length - shown.length;
+  const paragraphs = [
+    formatTable(COLUMNS, status.nodes, columns, MAX_STATUS_TABLE_WIDTH),
+    ...(isVerbose ? formatServices(status, columns) : []),
+    [...formatSummary(status), ...formatLastBackup(status)].join("\n"),
+    ...shown.map(({ message }) => asParagraph(message)),
+    ...(isVerbose ? formatLengthenedTimeouts(status) : []),
+  ];
+  return lines(
+    paragraphs.join("\n\n"),
+    omitted > 0 &&
+      `To see ${formatCount(omitted, "more problem")}, run '${suggestions.command("status --verbose")}'.`,
+  );
 }
 
 /** Returns the table of services and the size of the store, each only if there is one. */
@@ -107,93 +105,27 @@ function formatServices({ reports }: ClusterStatus, terminalColumns?: number): r
 /** The amount by which a backup may seem to lie in the future, because the nodes' clocks differ. */
 const MAX_BACKUP_SKEW_MS = HOUR_MS;
 
-/** Returns a paragraph with the age of the last complete backup, if there has been one. */
-function formatLastBackup(
-  status: ClusterStatus,
-  suggestions: CommandSuggestions,
-): readonly string[] {
-  if (status.lastBackup === null) return [];
-  const { ageMs, inherited } = status.lastBackup;
+/** Returns a line with the age of the last complete backup, if there has been one. */
+function formatLastBackup({ lastBackup }: ClusterStatus): readonly string[] {
+  if (lastBackup === null) return [];
+  const { ageMs } = lastBackup;
   const age =
     ageMs < -MAX_BACKUP_SKEW_MS
       ? `dated ${formatDuration(-ageMs)} in the future, so the cluster's clock was or is wrong`
       : `${formatDuration(ageMs)} ago`;
-  const line = `Last complete backup: ${age}.`;
-  if (!inherited) return [line];
-  return [
-    advice(
-      `${line} It was made before the restore or recovery. Back up this cluster to a new directory:`,
-      suggestionsFor(status, suggestions).command("backup NEW-DIR"),
-    ),
-  ];
-}
-
-/**
- * Returns the paragraphs that follow the table: the health summary, and then each problem. The
- * parameters are those of {@link formatStatus}.
- */
-export function formatHealth(
-  status: ClusterStatus,
-  suggestions: CommandSuggestions,
-  suspended: ReadonlyMap<NodeId, string>,
-  removed: NodeId | null = null,
-): readonly string[] {
-  const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
-    diagnostic.type === "non-member" && diagnostic.ids.join() === String(removed)
-      ? { ...diagnostic, wasRemoved: true }
-      : diagnostic,
-  );
-  return [
-    formatSummary(status).join("\n"),
-    ...formatDiagnosticParagraphs(diagnostics, status, suggestions),
-    ...formatPermanentLossAdvice(diagnostics, status, suggestions),
-    ...formatLengthenedTimeouts(status),
-  ];
+  return [`Last complete backup: ${age}.`];
 }
 
 /** Returns a paragraph about the nodes that have lengthened their election timeout, if any. */
 function formatLengthenedTimeouts({ nodes }: ClusterStatus): readonly string[] {
-  const lines = nodes.flatMap(({ id, electionTimeoutMs, electionTimeoutReason: reason }) =>
+  const sentences = nodes.flatMap(({ id, electionTimeoutMs, electionTimeoutReason: reason }) =>
     reason === null
       ? []
       : `Node ${id} has lengthened its election timeout to ${electionTimeoutMs} ms, because ${reason}.`,
   );
-  if (lines.length === 0) return [];
+  if (sentences.length === 0) return [];
   const outlook = `A slow disk, a slow network or a paused process can cause such a delay. A failover can take longer until there has been none for ${DELAY_MEMORY_MS / 60_000} minutes.`;
-  return [[...lines, outlook].join("\n")];
-}
-
-/**
- * Formats advice for a member that may be permanently lost. The advice names a procedure, and
- * not its commands, because the member may only be unreachable, and they can discard data.
- */
-function formatPermanentLossAdvice(
-  diagnostics: readonly Diagnostic[],
-  status: ClusterStatus,
-  suggestions: CommandSuggestions,
-): readonly string[] {
-  const isMissing = diagnostics.some(
-    (diagnostic) =>
-      diagnostic.type === "unreachable" &&
-      diagnostic.suspended === null &&
-      diagnostic.otherKey === undefined,
-  );
-  const isLocalCluster = suggestionsFor(status, suggestions).localSize !== null;
-  if (!isMissing || isLocalCluster || awaitedSuccessor(status) !== null) return [];
-  const isQuorumLost =
-    healthOf(status) === "no leader" && status.reachableVoters < majorityOf(status.voters);
-  const { executable } = suggestions;
-  return [
-    isQuorumLost
-      ? advice(
-          "If you cannot restart enough nodes for a quorum, see:",
-          `${executable} help operations loss-of-quorum`,
-        )
-      : advice(
-          "If a node's machine or disk is permanently lost, see:",
-          `${executable} help operations replace-a-machine`,
-        ),
-  ];
+  return [[...sentences, outlook].join("\n")];
 }
 
 /** Formats each diagnostic (a detected problem and its remedy) as a paragraph. */
@@ -202,15 +134,8 @@ export function formatDiagnosticParagraphs(
   status: ClusterStatus,
   suggestions: CommandSuggestions,
 ): readonly string[] {
-  const context = commandMessageContext(status.cluster, suggestionsFor(status, suggestions));
-  const messages = diagnostics.map((diagnostic) => formatDiagnostic(diagnostic, context));
-  if (context.suggestions.localSize === null) return messages.map(asParagraph);
-  // One command starts all initial members of a local cluster, so only the last message keeps it.
-  const startAll = `\n${advice(START_LOCAL_SENTENCE, context.suggestions.up(1))}`;
-  const last = messages.findLastIndex((message) => message.endsWith(startAll));
-  return messages.map((message, position) =>
-    asParagraph(position < last ? message.replace(startAll, "") : message),
-  );
+  const context = commandMessageContext(status.cluster, suggestions);
+  return diagnostics.map((diagnostic) => asParagraph(formatDiagnostic(diagnostic, context)));
 }
 
 const COLUMNS: readonly Column<NodeStatus>[] = [
@@ -265,66 +190,9 @@ function formatOrDash(value: number | null, text: (value: number) => string = St
   return value === null ? "-" : text(value);
 }
 
-/**
- * Adapts the suggested commands to the way the nodes were started: together by `raft up --local`,
- * or separately with their own data directories.
- */
-export function suggestionsFor(
-  { cluster, nodes: rows, reports }: ClusterStatus,
-  suggestions: CommandSuggestions,
-): CommandSuggestions {
-  const addresses = rows.flatMap(({ address }) => address?.host ?? []);
-  if (addresses.length > 0 && addresses.every(isLoopback)) {
-    const together = suggestionsForLocalCluster(
-      cluster,
-      reports[0]?.initialVoters ?? [],
-      rows,
-      suggestions,
-      reports.some(({ isInLocalCluster }) => isInLocalCluster === true),
-    );
-    if (together !== null) return together;
-  }
-  return suggestions.with({
-    usesCustomDirectories: rows.some(({ dataDir }) => dataDir !== null),
-    // If two nodes respond with the same ID because a data directory was copied, the ID does not
-    // identify a directory.
-    directoryOf: (id) => {
-      const [first, duplicate] = reports.filter((report) => report.id === id);
-      return duplicate === undefined ? (first?.dataDir ?? null) : null;
-    },
-  });
-}
-
-/**
- * Returns command suggestions that restart all nodes with one `raft up --local`, or null if the
- * cluster does not appear to have been started that way.
- *
- * Such a cluster has the node IDs 1 to N. A data directory does not record how its node was
- * started, so if no node is running, a local cluster is recognized only by its default name.
- *
- * @param isReportedLocal - True if a running node reports that `raft up --local` has started it.
- */
-export function suggestionsForLocalCluster(
-  cluster: string,
-  initialVoters: readonly NodeId[],
-  nodes: readonly Pick<NodeStatus, "id" | "dataDir">[],
-  suggestions: CommandSuggestions,
-  isReportedLocal = false,
-): CommandSuggestions | null {
-  const together = initialVoters.length > 0 && initialVoters.every((id, index) => id === index + 1);
-  if (!together || (cluster !== LOCAL_CLUSTER && !isReportedLocal)) return null;
-  // The data directories of the initial members differ only in the node ID at the end of the path.
-  const [knownDirectory = null] = nodes.flatMap(({ id, dataDir }) =>
-    initialVoters.includes(id) ? (dataDir ?? []) : [],
-  );
-  const directoryOf = (id: NodeId): string | null =>
-    initialVoters.includes(id) ? (knownDirectory?.replace(/\d+$/, String(id)) ?? null) : null;
-  return suggestions.forLocal(initialVoters.length).with({ directoryOf });
-}
-
 /** Formats the health of the cluster in a line that starts with a stable word, and the details in
  *  further lines. */
-function formatSummary(status: ClusterStatus): readonly string[] {
+export function formatSummary(status: ClusterStatus): readonly string[] {
   const health = healthOf(status);
   const cluster = `cluster "${status.cluster}"`;
   const auth = `Authentication: ${status.auth === "key" ? "cluster key" : "none"}.`;
@@ -338,10 +206,9 @@ function formatSummary(status: ClusterStatus): readonly string[] {
       status.votersWithoutData.length > 0 || status.nodes.some(({ corrupt }) => corrupt);
     const reachesQuorum = status.reachableVoters >= majorityOf(status.voters);
     const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
-    const effect = `${subject} cannot accept writes${mayHaveLostData ? "" : ", but no acknowledged entry is lost"}.`;
     return [
       `${label} ${cluster} ${formatLeaderless(status)}`,
-      `${effect} ${auth}`,
+      `${subject} cannot accept writes${mayHaveLostData ? "" : ", but no acknowledged entry is lost"}.`,
       ...(mayHaveQuorumElsewhere(status) ? [PARTITION_CAVEAT] : []),
     ];
   }
@@ -356,10 +223,15 @@ function formatSummary(status: ClusterStatus): readonly string[] {
   ];
 }
 
-/** Reports whether the voters that are unreachable, and not known to be stopped, are a quorum. */
-function mayHaveQuorumElsewhere({ nodes: rows, voters }: ClusterStatus): boolean {
+/** Reports whether the voters that are unreachable, and may still be running, are a quorum. */
+function mayHaveQuorumElsewhere({
+  nodes: rows,
+  voters,
+  votersWithoutData,
+}: ClusterStatus): boolean {
   const unreachable = rows.filter(
-    ({ member, role, stopped }) => member === "voter" && role === "unreachable" && !stopped,
+    ({ id, member, role, stopped }) =>
+      member === "voter" && role === "unreachable" && !stopped && !votersWithoutData.includes(id),
   );
   return unreachable.length >= majorityOf(voters);
 }
@@ -375,8 +247,7 @@ export function isElecting(status: ClusterStatus): boolean {
 function formatLeaderless(status: ClusterStatus): string {
   const quorum = majorityOf(status.voters);
   const voters = `${status.reachableVoters} of ${status.voters} voters available`;
-  if (status.reachableVoters < quorum)
-    return `has no quorum as seen from this machine (${voters}, ${quorum} needed)`;
+  if (status.reachableVoters < quorum) return `has ${voters} from here, but needs ${quorum}`;
   if (awaitedSuccessor(status) !== null) return `was replaced by another cluster (${voters})`;
   return `is electing a leader (${voters})`;
 }

@@ -15,8 +15,8 @@ import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
-import { formatHealthReport } from "../output/status-report.ts";
-import { healthOf, suggestionsFor } from "../output/status-table.ts";
+import { diagnoseFromThisMachine } from "../output/status-report.ts";
+import { formatSummary, healthOf } from "../output/status-table.ts";
 
 /** Returns the commands that the page shows as hints, for example in an empty panel. */
 export function formatPageCommands(suggestions: CommandSuggestions): LiveUpdate["commands"] {
@@ -43,8 +43,10 @@ export function createPageFormatter(
         const problems = rest.length === 0 ? [] : [toLines(rest.join("\n"))];
         return { level: "unreachable", summary, details: [], problems };
       }
-      const [verdict = "", ...problems] = formatHealthReport(status, commandClient, context);
-      const [summary = "", ...details] = stripVTControlCharacters(verdict).split("\n");
+      const [summary = "", ...details] = formatSummary(status).map(stripVTControlCharacters);
+      const problems = diagnoseFromThisMachine(status, commandClient, context.machine).map(
+        ({ message }) => asParagraph(message),
+      );
       const health = healthOf(status);
       const level = health === "healthy" || health === "degraded" ? health : "unavailable";
       return { level, summary, details, problems: problems.map(toLines) };

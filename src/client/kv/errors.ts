@@ -6,9 +6,15 @@ import { formatLatency } from "../../diagnostics/durations.ts";
 import { asParagraph, formatSize } from "../../diagnostics/format.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../protocol/kv/limits.ts";
 import type { StoreReply } from "../../protocol/kv/queries.ts";
-import { RaftError, type RaftErrorCode, RETRY_WILL_FAIL, SAFE_TO_RETRY } from "../errors.ts";
+import {
+  RaftError,
+  type RaftErrorCode,
+  RETRY_WILL_FAIL,
+  SAFE_TO_RETRY,
+  statusOfError,
+} from "../errors.ts";
 import { isLate } from "../failure-detector.ts";
-import { outcomeUnknownError, timeoutError } from "../failures.ts";
+import { explainedBy, outcomeUnknownError, statusOf, timeoutError } from "../failures.ts";
 import type { HeldLock } from "../lock-keys.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { KvEntry } from "./types.ts";
@@ -50,7 +56,7 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
         "DISK_FULL",
         "the nodes have no disk space for a snapshot of the store",
         {
-          details: { diskFull: null },
+          details: { status: null },
           advice:
             "No key was changed. Delete keys or free disk space on the nodes, and then retry.",
         },
@@ -60,7 +66,7 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
         "DISK_FULL",
         "the lease was not renewed, because its first renewal after a leader change needs disk space",
         {
-          details: { diskFull: null },
+          details: { status: null },
           advice:
             "No lease expires while the disks are full. Free disk space on the nodes, and then retry.",
         },
@@ -197,8 +203,9 @@ export function unavailableError(
   // These two codes mean that the cluster can serve reads, so the cause lies with the services.
   if (general.code !== "NO_RESPONSE" && general.code !== "DISK_FULL") return general;
   if (rpc.tracker.nodes((node) => !isLate(node, context.nowMs)).length === 0) return general;
-  const summary = `no node has served the key-value store within ${formatLatency(context.waitedMs)}\nThe store may be loading, overloaded or down. 'raft status' shows its state.`;
-  return new RaftError("STORE_UNAVAILABLE", summary, { advice: SAFE_TO_RETRY });
+  const summary = `no node has served the key-value store within ${formatLatency(context.waitedMs)}\nThe store may be loading, overloaded or down.`;
+  const options = { ...explainedBy(statusOf(context)), advice: SAFE_TO_RETRY };
+  return new RaftError("STORE_UNAVAILABLE", summary, options);
 }
 
 /** Returns the error for a failed append, without the advice about request IDs. */
@@ -219,5 +226,6 @@ export function resultFailedError(index: LogIndex, cause: RaftError): RaftError 
   const advice =
     "The write is applied once, unless the store refuses it. Read the key to find out.";
   const isClusterReplaced = cause.code === "CLUSTER_REPLACED";
-  return outcomeUnknownError(summary, { advice }, { isClusterReplaced });
+  const status = statusOfError(cause);
+  return outcomeUnknownError(summary, { advice }, { isClusterReplaced, status });
 }

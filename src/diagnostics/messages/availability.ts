@@ -3,6 +3,7 @@
  * quorum.
  */
 
+import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { majorityOf } from "../../raft/membership.ts";
@@ -91,6 +92,10 @@ export interface NodeWarningDiagnostic {
   readonly id: NodeId;
   /** The complete message, as formatted by the reporting node. */
   readonly text: string;
+  /** The type of diagnostic that the node has detected, which determines the warning's rank. */
+  readonly reportedType?: string;
+  /** The other nodes that report the same type. */
+  readonly others?: readonly NodeId[];
 }
 
 /** The function that formats the message of each availability diagnostic. */
@@ -153,7 +158,8 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
     );
   },
 
-  "node warning": ({ id, text }) => `node ${id} reports: ${text}`,
+  "node warning": ({ id, text, others = [] }) =>
+    `node ${id}${others.length === 0 ? "" : ` (like ${formatNodes(others)})`} reports: ${text}`,
 };
 
 /** Formats the line that says since when members have been unreachable. */

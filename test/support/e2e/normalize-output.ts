@@ -6,7 +6,6 @@
  */
 import { hostname } from "node:os";
 import { executable, withoutLogPrefix, type ProcessFixture } from "./cluster-fixture.ts";
-import { withoutTimeoutNotice } from "./process-fixture.ts";
 
 /**
  * Replaces everything in `text` that varies between runs with a placeholder: HH:MM:SS for times, D
@@ -14,7 +13,7 @@ import { withoutTimeoutNotice } from "./process-fixture.ts";
  * and the host name, and collapses runs of spaces.
  */
 export function normalizeOutput(text: string, fixture: ProcessFixture): string {
-  return withoutLogPrefix(withoutTimeoutNotice(text))
+  return withoutLogPrefix(text)
     .replaceAll(executable, "./raft")
     .replaceAll(` --cluster ${fixture.cluster}`, "")
     .replaceAll(fixture.cluster, "raft")

@@ -49,11 +49,6 @@ export function withoutLogPrefix(text: string): string {
   return text.replace(LOG_PREFIX, "");
 }
 
-/** Removes the paragraph of `raft status` about lengthened election timeouts. */
-export function withoutTimeoutNotice(text: string): string {
-  return text.replace(/\n\nNode \d+ has lengthened its election timeout[^]*?\sminutes\./, "");
-}
-
 /** The exit code, output and duration of a command that has finished. */
 export interface CommandResult {
   /** The exit code, or null if a signal or the timeout ended the command. */
@@ -284,7 +279,7 @@ export class ProcessFixture {
     clearTimeout(timer);
     if (running.crashes.length === 0) this.#processes.delete(running);
     const text = (lines: string[]) => lines.map((line) => `${line}\n`).join("");
-    const stdout = withoutTimeoutNotice(text(running.stdoutLines));
+    const stdout = text(running.stdoutLines);
     const stderr = text(running.stderrLines);
     return { code, stdout, stderr, timedOut, elapsedMs: performance.now() - startedMs };
   }

@@ -419,7 +419,7 @@ export const REPORT: NodeReport = {
   lastBackup: undefined,
   services: undefined,
   isInLocalCluster: undefined,
-  warnings: ["10.0.0.9 is heard"],
+  warnings: [{ type: "key mismatch", text: "10.0.0.9 is heard" }],
   peers: [
     {
       id: 2,

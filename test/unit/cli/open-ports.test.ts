@@ -1,7 +1,7 @@
 /** Tests what `raft status` says about ports that are more open than they seem. */
 
 import { describe, expect, it } from "vitest";
-import { formatOpenPorts } from "../../../src/cli/output/open-ports.ts";
+import { diagnoseOpenPorts } from "../../../src/cli/output/open-ports.ts";
 import type { NodeReport, ServiceReport } from "../../../src/protocol/status-report.ts";
 
 type Port = readonly [ServiceReport["kind"], ServiceReport["access"], host?: string];
@@ -10,18 +10,20 @@ type Port = readonly [ServiceReport["kind"], ServiceReport["access"], host?: str
 function format(auths: readonly NodeReport["auth"][], [kind, access, host]: Port): string {
   const services = [{ kind, access, address: `http://${host ?? "127.0.0.1"}:80` }];
   const reports = auths.map((auth, index) => ({ id: index + 1, auth, services }));
-  return formatOpenPorts(reports as unknown as NodeReport[]).join("\n");
+  return diagnoseOpenPorts(reports as unknown as NodeReport[])
+    .map(({ message }) => message)
+    .join("\n");
 }
 
-describe("formatOpenPorts", () => {
+describe("diagnoseOpenPorts", () => {
   it.each<[NodeReport["auth"][], Port, RegExp]>([
     [["key", "key"], ["store", "insecure"], /etcd port of nodes 1, 2 .* --etcd-insecure/],
     [["none"], ["store", "insecure"], /etcd port of node 1 .* --etcd-insecure/],
-    [["key"], ["store", "local"], /^Every user .* etcd port .* without the cluster key.$/],
-    [["key"], ["http", "local"], /^Every user .* HTTP port .* without the cluster key.$/],
-    [["key"], ["http", "token", "0.0.0.0"], /^Anyone .* \/status and \/metrics.$/],
+    [["key"], ["store", "local"], /^every user .* etcd port .* without the cluster key$/],
+    [["key"], ["http", "local"], /^every user .* HTTP port .* without the cluster key$/],
+    [["key"], ["http", "token", "0.0.0.0"], /^anyone .* \/status and \/metrics$/],
     [["none"], ["http", "token"], /bypass the authentication of the HTTP port/],
-    [["key", "none"], ["store", "certificate"], /bypass .* etcd port of nodes 1, 2,/],
+    [["key", "none"], ["store", "certificate"], /bypass .* etcd port of nodes 1, 2 /],
     [["key"], ["http", "certificate", "0.0.0.0"], /^$/],
     [["key"], ["http", "token"], /^$/],
     [["none"], ["store", "local"], /^$/],

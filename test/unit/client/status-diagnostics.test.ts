@@ -129,13 +129,16 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
-  it("reports a warning only once if several nodes report it", () => {
-    const reports = [1, 2].map((id) => ({ id, warnings: ["10.0.0.9 uses another key"] }));
+  it("quotes only one node if several report the same type of problem", () => {
+    const reports = [1, 2].map((id) => ({
+      id,
+      warnings: [{ type: "key mismatch", text: `seen by ${id}` }],
+    }));
     const withWarnings = clusterStatus(voters, {
       reports: reports as unknown as ClusterStatus["reports"],
     });
     expect(diagnoseCluster(withWarnings)).toEqual([
-      { type: "node warning", id: 2, text: "10.0.0.9 uses another key" },
+      { type: "node warning", id: 1, text: "seen by 1", reportedType: "key mismatch", others: [2] },
     ]);
   });
 

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { toProblem } from "../../../src/http/problem.ts";
+import { clusterStatus } from "../../support/cli/sample-data.ts";
 
 describe("toProblem (converts an error to an HTTP response)", () => {
   it("suggests an HTTP request instead of a shell command if the requested entries have been trimmed", () => {
@@ -13,18 +14,11 @@ describe("toProblem (converts an error to an HTTP response)", () => {
     expect(message).not.toContain("raft log");
   });
 
-  it("suggests a size limit for the log, but no shell command, if disks are full", () => {
-    const diskFull = {
-      type: "disk full",
-      peers: [],
-      freeBytes: 0,
-      logBytes: 9e9,
-      diskBytes: 1e10,
-      suggestedLimitBytes: 5e9,
-    } as const;
-    const error = new RaftError("DISK_FULL", "the disk is full\n  One.", { details: { diskFull } });
-    expect(toProblem(error).message).toBe(
-      "The disk is full. One. Alternatively, limit the log to 5 GB. It is safe to retry.",
+  it("names the cause that the status shows, but no shell command", () => {
+    const hint = "Node 2 has a full disk.\n  To limit the log:\n      raft retention 5GB";
+    const details = { status: clusterStatus([]) };
+    expect(toProblem(new RaftError("DISK_FULL", "no space", { details, hint })).message).toBe(
+      "No space. Node 2 has a full disk. It is safe to retry.",
     );
   });
 

@@ -152,7 +152,7 @@ const REPORT: NodeReport = {
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: id("d"),
   exclusion: undefined,
-  warnings: ["the disk is slow"],
+  warnings: [{ type: "stalled", text: "the disk is slow" }],
   peers: [
     {
       id: 2,
@@ -207,7 +207,7 @@ const REPORT_TEXT = [
   '"lostData":true,"networkDisk":false,"acceptsEntries":true,"disk":{"freeBytes":200,',
   '"diskBytes":250,"logBytes":47,"fullInMs":90000,"scrubbedMs":5},"dataDir":"data/1",',
   '"dataPath":"/home/ana/data/1","awaitedSuccessor":"dddddddddddddddddddddddddddddddd",',
-  '"warnings":["the disk is slow"],"peers":[{"id":2,',
+  '"warnings":[{"type":"stalled","text":"the disk is slow"}],"peers":[{"id":2,',
   '"incarnation":"22222222222222222222222222222222","userHost":"bia@lab-08",',
   '"address":{"host":"10.0.0.2","port":7402},"rttMs":0.2,"lastContactMs":14,',
   '"lastContactWallMs":1700000000002,"stopped":true,"dataDir":"/data/2","matchIndex":40,"term":7,',

@@ -61,8 +61,12 @@ describe("request and response codec", () => {
   });
 
   it("preserves line breaks in the warnings of a status report, but escapes control characters", () => {
-    const sent = { ...REPORT, warnings: ["two clusters:\n  one\u001b[2J\n  other"] };
-    const received = { ...REPORT, warnings: ["two clusters:\n  one\\x1b[2J\n  other"] };
+    const withWarning = (text: string) => ({
+      ...REPORT,
+      warnings: [{ type: "two clusters", text }],
+    });
+    const sent = withWarning("two clusters:\n  one\u001b[2J\n  other");
+    const received = withWarning("two clusters:\n  one\\x1b[2J\n  other");
     const response = { type: "status", report: sent } as const;
     expect(decodeResponse(encodeResponse(response))).toEqual({ type: "status", report: received });
   });

@@ -4,18 +4,10 @@ import { describe, expect, it } from "vitest";
 import { exitCodeOf } from "../../../../src/cli/exit-codes.ts";
 import { formatClientError } from "../../../../src/cli/output/client-errors.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
-import { outcomeUnknownError, progressUnknownError } from "../../../../src/client/failures.ts";
+import { progressUnknownError } from "../../../../src/client/failures.ts";
 import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
 
 const suggestions = new CommandSuggestions("./raft", " --cluster g4");
-const diskFull = {
-  type: "disk full",
-  peers: [],
-  freeBytes: 0,
-  logBytes: 9e9,
-  diskBytes: 1e10,
-  suggestedLimitBytes: 5e9,
-} as const;
 
 describe("formatClientError", () => {
   it("suggests reading from the oldest available index if the requested entries were trimmed", () => {
@@ -24,18 +16,6 @@ describe("formatClientError", () => {
       "trimmed\nTo read from the oldest available entry:\n    ./raft log --from 4 --cluster g4",
     );
   });
-
-  it.each([
-    new RaftError("DISK_FULL", "full", { details: { diskFull }, advice: "Retry." }),
-    outcomeUnknownError("full", { advice: "Retry." }, { diskFull }),
-  ])(
-    "suggests setting a retention policy if a request failed because disks are full (error: $code)",
-    (error) => {
-      expect(formatClientError(error, suggestions)).toMatch(
-        /^full\n +Alternatively, .*:\n +\.\/raft retention 5GB --cluster g4\nRetry\.$/,
-      );
-    },
-  );
 
   it("replaces advice for library users with advice for command-line users", () => {
     const error = new RaftError("CORRUPT_RESPONSE", "corrupt", { advice: "Verify the data." });

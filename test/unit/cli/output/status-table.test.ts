@@ -8,8 +8,10 @@
 import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { checkExitCode, formatStatus } from "../../../../src/cli/output/status-table.ts";
+import { diagnoseStatus } from "../../../../src/client/diagnosis.ts";
 import { statusJson } from "../../../../src/client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
+import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
 import { suggestions, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
 import { REPORT } from "../../../support/fuzz/sample-frames.ts";
 
@@ -22,8 +24,9 @@ const healthy = clusterStatus([
   nodeStatus(3, { version, lastContactMs: 31, rttMs: 0.2, fsyncMs: 0.7 }),
 ]);
 
-function render(value: ClusterStatus): string {
-  return formatStatus(value, suggestions);
+function render(value: ClusterStatus, options: Parameters<typeof formatStatus>[3] = {}): string {
+  const problems = diagnoseStatus(value, commandMessageContext(value.cluster, suggestions));
+  return formatStatus(value, problems, suggestions, options);
 }
 
 describe("statusJson", () => {
@@ -61,7 +64,7 @@ describe("raft status summary", () => {
       );
     };
     expect(render(withNode3(false))).toContain(
-      `no quorum: cluster "raft" has no quorum as seen from this machine (1 of 3 voters available, 2 needed)\nThe reachable nodes cannot accept writes, but no acknowledged entry is lost.`,
+      `no quorum: cluster "raft" has 1 of 3 voters available from here, but needs 2\nThe reachable nodes cannot accept writes, but no acknowledged entry is lost.`,
     );
     expect(checkExitCode(withNode3(false))).toBe(4);
     expect(render(withNode3(true))).toContain(
@@ -69,17 +72,23 @@ describe("raft status summary", () => {
     );
   });
 
-  it("refers to the guide on replacing a machine for an unreachable node, but not for a suspended one", () => {
+  it("prints the cause first, and its symptoms only if it is verbose", () => {
     const rows = [
       nodeStatus(1, asLeader),
       nodeStatus(2, {}),
       nodeStatus(3, { role: "unreachable" }),
     ];
-    const degraded = clusterStatus(rows, { healthy: false, leader: 1 });
-    expect(render(degraded)).toMatch(/lost, see:\n +\.\/raft help operations replace-a-machine$/);
-    const suspended = new Map([[3, "suspended"]]);
-    expect(formatStatus(degraded, suggestions, undefined, suspended)).not.toContain(
-      "help operations",
+    const warnings = [
+      { type: "of a later release", text: "something new" },
+      { type: "key mismatch", text: "the keys differ" },
+    ];
+    const reports = [1, 2].map((id) => ({ ...REPORT, id, warnings, services: [] }));
+    const degraded = clusterStatus(rows, { healthy: false, leader: 1, reports });
+    expect(render(degraded)).toMatch(
+      /\n\nNode 1 \(like node 2\) reports: the keys differ\.\nTo see \d more problems, run '.* status --verbose'\.$/,
+    );
+    expect(render(degraded, { isVerbose: true })).toMatch(
+      /keys differ[^]*Node 3 [^]*something new/,
     );
   });
 
@@ -123,21 +132,9 @@ describe("raft status table", () => {
     expect(versions).toEqual(["1.0.0", "1.1.0", "-"]);
   });
 
-  it("suggests running `raft recover` on the surviving node if a majority of the nodes lost their data", () => {
-    const unreachable = { role: "unreachable" } as const;
-    const reports = [{ ...REPORT, id: 1, dataDir: "/disk/1" }];
-    const rows = [
-      nodeStatus(1, { dataDir: "/disk/1" }),
-      nodeStatus(2, unreachable),
-      nodeStatus(3, unreachable),
-    ];
-    const text = render(clusterStatus(rows, { leader: null, votersWithoutData: [2, 3], reports }));
-    expect(text).toContain("on the machine of node 1:\n      ./raft recover --data-dir /disk/1");
-  });
-
   it("omits the less important columns on a narrow terminal, so that no row wraps", () => {
     const narrow = (columns: number, value = healthy): readonly string[] =>
-      formatStatus(value, suggestions, columns).split("\n").slice(0, 4);
+      render(value, { columns }).split("\n").slice(0, 4);
     expect(narrow(80)).toEqual([
       "ID  ROLE      TERM  LAST  COMMIT  LAG  CONTACT  VERSION  ADDRESS        HOST",
       " 1  follower     1    42      42    0     12ms  1.0.0    10.0.0.7:7401  lab-07",
@@ -176,9 +173,8 @@ describe("the last complete backup in the status", () => {
     [{ ageMs: 3 * 86_400_000 }, /^Last complete backup: 3 days ago\.$/m],
     [{ ageMs: -5_000 }, /^Last complete backup: 0 ms ago\.$/m],
     [{ ageMs: -2 * 86_400_000 }, /^Last complete backup: dated 2 days in the future, .* wrong\.$/m],
-    [{ inherited: true }, /before the restore or recovery.*\n +\S*raft backup NEW-DIR$/m],
   ])("describes %o", (changes, text) => {
-    const lastBackup = { timeMs: 1, ageMs: 0, inherited: false, ...changes };
+    const lastBackup = { timeMs: 1, inherited: false, ...changes };
     expect(render({ ...healthy, lastBackup })).toMatch(text);
   });
 });

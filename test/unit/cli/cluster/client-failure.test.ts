@@ -1,15 +1,12 @@
-/**
- * Tests the message that a command prints if no node responds. The message lists what the client
- * tried, which other clusters it discovered, which nodes are on this machine, and what to do next.
- */
+/** Tests the diagnosis that a command or a program gets if no node responds. */
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { formatUnreachable } from "../../../../src/cli/cluster/unreachable-message.ts";
 import { statusCommand } from "../../../../src/cli/commands/status.ts";
+import { diagnoseUnreachable } from "../../../../src/client/diagnosis.ts";
 import { unreachableJson } from "../../../../src/client/json.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../../../src/client/types.ts";
-import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
+import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
 import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
@@ -46,14 +43,11 @@ async function statusError(home: string): Promise<string> {
 describe("raft status with an unreachable cluster", () => {
   it("suggests starting a stopped local node only if that node is a cluster member", async () => {
     const text = await statusError(homeWith([{ id: 2, ...BOOTSTRAPPED_FIELDS }, { id: 4 }]));
-    expect(text).toContain('Node 2 of cluster "g4" is on this machine, but is not running');
-    expect(text).toContain(
-      "To start this node, with the options that it had:\n    ./raft up --id 2 --cluster g4",
-    );
+    expect(text).toContain("Node 2 is on this machine, but not running.\nStart it again");
     expect(text).not.toMatch(/node 4/i);
     const alone = await statusError(homeWith([{ id: 4 }]));
-    expect(alone).not.toContain("is not running");
-    expect(alone).toContain("start one:\n    ./raft up --id 1 --cluster g4");
+    expect(alone).not.toContain("but not running");
+    expect(alone).toContain("start one in another terminal:\n    ./raft up --local 3 --cluster g4");
   });
 });
 
@@ -74,7 +68,7 @@ describe('"cluster unreachable" message', () => {
     interfaces: ["10.0.0.7", "127.0.0.1"],
     methods: ["multicast", "broadcast"],
     seconds: 2,
-    hasNodeKey: true,
+    auth: "none",
     discovered: [
       { ...other, cluster: "g4", leader: { id: 1, userHost: "bob@lab-21" } },
       { ...other, cluster: "g5", waitingFor: [3] },
@@ -91,34 +85,25 @@ describe('"cluster unreachable" message', () => {
     });
   });
 
-  it("does not suggest starting a node if the user has only a client key", () => {
-    const text = formatUnreachable({ ...details, hasNodeKey: false }, [], ["status"], suggestions);
-    expect(text).toContain("specify the address of one");
-    expect(text).not.toContain("raft up");
+  const format = (changes: Partial<UnreachableDetails>, local: [] | null = []): string =>
+    diagnoseUnreachable(
+      { ...details, ...changes },
+      commandMessageContext("raft", suggestions),
+      local,
+    ).message;
+
+  it("says how to start a cluster, but not a second one with an existing key", () => {
+    expect(format({}, null)).toMatch(/start one in another terminal:\n +\.\/raft up --local 3$/);
+    expect(format({ auth: "key" })).not.toContain("raft up");
   });
 
-  it("lists at most three discovered clusters, and refers to `raft clusters` for the rest", () => {
-    const discovered = Array.from({ length: 9 }, () => details.discovered).flat();
-    const text = formatUnreachable({ ...details, discovered }, [], ["status"], suggestions);
-    expect(text).toContain(
-      `"g4" (leader bob@lab-21), and 15 more (run './raft clusters' to list them)`,
-    );
+  it("lists at most three discovered clusters", () => {
+    const discovered = ["a", "b", "c", "d", "e"].map((cluster) => ({ ...other, cluster }));
+    expect(format({ discovered })).toContain(`"c", and 2 more. To use one, add --cluster NAME.`);
   });
 
-  it("suggests retrying the command with --peers or a longer --timeout", () => {
-    const format = (
-      seconds: number,
-      argv: readonly string[],
-      commandSuggestions = suggestions,
-    ): string => {
-      return formatUnreachable({ ...details, seconds }, [], argv, commandSuggestions);
-    };
-    expect(format(2, ["send", "--if-last", "3", "new entry", "--cluster", "g9"])).toContain(
-      ":\n    ./raft send --peers HOST ...",
-    );
-    const named = new CommandSuggestions("./raft", " --cluster g9");
-    expect(format(0.005, ["members", "add", "4", "--timeout", "5ms"], named)).toContain(
-      ":\n    ./raft members --timeout 2s --cluster g9 ...\nIf the cluster runs on other machines",
-    );
+  it("suggests only a longer timeout if discovery had no time, as a flag or as an option", () => {
+    expect(format({ seconds: 0.005 })).toMatch(/too short\nTo wait longer, add --timeout 2s\.$/);
+    expect(format({ seconds: 0.005 }, null)).toContain("the option timeoutMs");
   });
 });

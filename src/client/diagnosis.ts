@@ -1,0 +1,123 @@
+/**
+ * Ranks and formats the problems of a cluster. `raft status`, failed commands and the errors of the
+ * library all get their diagnoses here, so they name the same cause. Performs no I/O.
+ */
+
+import type { NodeId } from "../base/types.ts";
+import { type Diagnostic, formatDiagnostic } from "../diagnostics/diagnostics.ts";
+import { advice, lines } from "../diagnostics/format.ts";
+import type { MessageContext } from "../diagnostics/message-context.ts";
+import {
+  type Diagnosis,
+  isRankedType,
+  mayFailRequests,
+  rankDiagnostics,
+} from "../diagnostics/ranking.ts";
+import { diagnoseCluster } from "./status-diagnostics.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "./timeouts.ts";
+import type { ClusterStatus, UnreachableDetails } from "./types.ts";
+
+/** The maximum number of other clusters that a message names. A classroom can have dozens. */
+const MAX_LISTED_CLUSTERS = 3;
+
+/** The facts that a command adds, because no node can report them. */
+export interface LocalKnowledge {
+  /** The problems that the command has found by itself. */
+  readonly diagnoses: readonly Diagnosis[];
+  /** The nodes that are suspended on this machine, each with the instruction that resumes it. */
+  readonly suspended?: ReadonlyMap<NodeId, string>;
+  /** The node that the command has just removed, if any. */
+  readonly removed?: NodeId | null;
+}
+
+/** Returns every problem that a status shows, starting with the one to repair first. */
+export function diagnoseStatus(
+  status: ClusterStatus,
+  context: MessageContext,
+  { diagnoses, suspended, removed }: LocalKnowledge = { diagnoses: [] },
+): readonly Diagnosis[] {
+  const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
+    diagnostic.type === "non-member" && diagnostic.ids.join() === String(removed)
+      ? { ...diagnostic, wasRemoved: true }
+      : diagnostic,
+  );
+  return rankDiagnostics([...diagnostics.map((each) => toDiagnosis(each, context)), ...diagnoses]);
+}
+
+/** Returns the first of the ranked problems, or null if it cannot make a request fail. */
+export function causeOfFailure([first]: readonly Diagnosis[]): Diagnosis | null {
+  return first !== undefined && mayFailRequests(first.type) ? first : null;
+}
+
+/**
+ * Returns the most likely reason why no node has responded.
+ *
+ * @param local - The problems that a command has found on this machine, or null for a program.
+ */
+export function diagnoseUnreachable(
+  details: UnreachableDetails,
+  context: MessageContext,
+  local: readonly Diagnosis[] | null = null,
+): Diagnosis {
+  const { cluster, unrelatedClusterId, seconds, diagnostics } = details;
+  const option = (flag: string, name: string): string =>
+    local === null ? `connect with the option ${name}` : `add ${flag}`;
+  const diagnoses = [...diagnostics.map((each) => toDiagnosis(each, context)), ...(local ?? [])];
+  // The nodes may well be running if the timeout was shorter than one round of discovery.
+  if (seconds * 1_000 < MIN_DISCOVERY_MS) {
+    const longer = option(
+      `--timeout ${DEFAULT_CALL_TIMEOUT_MS / 1_000}s`,
+      `timeoutMs: ${DEFAULT_CALL_TIMEOUT_MS}`,
+    );
+    const message = `the timeout may have been too short\nTo wait longer, ${longer}.`;
+    diagnoses.push({ type: "timeout too short", message });
+  }
+  if (unrelatedClusterId !== undefined) {
+    const message = lines(
+      `another cluster named "${cluster}" is running, but it was ignored`,
+      advice(
+        "Your data on this machine belongs to a different cluster, whose nodes you can start again. If you mean the running cluster, set this environment variable:",
+        `RAFT_CLUSTER_ID=${cluster}:${unrelatedClusterId}`,
+      ),
+    );
+    diagnoses.push({ type: "unrelated cluster", message });
+  }
+  const { suggestions } = context;
+  const message = lines(
+    "the cluster is not running, or this machine cannot discover it",
+    formatOtherClusters(details, option("--cluster NAME", "cluster")),
+    `If it runs on other machines, ${option("--peers HOST", "peers")} to name one of them.`,
+    // A key is made for a particular cluster, which a second one on this machine would rival.
+    details.auth === "key"
+      ? `If you have no cluster yet, see '${suggestions.executable} help getting-started'.`
+      : advice(
+          "If you have no cluster yet, start one in another terminal:",
+          suggestions.command("up --local 3"),
+        ),
+  );
+  return rankDiagnostics<Diagnosis>([...diagnoses, { type: "cluster not found", message }])[0]!;
+}
+
+/**
+ * Names the discovered clusters that the user may have meant. Returns false if there are none.
+ *
+ * @param selection - The clause that says how to select a cluster by its name.
+ */
+export function formatOtherClusters(
+  { cluster, discovered }: UnreachableDetails,
+  selection: string,
+): string | false {
+  const names = new Set(discovered.map((other) => other.cluster));
+  names.delete(cluster);
+  if (names.size === 0) return false;
+  const listed = [...names].slice(0, MAX_LISTED_CLUSTERS).map((name) => `"${name}"`);
+  if (names.size > listed.length) listed.push(`and ${names.size - listed.length} more`);
+  return `Other clusters were found: ${listed.join(", ")}. To use one, ${selection}.`;
+}
+
+function toDiagnosis(diagnostic: Diagnostic, context: MessageContext): Diagnosis {
+  const reported = diagnostic.type === "node warning" ? diagnostic.reportedType : undefined;
+  // A node of a later release may report a type that this release cannot rank.
+  const type = isRankedType(reported) ? reported : diagnostic.type;
+  return { type, message: formatDiagnostic(diagnostic, context) };
+}
