@@ -45,15 +45,15 @@ async function createKeyFile(fixture: ProcessFixture, name: string): Promise<str
 }
 
 describe("the advice that client commands print", () => {
-  it("explains how to start a node if none is running and the machine has no data", () =>
-    expectAdvice(createFixture(), /start one:\n +\S+ up --id 1 /));
+  it("explains how to start a cluster if none is running and the machine has no data", () =>
+    expectAdvice(createFixture(), /start one in another terminal:\n +\S+ up --local 3 /));
 
-  it("lists the commands that restart the stopped nodes of this machine", async () => {
+  it("names the stopped nodes of this machine", async () => {
     const fixture = await startCluster(3);
     await Promise.all(fixture.nodes.map((node) => node.kill()));
     await expectAdvice(
       fixture,
-      /each in its own terminal, .*:\n.* up --id 1 .*\n.* up --id 2 .*\n.* up --id 3 /,
+      /Nodes 1, 2 and 3 are on this machine, but not running\.\n +Start them again/,
     );
   });
 
@@ -62,7 +62,7 @@ describe("the advice that client commands print", () => {
     await fixture.node(1).pause();
     await expectAdvice(
       fixture,
-      /Node 1 of cluster \S+ is suspended \(Ctrl-Z, PID \d+\)\.\s+To resume it, run "fg" in its terminal/,
+      /Node 1 is suspended \(Ctrl-Z, PID \d+\)\.\s+To resume it, run "fg" in its terminal/,
     );
   });
 
@@ -151,5 +151,5 @@ describe("the advice that client commands print", () => {
     expectAdvice(createFixture(), /annot resolve the peer "nosuchhost"/, "--peers", "nosuchhost"));
 
   it("suggests a longer --timeout if the timeout was too short for any response", () =>
-    expectAdvice(createFixture(), /To wait longer.*:\n +\S+ .*--timeout 2s/, "--timeout", "5ms"));
+    expectAdvice(createFixture(), /To wait longer, add --timeout 2s/, "--timeout", "5ms"));
 });

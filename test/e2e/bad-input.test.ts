@@ -172,7 +172,7 @@ describe("the raft executable", () => {
   it("lists the other discovered clusters if the requested cluster is not found", async () => {
     const other = createFixture();
     other.up(1);
-    const message = `Discovered other clusters: "${other.cluster}" \\(waiting for nodes 2 and 3\\)`;
+    const message = `Other clusters were found: "${other.cluster}"`;
     await expectFailure(
       createFixture({ sameNetworkAs: other }),
       ["status"],
@@ -270,7 +270,7 @@ describe("cluster bootstrap", () => {
       fixture,
       ["send", "x", "--timeout", "1s"],
       4,
-      /not appended: cluster .* has not been bootstrapped yet \(node 1 is reachable\)\n +It is safe to retry\.\n +Waiting for nodes 2 and 3/,
+      /not appended: the cluster has not been bootstrapped yet\n +It is safe to retry\.\n +Waiting for nodes 2 and 3/,
     );
     const status = await fixture.run(["status", "--check"]);
     expect(status.code).toBe(4);

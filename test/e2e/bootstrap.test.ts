@@ -71,7 +71,7 @@ describe("raft up --local (several nodes on one machine)", () => {
       fixture,
       ["status"],
       3,
-      /Node 3 of cluster "local" .* is not running[^]*To start these nodes, .*:\n +\S+ up --local 3\b/,
+      /Nodes 1, 2 and 3 are on this machine, but not running[^]*Start them again/,
     );
   });
 

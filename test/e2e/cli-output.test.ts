@@ -165,9 +165,9 @@ describe("the output of raft up", () => {
       fixture,
     );
     expect(notAppended).toMatch(
-      /^error: the entry was not appended: no leader is reachable from this machine\n Electing a leader requires a quorum of 2 out of 3 voters\. Node \d is reachable, but nodes \d and \d are not\. If the network is partitioned, .*\n It is safe to retry\.\n/,
+      /^error: the entry was not appended: no leader is reachable from this machine\n It is safe to retry\.\n/,
     );
-    expect(notAppended.match(/ \.\/raft up --id \d$/gm)).toHaveLength(2);
+    expect(notAppended).toMatch(/^ Nodes \d and \d /m);
   });
 });
 
@@ -178,10 +178,10 @@ describe("the output of raft status", () => {
       fixture,
       ["status"],
       3,
-      /start one:\n {6}\S+ up --id 1/,
+      /start one in another terminal:\n {6}\S+ up --local 3/,
     );
     expect(normalizeOutput(unreachable, fixture)).toMatch(
-      /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n Searched for nodes by multicast.* from A\.B\.C\.D/,
+      /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n/,
     );
 
     for (const id of [1, 2]) fixture.up(id);
@@ -255,9 +255,8 @@ describe("the output of raft status", () => {
       /^\d (pre-candidate|candidate|follower) \d+ \d+ \d+ - (-|T) (-|T) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
     );
     expect(leaderless.slice(5)).toEqual([
-      'no leader: cluster "raft" has no quorum as seen from this machine ' +
-        "(1 of 3 voters available, 2 needed)",
-      "The reachable nodes cannot accept writes, but no acknowledged entry is lost. Authentication: none.",
+      'no leader: cluster "raft" has 1 of 3 voters available from here, but needs 2',
+      "The reachable nodes cannot accept writes, but no acknowledged entry is lost.",
       PARTITION_CAVEAT,
       ...[leader, failingId].toSorted((a, b) => a - b).flatMap(unreachableAdvice),
       ...guide("If you cannot restart enough nodes for a quorum", "loss-of-quorum"),

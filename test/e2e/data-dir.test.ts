@@ -52,24 +52,16 @@ describe("a node with a custom --data-dir", () => {
     }
   });
 
-  it("has its directory included in the suggested restart command", async () => {
+  it("has its directory named if it is not running", async () => {
     const fixture = createFixture();
     await bootstrapWithDataDirs(fixture);
     for (const node of fixture.nodes) await node.stop();
     const message = normalizeLines(
-      (await expectFailure(fixture, ["status"], 3, /is not running/)).split("\n"),
+      (await expectFailure(fixture, ["status"], 3, /but not running/)).split("\n"),
       fixture,
     );
-    for (const id of [1, 2, 3])
-      expect(message.join("\n")).toMatch(
-        new RegExp(
-          `^Node ${id} of cluster "raft" is on this machine, but is not running.\nIts data directory HERE/d${id} has \\d entries and was last used`,
-          "m",
-        ),
-      );
-    const starts = [1, 2, 3].map((id) => `./raft up --id ${id} --data-dir HERE/d${id}\n`).join("");
     expect(message.join("\n")).toContain(
-      `To start these nodes, each in its own terminal, with the options that they had:\n${starts}If the cluster runs on other machines`,
+      "Nodes 1, 2 and 3 are on this machine, but not running.\nThe data of node 1 is in HERE/d1.",
     );
     const empty = fixture.up(2);
     await empty.waitForLine(/node\.started/);

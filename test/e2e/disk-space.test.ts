@@ -229,7 +229,7 @@ describe.skipIf(!canMount)("the key-value store on a small disk", () => {
     expect(await fixture.mustRun(["log"])).toContain("kept");
     for (let count = 0; count < 52; count++) await kv.put(`key ${count}`, value);
     await until("the status warns", async () =>
-      (await fixture.run(["status"])).stdout.includes("store is outgrowing a disk"),
+      (await fixture.run(["status", "-v"])).stdout.includes("store is outgrowing a disk"),
     );
   });
 });

@@ -32,7 +32,7 @@ describe("raft.env", () => {
     const { stderr } = await fixture.run(["up"]);
     onTestFinished(async () => void (await fixture.run(["stop", "2"])));
     expect(stderr).toContain(`using the defaults in ${path}: RAFT_CLUSTER, RAFT_ID`);
-    expect(await fixture.runUntil(["status"], /healthy: cluster "g4"/)).toContain(`:${http}`);
+    expect(await fixture.runUntil(["status", "-v"], /healthy: cluster "g4"/)).toContain(`:${http}`);
   });
 
   it("yields to the environment and to options, also in child processes", async () => {

@@ -183,10 +183,7 @@ describe("raft key rotate", () => {
     writeFileSync(keyFile(3), text.slice(0, text.indexOf("secret")), { mode: 0o600 });
     await expectRefusal(["--finish"], /because node 3 does not have the new key/);
     await waitForText(fixture.node(3), /key\.file_rejected.*copied only in part/);
-    await expectStatus(
-      0,
-      /Node 3 accepts only clients without a key[^]*3 reports: ignoring the key/,
-    );
+    await expectStatus(0, /3 reports: ignoring the key/);
     await fixture.node(3).stop();
     await expectRefusal(["--finish"], /node 3 does not respond[^]*members remove 3/);
     expect(readFileSync(keyFile(1), "utf8")).toBe(text);

@@ -12,7 +12,7 @@ describe("raft status", () => {
     fixture.up(3);
     await fixture.waitUntilHealthy();
     const status = await fixture.runUntil(
-      ["status", "--check"],
+      ["status", "--check", "-v"],
       /^(?=[^]*--etcd: it is on for nodes)(?=[^]*--http: it is on)/,
     );
     expect(status).toMatch(/serve --etcd: it is on for nodes 1\D+2, and off for node 3\./);
@@ -20,12 +20,12 @@ describe("raft status", () => {
     await fixture.mustRun(["status", "--check"]);
 
     await fixture.node(3).stop();
-    expect(await fixture.runUntil(["status"], /degraded/)).not.toContain("serve --etcd");
+    expect(await fixture.runUntil(["status", "-v"], /degraded/)).not.toContain("serve --etcd");
   });
 
   it("does not count the ports of --local as those of one member", async () => {
     const fixture = createFixture();
     await fixture.start(["up", "--local", "2", "--http", String(await freePort())]).ready();
-    expect(await fixture.runUntil(["status"], /^http /m)).not.toContain("Only some members");
+    expect(await fixture.runUntil(["status", "-v"], /^http /m)).not.toContain("Only some members");
   });
 });

@@ -62,7 +62,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
       mine,
       ["kv", "put", "a", "b", "--timeout", "5s"],
       3,
-      "that name runs at 10.77.0.2",
+      "is running, but it was ignored",
     );
     expect((await neighbor.run(["kv", "get", "a"])).code).toBe(9);
   });
@@ -93,7 +93,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     );
     const env = { RAFT_CLUSTER_ID: /RAFT_CLUSTER_ID=(\S+)/.exec(message)![1]! };
     await mine.mustRun(["send", "by ID"], { env });
-    await mine.mustRun([.../raft (wipe .*)/.exec(message)![1]!.split(" "), "--yes"]);
+    await mine.mustRun(["wipe", "1", "--yes"]);
     await mine.mustRun(["send", "after the wipe"]);
     expect(await other.mustRun(["log", "--raw"])).toBe("by ID\nafter the wipe\n");
   });

@@ -41,7 +41,7 @@ describe.runIf(canTrace)("a cluster with slow disks on all nodes", () => {
     await fixture.mustRun(["lock", "job", "--ttl", "30s", "--", "true"]);
     await waitForText(fixture.node((await fixture.leader()).id), /lengthened the election timeout/);
     await fixture
-      .start(["status"])
+      .start(["status", "-v"])
       .waitForLine(/Node \d has lengthened its election timeout to \d+ ms, because/);
     expect((await fixture.run(["status", "--json"])).stdout).toMatch(
       /"electionTimeoutMs":\d{4},"electionTimeoutReason":"\w/,

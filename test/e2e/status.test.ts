@@ -46,7 +46,7 @@ describe("raft stop", () => {
     const status = await fixture.run(["status", "--check"]);
     expect(status.code).toBe(4);
     expect(status.stdout).toMatch(
-      /^no (quorum|leader): .* no quorum as seen from this machine \(1 of 3 voters available, 2 needed\)/m,
+      /^no (quorum|leader): .* has 1 of 3 voters available from here, but needs 2/m,
     );
     const alreadyStopped = new RegExp(
       `error: node ${second} was shut down at \\d\\d:\\d\\d:\\d\\d, so it cannot respond`,

@@ -16,7 +16,7 @@ async function createMonitors() {
   const fixture = createFixture();
   const gateway = await GatewayClient.onFreePort();
   const check = async (): Promise<string> => {
-    const { code, stdout } = await fixture.run(["status", "--check"]);
+    const { code, stdout } = await fixture.run(["status", "--check", "-v"]);
     return `${code} ${stdout}`;
   };
   const get = async (path: string): Promise<string> => {

@@ -261,8 +261,10 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     const { cert, key: keyPath, ca } = writeCredentials(directory, await serverOf(KEY_A));
     const files = [`--tls-cert=${cert}`, `--tls-key=${keyPath}`, `--tls-ca=${ca}`];
     await up("--etcd", `0.0.0.0:${port}`, ...files, ...http).ready();
-    const warning = /bypass .* etcd port of node 1 and the HTTP port[^]*Authentication: none/;
-    await until("the status warns", async () => warning.test(await fixture.mustRun(["status"])));
+    const warning = /Authentication: none[^]*bypass .* etcd port of node 1 and the HTTP port/;
+    await until("the status warns", async () =>
+      warning.test(await fixture.mustRun(["status", "-v"])),
+    );
   });
 
   it("serves the HTTP API to clients with a certificate, and to no others", async () => {

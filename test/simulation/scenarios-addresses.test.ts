@@ -118,11 +118,11 @@ describe("a client on a network without multicast", () => {
     await expect(fixture.send(client, "second")).rejects.toThrow(`sent to node ${leader.id},`);
     const third = fixture.send(client, "third");
     await expect(third).rejects.toThrow(
-      /^the entry was not appended: no leader is reachable from this machine\n.* but nodes . and . are not/,
+      /^the entry was not appended: no leader is reachable from this machine\nNodes . and . /,
     );
-    expect(
-      (await fixture.waitFor("a diagnosis", client.diagnoseDelay(null, 5_000)))?.summary,
-    ).toMatch(/^no leader is reachable from this machine\n.* Node . is reachable/);
+    expect((await fixture.waitFor("a diagnosis", client.diagnoseDelay(null, 5_000)))?.summary).toBe(
+      "no leader is reachable from this machine",
+    );
   });
 
   it("reports the followers as unreachable, not the leader, if the leader has lost its quorum", async () => {

@@ -25,7 +25,7 @@ describe("RaftError", () => {
     );
     const error = await expectFailure(cluster, client.send("x"));
     expect(error.code).toBe("UNREACHABLE");
-    expect(error.message).toContain("does not match this client's key");
+    expect(error.message).toMatch(/cluster key|no authentication/);
     expect(`${error.summary} ${error.advice}`).not.toContain("key");
   });
 

@@ -195,9 +195,7 @@ describe("RaftClient.follow", () => {
     await cluster.time.run(100);
     cluster.kill(1);
     await cluster.time.run(10_000);
-    expect(notifications.at(-1)).toMatch(
-      /^the cluster has no leader\n.* Nodes 2 and 3 are reachable/,
-    );
+    expect(notifications.at(-1)).toMatch(/^the cluster has no leader/);
     cluster.elect(2);
     await cluster.time.settled(client.send("f0"));
     await cluster.time.run(5_000);

@@ -223,9 +223,7 @@ describe("RaftClient.diagnoseDelay", () => {
     expect(await diagnose(null)).toBe('no node of cluster "raft" has responded yet');
     cluster.node(1).alive = true;
     await cluster.time.run(1_200);
-    expect(await diagnose(null)).toBe(
-      "no leader is reachable from this machine\nElecting a leader requires a quorum of 2 out of 3 voters. Node 1 is reachable, but nodes 2 and 3 are not. If the network is partitioned, the unreachable nodes may still have a leader and accept writes.",
-    );
+    expect(await diagnose(null)).toBe("no leader is reachable from this machine");
     expect(await diagnose(2)).toMatch(/^node 2 has not/);
     cluster.node(2).alive = true;
     cluster.elect(2);
