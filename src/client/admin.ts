@@ -701,7 +701,8 @@ export class AdminClient {
     );
     const hasNonMember = report.peers.some((peer) => peer.id === id && !peer.member);
     if (!hasNonMember || memberOf(configurationOf(report), id) === undefined) throw error;
-    throw new RaftError("MEMBER_EXISTS", formatMemberExists([id], this.rpc.tracker.key.cluster), {
+    const summary = `${formatMemberExists([id], this.rpc.tracker.key.cluster)} It cannot vote until it replaces that old member.`;
+    throw new RaftError("MEMBER_EXISTS", summary, {
       details: { id },
       advice: "The membership was not changed.",
     });

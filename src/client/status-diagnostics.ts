@@ -56,10 +56,13 @@ export function diagnoseCluster(
   const dataLoss = diagnoseDataLoss(status);
   const diagnostics = [
     ...dataLoss,
-    // No member can be replaced without a quorum.
+    // That diagnostic covers the nodes that have a member's ID, which cannot replace it now.
     ...rows
       .flatMap((row) => diagnoseNode(row, status, suspended))
-      .filter(({ type }) => type !== "data mismatch" || dataLoss.length === 0),
+      .filter(
+        ({ type }) =>
+          dataLoss.length === 0 || (type !== "data mismatch" && type !== "duplicate id"),
+      ),
   ];
   const successor = awaitedSuccessor(status);
   if (successor !== null && !status.reports.some(({ clusterId }) => clusterId === successor))

@@ -266,9 +266,8 @@ function diagnoseForeignRecords(
     const voters = votersOf(record, observed).map(({ id }) => id);
     const fresh = hellos.filter((hello) => hello.bootstrapRecord === null).map(({ id }) => id);
     const withData = sameCluster.map(({ id }) => id);
-    const quorumLoss =
-      observed?.isActive === true ? null : analyzeQuorumLoss(voters, withData, [id, ...fresh]);
-    if (quorumLoss !== null && quorumLoss.emptyIds.length > 0 && phase === "waiting")
+    const quorumLoss = analyzeQuorumLoss(voters, withData, [id, ...fresh]);
+    if (isAbandoned(quorumLoss, observed) && phase === "waiting")
       diagnostics.push(olderClusterDiagnostic(sameCluster.map(nameOf), quorumLoss));
     else if (ids.includes(id)) diagnostics.push({ type: "data mismatch", ids: [id], createdAtMs });
     else diagnostics.push({ type: "non-member", ids: [id], members: ids });
@@ -365,10 +364,19 @@ function diagnoseAsMember(
       bootstrapRecord === null && ids.includes(id) && !present.includes(id),
   );
   const wiped = fresh.map(({ id }) => id);
-  const quorumLoss = cluster?.isActive === true ? null : analyzeQuorumLoss(ids, present, wiped);
-  if (wiped.length > 0 && quorumLoss !== null)
+  const quorumLoss = analyzeQuorumLoss(ids, present, wiped);
+  if (isAbandoned(quorumLoss, cluster))
     diagnostics.push(olderClusterDiagnostic([self, ...withData.map(nameOf)], quorumLoss));
   return diagnostics;
+}
+
+/**
+ * Reports whether empty nodes face a cluster that cannot take them back. A cluster that was active
+ * may soon be so again, unless too many of its voters have lost their data.
+ */
+function isAbandoned(loss: QuorumLoss | null, cluster: ObservedCluster | null): loss is QuorumLoss {
+  if (loss === null || loss.emptyIds.length === 0) return false;
+  return cluster?.isActive !== true || loss.awaitedIds.length === 0;
 }
 
 function olderClusterDiagnostic(peers: readonly PeerName[], quorumLoss: QuorumLoss): Diagnostic {

@@ -97,7 +97,7 @@ describe("the status of a cluster with services", () => {
   const unavailable = (cause: string) => ({ type: "store unavailable", cause });
   it.each<[string, Fields, Fields, object[]]>([
     ["the store refuses writes", FULL, FULL, [{ type: "store full" }]],
-    ["one service is down", DOWN, SERVING, [{ ...down, peer: { id: 1 } }]],
+    ["one service is down", DOWN, SERVING, [{ ...down, peers: [{ id: 1 }] }]],
     ["a service cannot reach its node's leader", WAITING, SERVING, [down]],
     [
       "an etcd port is loading",
@@ -112,7 +112,12 @@ describe("the status of a cluster with services", () => {
       [{ type: "store loading" }],
     ],
     ["all services are loading", LOADING, LOADING, [unavailable("loading")]],
-    ["all services are down", DOWN, DOWN, [unavailable("down"), down, down, down]],
+    [
+      "all services are down",
+      DOWN,
+      DOWN,
+      [unavailable("down"), { ...down, peers: [{ id: 1 }, { id: 2 }, { id: 3 }] }],
+    ],
     [
       "all services have stopped at an entry",
       STOPPED,

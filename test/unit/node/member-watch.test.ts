@@ -155,9 +155,7 @@ describe("MemberWatch", () => {
     fixture.lastContactMs = { 3: 5_000 };
     expect(fixture.checkDiagnostics(5_000)).toMatchObject([{ type: "undiscovered", ids: [2] }]);
     expect(fixture.checkDiagnostics(6_000)).toMatchObject([
-      { type: "no quorum", ids: [2, 3], quorum: 2, voters: 3 },
-      { type: "unreachable", peer: { id: 2 }, sinceMs: null },
-      { type: "unreachable", peer: { id: 3 }, sinceMs: 49_000 },
+      { type: "no quorum", peers: [{ id: 2 }, { id: 3 }], quorum: 2, voters: 3 },
     ]);
   });
 
@@ -188,7 +186,7 @@ describe("MemberWatch", () => {
   });
 
   it("reports a member's data loss both on that member and on the leader", () => {
-    const expected = { type: "voting disabled", peer: { id: 3 }, lostData: true };
+    const expected = { type: "voting disabled", peers: [{ id: 3 }], lostData: true };
     expect(
       new MemberWatchFixture(1, { peers: [progress(3, 0, "lost data")] }).checkDiagnostics(0),
     ).toMatchObject([expected]);

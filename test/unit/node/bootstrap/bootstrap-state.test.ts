@@ -120,7 +120,7 @@ describe("BootstrapState", () => {
   it("takes no part in creating a cluster if the node is not one of the initial voters", () => {
     const node4 = nodeOf(4);
     const hellos = [1, 2, 3].map((id) => helloOf({ id }));
-    const diagnostic = { type: "not initial member", id: 4, initialVoters: [1, 2, 3] };
+    const diagnostic = { type: "not initial member", ids: [4], initialVoters: [1, 2, 3] };
     expect([diagnoseAfter(node4, hellos), node4.record, node4.phase]).toEqual([
       [diagnostic],
       null,
@@ -141,7 +141,7 @@ describe("BootstrapState", () => {
 });
 
 describe("diagnosePeers", () => {
-  const olderCluster = { type: "older cluster", lost: [] };
+  const olderCluster = { type: "older cluster" };
   const node2 = helloOf({ id: 2, incarnation: "2b" });
   const currentMembers = [1, 2, 3].map(
     (id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const,
@@ -159,19 +159,19 @@ describe("diagnosePeers", () => {
       "warns a wiped node that its old cluster still exists, even if only one member responds",
       wipedNode2(),
       [memberHello(1)],
-      [{ ...olderCluster, peer: nameOf(memberHello(1)), selfIsOlder: false, otherMembers: [3] }],
+      [{ ...olderCluster, peers: [nameOf(memberHello(1))], emptyIds: [2], awaitedIds: [3] }],
     ],
     [
       "tells a wiped node that it lacks the cluster's data if the node reaches a quorum of the members",
       wipedNode2(),
       [memberHello(1), memberHello(3)],
-      [{ type: "data mismatch", id: 2, createdAtMs: null }],
+      [{ type: "data mismatch", ids: [2], createdAtMs: null }],
     ],
     [
       "tells a wiped node which members have lost their data if too few remain for a quorum",
       wipedNode2(),
       [memberHello(1), helloOf({ id: 3, incarnation: "3b" })],
-      [{ ...olderCluster, peer: nameOf(memberHello(1)), otherMembers: [], lost: [2, 3] }],
+      [{ ...olderCluster, peers: [nameOf(memberHello(1))], emptyIds: [2, 3], awaitedIds: [] }],
     ],
     [
       "reports a conflict if this node was wiped in the middle of creating a cluster",
@@ -189,7 +189,7 @@ describe("diagnosePeers", () => {
       "warns a member about a wiped peer if the remaining members do not form a quorum",
       memberNode1(),
       [node2],
-      [{ ...olderCluster, peer: nameOf(node2), selfIsOlder: true, otherMembers: [3] }],
+      [{ ...olderCluster, peers: [{ id: 1 }], emptyIds: [2], awaitedIds: [3] }],
     ],
     [
       "does not warn a member about a wiped peer if the remaining members form a quorum",
@@ -205,6 +205,13 @@ describe("diagnosePeers", () => {
       activeCluster,
     ],
     [
+      "warns a member that kept running while a quorum of the voters was wiped",
+      memberNode1(),
+      [node2, helloOf({ id: 3, incarnation: "3b" })],
+      [{ ...olderCluster, emptyIds: [2, 3], awaitedIds: [] }],
+      activeCluster,
+    ],
+    [
       "tells a wiped node that it lacks the cluster's data if the cluster has already elected a leader",
       wipedNode2(),
       [memberHello(1)],
@@ -215,7 +222,7 @@ describe("diagnosePeers", () => {
       "tells a node that it is a non-member if the existing cluster does not include its ID",
       nodeOf(22),
       [memberHello(1)],
-      [{ type: "non-member", id: 22, members: [1, 2, 3] }],
+      [{ type: "non-member", ids: [22], members: [1, 2, 3] }],
     ],
     [
       "warns a node that its data directory is a copy of a member's directory",
@@ -274,9 +281,7 @@ describe("diagnosePeers", () => {
       diagnoseAfter(node1, [replacement, helloOf({ id: 3, incarnation: "3b" })], cluster),
     ).toEqual([]);
     node1.update(node1.hellos.filter((hello) => hello !== replacement));
-    expect(diagnoseAfter(node1, [], cluster)).toMatchObject([
-      { ...olderCluster, otherMembers: [2] },
-    ]);
+    expect(diagnoseAfter(node1, [], cluster)).toMatchObject([{ ...olderCluster, awaitedIds: [2] }]);
     // Only two of the five initial members remain, but they are a quorum of the three current
     // members.
     const recordOfFive = recordOf("1a", "2a", "3a", "4a", "5a");

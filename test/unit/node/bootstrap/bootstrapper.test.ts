@@ -196,7 +196,7 @@ describe("Bootstrapper", () => {
 
   it("reports a node as a non-member every time it is removed from the cluster", () => {
     const { receiveNotice, diagnose, core } = setUp(4, configuration(0, [1, 2, 3, 4]));
-    const removed = { type: "non-member", id: 4, members: [1, 2, 3], wasRemoved: true };
+    const removed = { type: "non-member", ids: [4], members: [1, 2, 3], wasRemoved: true };
     receiveNotice("A", configuration(5, [1, 2, 3]));
     expect(diagnose()).toEqual([removed]);
     core.configuration = configuration(6, [1, 2, 3, 4]);

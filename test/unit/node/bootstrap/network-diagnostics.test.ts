@@ -113,7 +113,7 @@ describe("diagnoseBootstrap", () => {
   it("tells an extra node that it is not an initial member if no cluster exists yet", () => {
     const discovered = discoveredAt("10.0.0.8", { clusterId: "5f".repeat(16) });
     expect(diagnose(newNode(5), EMPTY_REPORT)).toEqual([
-      { type: "not initial member", id: 5, initialVoters: [1, 2, 3] },
+      { type: "not initial member", ids: [5], initialVoters: [1, 2, 3] },
     ]);
     expect(diagnose(newNode(5), reportOf(discovered))).toEqual([]);
   });

@@ -165,7 +165,7 @@ describe("LogTrimmer with a store that keeps the log above its policy", () => {
       { type: "retention blocked", store: { isIncomplete: true } },
     ]);
     expect(trimmer.handleRequest({ type: "trim", firstEntry: 6 }).response).toMatchObject({
-      text: expect.stringContaining("cannot be trimmed until the store is emptied"),
+      text: expect.stringContaining("lacks a part of the store"),
     });
     expect(appended).toEqual([]);
   });
