@@ -171,8 +171,14 @@ function nodeWarnings(
   { reports }: ClusterStatus,
   known: readonly Diagnostic[] = [],
 ): readonly Diagnostic[] {
+  const isCorruptLogKnown = known.some(({ type }) => type === "corrupt log");
   const all = reports
-    .flatMap(({ id, warnings }) => warnings.map((each) => ({ id, ...each })))
+    .flatMap(({ id, warnings, health }) =>
+      warnings
+        // Until they are repaired, corrupt entries are reported as a corrupt log.
+        .filter(({ type }) => type !== "corrupt entries" || !isCorruptLogKnown || !health?.corrupt)
+        .map((each) => ({ id, ...each })),
+    )
     .filter(({ type }) => !known.some((diagnostic) => diagnostic.type === type));
   return [...groupBy(all, ({ type }) => type)].map(([reportedType, group]) => {
     const { id, text } = group[0]!;

@@ -9,7 +9,8 @@ import type { ClosedSegment } from "../storage/types.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
-import type { DiskFullDiagnostic, StoreRetention } from "./request-failures.ts";
+import type { DiskFullDiagnostic } from "./messages/storage.ts";
+import type { StoreRetention } from "./request-failures.ts";
 
 /** The recent period over which the growth rate of the log is measured. */
 const GROWTH_WINDOW_MS = 7 * DAY_MS;

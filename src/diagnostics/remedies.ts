@@ -4,7 +4,7 @@ import { isLoopback } from "../base/hosts.ts";
 import { formatList, formatNodes } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
-import { formatHost, formatSize, type PeerName } from "./format.ts";
+import { formatHost, type PeerName } from "./format.ts";
 
 /** The sentence before the command that starts the nodes of `up --local`. */
 export const START_LOCAL_SENTENCE =
@@ -76,12 +76,4 @@ export function formatWipeClause(
 /** Explains how to replace a member whose data cannot be repaired. */
 export function rebuildAdvice(peer: PeerName, suggestions: CommandSuggestions): string {
   return `To rebuild a node from the other members, ${formatWipeClause([peer], suggestions)}. It then prints the command that lets it rejoin.`;
-}
-
-/** Offers a size limit for the log as an alternative to freeing disk space. */
-export function retentionAdvice(bytes: number, suggestions: CommandSuggestions): string {
-  return suggestions.adminAdvice(
-    "If you cannot, limit the log, which permanently deletes the oldest entries on all nodes:",
-    `retention ${formatSize(bytes).replace(" ", "")}`,
-  );
 }

@@ -5,9 +5,7 @@
  * the library can use it. An `…Advice` function returns the commands that the executable adds.
  */
 
-import { diskReserveBytes } from "../base/limits.ts";
 import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
-import { LOG_LIMITS } from "../storage/types.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import {
   advice,
@@ -17,25 +15,7 @@ import {
   formatPeer,
   formatSize,
 } from "./format.ts";
-import { guide, onHosts, retentionAdvice, wordsFor } from "./remedies.ts";
-
-/** Reports nodes that respond and vote, but have too little free disk space for new entries. */
-export interface DiskFullDiagnostic {
-  readonly type: "disk full";
-  readonly peers: readonly PeerName[];
-  /** The largest amount of free space on any of these nodes. */
-  readonly freeBytes: number;
-  /** The size of the log on disk. */
-  readonly logBytes: number;
-  /** The capacity of the disk, or 0 if it is not known. */
-  readonly diskBytes: number;
-  /** A size limit for the log that would free enough space. Null if a new limit would not help. */
-  readonly suggestedLimitBytes: number | null;
-  /** The free space that only the snapshots of the store may use. Absent if it is unused. */
-  readonly headroomBytes?: number;
-  /** What the store needs, if that keeps the log from being trimmed far enough. */
-  readonly store?: StoreRetention;
-}
+import { wordsFor } from "./remedies.ts";
 
 /** The part of the log that cannot be trimmed because the key-value store needs it. */
 export interface StoreRetention {
@@ -78,35 +58,6 @@ export function formatTrimBlocked(firstEntry: LogIndex, store: StoreRetention): 
 /** Says how much log the store retains, and what ends that. */
 export function formatStoreRetention(store: StoreRetention): string {
   return `The key-value store needs the entries from index ${store.firstIndex} on, and so retains ${formatSize(store.retainedBytes)} of the log. ${formatRetentionRemedy(store)}`;
-}
-
-/** Formats the message that says which nodes have a full disk, and how much space they need. */
-export function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
-  const { peers, freeBytes, logBytes, diskBytes, headroomBytes = 0, store } = diagnostic;
-  const { nodes, has } = wordsFor(peers);
-  const { minSegmentBytes, maxSegmentBytes } = LOG_LIMITS;
-  const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * minSegmentBytes);
-  const neededBytes = reserveBytes + maxSegmentBytes + headroomBytes;
-  const retained =
-    store === undefined
-      ? ""
-      : `, of which the key-value store retains ${formatSize(store.retainedBytes)}`;
-  return lines(
-    `${nodes} ${has} too little free disk space to store new entries`,
-    diskBytes > 0 &&
-      `The log uses ${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk${retained}. At most ${formatSize(freeBytes)} is free, and a node needs up to ${formatSize(neededBytes)}.`,
-    `Free some disk space${onHosts(peers)}. No restart is needed.`,
-  );
-}
-
-/** Says how to let the log shrink on a full disk. Returns null if that would not help. */
-export function diskFullAdvice(
-  { suggestedLimitBytes, store }: DiskFullDiagnostic,
-  suggestions: CommandSuggestions,
-): string | null {
-  if (suggestedLimitBytes !== null) return retentionAdvice(suggestedLimitBytes, suggestions);
-  if (store === undefined) return null;
-  return `If you cannot, see ${guide(suggestions, "if-a-disk-is-full", "operations")}.`;
 }
 
 /** Formats the message for a read that failed because the log now starts at `firstIndex`. */

@@ -1,6 +1,8 @@
 /** Diagnostics for corrupt data, full disks and the trimming of the log. */
 
-import type { LogIndex, NodeId } from "../../base/types.ts";
+import { diskReserveBytes } from "../../base/limits.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { LOG_LIMITS } from "../../storage/types.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
 import { formatDuration } from "../durations.ts";
 import {
@@ -12,12 +14,9 @@ import {
   formatSize,
 } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
-import { formatWipeClause, guide, rebuildAdvice, retentionAdvice, wordsFor } from "../remedies.ts";
+import { formatWipeClause, guide, onHosts, rebuildAdvice, wordsFor } from "../remedies.ts";
 import {
   clearStoreAdvice,
-  diskFullAdvice,
-  type DiskFullDiagnostic,
-  formatDiskFull,
   formatStoreRetention,
   type StoreRetention,
 } from "../request-failures.ts";
@@ -74,6 +73,24 @@ export interface MissingEntriesDiagnostic {
   readonly type: "missing entries";
   /** The index from which the node has all user entries. */
   readonly firstIndex: LogIndex;
+}
+
+/** Reports nodes that respond and vote, but have too little free disk space for new entries. */
+export interface DiskFullDiagnostic {
+  readonly type: "disk full";
+  readonly peers: readonly PeerName[];
+  /** The largest amount of free space on any of these nodes. */
+  readonly freeBytes: number;
+  /** The size of the log on disk. */
+  readonly logBytes: number;
+  /** The capacity of the disk, or 0 if it is not known. */
+  readonly diskBytes: number;
+  /** A size limit for the log that would free enough space. Null if a new limit would not help. */
+  readonly suggestedLimitBytes: number | null;
+  /** The free space that only the snapshots of the store may use. Absent if it is unused. */
+  readonly headroomBytes?: number;
+  /** What the store needs, if that keeps the log from being trimmed far enough. */
+  readonly store?: StoreRetention;
 }
 
 /** Reports a disk that will soon be full if the log keeps growing at its current rate. */
@@ -159,7 +176,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     ),
 
   "disk full": (diagnostic, { suggestions }) =>
-    lines(formatDiskFull(diagnostic), diskFullAdvice(diagnostic, suggestions) ?? false),
+    lines(formatDiskFull(diagnostic), diskFullAdvice(diagnostic, suggestions)),
 
   "disk filling": ({ peer, logBytes, fullInMs, suggestedLimitBytes }, { suggestions }) =>
     lines(
@@ -206,5 +223,42 @@ function repairAdvice(intactFrom: LogIndex | null, suggestions: CommandSuggestio
   return suggestions.adminAdvice(
     `If no member has an intact copy, new members cannot join until the corrupt entries are trimmed. To permanently delete all entries before index ${intactFrom}, including the intact ones:`,
     `trim --before ${intactFrom}`,
+  );
+}
+
+/** Formats the message that says which nodes have a full disk, and how much space they need. */
+function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
+  const { peers, freeBytes, logBytes, diskBytes, headroomBytes = 0, store } = diagnostic;
+  const { nodes, has } = wordsFor(peers);
+  const { minSegmentBytes, maxSegmentBytes } = LOG_LIMITS;
+  const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * minSegmentBytes);
+  const neededBytes = reserveBytes + maxSegmentBytes + headroomBytes;
+  const retained =
+    store === undefined
+      ? ""
+      : `, of which the key-value store retains ${formatSize(store.retainedBytes)}`;
+  return lines(
+    `${nodes} ${has} too little free disk space to store new entries`,
+    diskBytes > 0 &&
+      `The log uses ${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk${retained}. At most ${formatSize(freeBytes)} is free, and a node needs up to ${formatSize(neededBytes)}.`,
+    `Free some disk space${onHosts(peers)}. No restart is needed.`,
+  );
+}
+
+/** Says how to let the log shrink on a full disk. Returns false if that would not help. */
+function diskFullAdvice(
+  { suggestedLimitBytes, store }: DiskFullDiagnostic,
+  suggestions: CommandSuggestions,
+): string | false {
+  if (suggestedLimitBytes !== null) return retentionAdvice(suggestedLimitBytes, suggestions);
+  if (store === undefined) return false;
+  return `If you cannot, see ${guide(suggestions, "if-a-disk-is-full", "operations")}.`;
+}
+
+/** Offers a size limit for the log as an alternative to freeing disk space. */
+function retentionAdvice(bytes: number, suggestions: CommandSuggestions): string {
+  return suggestions.adminAdvice(
+    "If you cannot, limit the log, which permanently deletes the oldest entries on all nodes:",
+    `retention ${formatSize(bytes).replace(" ", "")}`,
   );
 }
