@@ -142,7 +142,7 @@ describe("the advice that client commands print", () => {
     );
     await expectAdvice(
       fixture,
-      /(\s*Node \d has not responded since \S+\n.*\n.* up --id \d.*\n){2}/,
+      /Nodes 2 and 3 have not responded since \S+\n *Start nodes 2 and 3 again/,
       ...TIME_TO_CONNECT,
     );
   });

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { sleep, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { sleep, until, createFixture, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
 
 describe("cluster bootstrap", () => {
@@ -112,17 +112,16 @@ describe("raft members add and remove", () => {
     expect(normalizeLines(fixture.node(1).lines, fixture)).toContain(
       `bootstrapped cluster "raft" (CLUSTERID) with nodes that were started by different users: node 1 (ana@HOST), node 2 (ana@HOST) and node 3 (bob@HOST)`,
     );
-    await newNode.waitForLine(/If it should not join/);
+    await waitForText(newNode, /is not a member[^]*members add 17/);
     expect(normalizeLines(newNode.lines, fixture).join("\n")).toContain(
       [
         'node 17 is not a member of cluster "raft" (member IDs: 1, 2, 3)',
         "It is running and waiting to be added. To add it, run this on the machine of node 1, 2 or 3:",
         "./raft members add 17",
-        "If it should not join, stop it with Ctrl-C.",
       ].join("\n"),
     );
     expect(normalizeOutput(await fixture.mustRun(["status"]), fixture)).toMatch(
-      /\nNode 17 is not a member of cluster "raft" .*\n.*\n \.\/raft members add 17\n.*\n \.\/raft stop 17$/,
+      /\nNode 17 is not a member of cluster "raft" .*\n.*\n \.\/raft members add 17$/,
     );
     // The leader must refuse to add a node that does not respond.
     const client = await fixture.client();

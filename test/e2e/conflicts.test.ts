@@ -6,13 +6,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { startCluster, until, waitForText, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
 describe("raft up with a conflicting node ID or data directory", () => {
   it("rejects a second node that has the same ID as a running member", async () => {
     const fixture = await startCluster(3);
-    const [leader, id = 0] = await fixture.roles();
+    const [, id = 0] = await fixture.roles();
     const elsewhere = ["--data-dir", join(fixture.directory, "elsewhere")];
     const stderr = await expectFailure(
       fixture,
@@ -24,12 +24,7 @@ describe("raft up with a conflicting node ID or data directory", () => {
       [
         `node ${id} of cluster "raft" is already running`,
         `Node ${id} (ana@HOST, A.B.C.D) was started at HH:MM, and each node needs its own ID.`,
-        "If that node belongs to another group, choose your own cluster name, and restart all of your nodes with it:",
-        `./raft up --id ${id} --cluster NAME`,
-        "If that node is yours, start this node with an unused ID:",
-        "./raft up --id 4",
-        "Then add it to the cluster:",
-        "./raft members add 4",
+        "Start this node with an --id that no other node of yours has. If that node belongs to another group, instead restart all of your nodes with your own --cluster NAME.",
       ].join("\n"),
     );
     await fixture.node(id).waitForLine(/a second node with ID \d was started on /);
@@ -37,14 +32,6 @@ describe("raft up with a conflicting node ID or data directory", () => {
     expect(status).toMatch(/healthy: .* 3 of 3 voters/);
     expect(status + (await fixture.mustRun(["members"]))).not.toMatch(/non-member|replace/);
     await expectFailure(fixture, ["members", "replace", String(id)], 4, /nothing to replace/);
-    // When the real member stops, the leader must suggest its data directory, not the duplicate's.
-    await fixture.mustRun(["stop", String(id)]);
-    const message = await waitForText(
-      fixture.node(leader),
-      /node \d was shut down at [^]*? up --id .*/,
-    );
-    expect(message).toMatch(new RegExp(`^node ${id} [^]* up --id ${id}`));
-    expect(message).not.toMatch(/elsewhere/);
   });
 
   it("names the process or cluster that already owns the data directory, and leaves the data intact", async () => {

@@ -1,7 +1,6 @@
 /** Follows the printed advice as a student would, with four or five servers on a LAN. */
 
-import { copyFileSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
@@ -27,12 +26,6 @@ function commandsAfter(text: string, sentence: RegExp): string[][] {
   return commands.slice(0, commands.indexOf(undefined)).map((command) => command!.split(" "));
 }
 
-/** Starts the node of each machine with an example command, in which it changes only the ID. */
-function startEach(machines: readonly LanHost[], [example = []]: string[][]): void {
-  for (const machine of machines)
-    machine.start(example.with(example.indexOf("--id") + 1, String(machine.id)));
-}
-
 async function expectAllVoters(machines: Lab): Promise<void> {
   await Promise.all(machines.map((machine) => machine.ready()));
   await machines[3].waitUntilHealthy();
@@ -41,67 +34,35 @@ async function expectAllVoters(machines: Lab): Promise<void> {
 }
 
 describe.skipIf(noLanReason !== null)("more than three servers", () => {
-  it("bootstrap together after node 4, which starts first, has named --size 4", async () => {
+  it("form one cluster if node 4 starts first, without --size", async () => {
     const machines = createLab();
     machines[3].up(4);
     const output = await outputUntil(machines[3], /members add 4/);
-    expect(commandsAfter(output, /on the machine of node 1, 2 or 3:/)).toHaveLength(1);
-    await machines[3].node(4).stop();
-    startEach(machines, commandsAfter(output, /its own --id and --size 4/));
+    const [add] = commandsAfter(output, /start nodes 1, 2 and 3.* machine of node 1, 2 or 3:/);
+    await Promise.all(machines.slice(0, 3).map((machine) => machine.up(machine.id).ready()));
+    await machines[0].mustRun(add!);
     await expectAllVoters(machines);
   });
 
-  it("are told on which machines nodes 4 and 5 can be added", async () => {
+  it("are told one command that adds nodes 4 and 5, and where to run it", async () => {
     const machines = createLab(5);
     for (const machine of machines) machine.up(machine.id);
-    for (const machine of machines.slice(3)) await outputUntil(machine, /If it should not join/);
-    await machines[0].ready();
     // The status does not wait for non-members, so it can lack node 5 at first.
-    const status = await machines[3].runUntil(["status"], /Node 5 is not a member/);
-    expect(status).toMatch(/stop it \(on the machine of any member\):\n.* stop 5/);
-    for (const machine of machines.slice(3)) {
-      const output = await outputUntil(machine, /If it should not join/);
-      const [add] = commandsAfter(output, /To add it, run this on the machine of node 1, 2.* or/);
-      await expectFailure(machine, add!, 8, /only from a machine that runs one of its members/);
-      await machines[1].mustRun(add!);
-    }
+    const status = await machines[3].runUntil(["status"], /Nodes 4 and 5 are not members/);
+    const [add] = commandsAfter(status, /To add them, run this on the machine of node 1, 2.* or/);
+    await expectFailure(machines[3], add!, 8, /only from a machine that runs one of its members/);
+    await machines[1].mustRun(add!);
     await expectAllVoters(machines);
   });
-
-  it.each(["without", "with"])(
-    "start over %s a key if only node 4 has --size 4, and the others have bootstrapped",
-    async (preposition) => {
-      const machines = createLab();
-      if (preposition === "with") {
-        const keyFile = ({ directory }: LanHost) => join(directory, "raft.key");
-        for (const machine of machines) machine.env["RAFT_KEY_FILE"] = keyFile(machine);
-        await machines[0].mustRun(["key", "new", "--key-file", keyFile(machines[0])]);
-        for (const machine of machines.slice(1))
-          copyFileSync(keyFile(machines[0]), keyFile(machine));
-      }
-      for (const machine of machines.slice(0, 3)) machine.up(machine.id);
-      await machines[0].ready();
-      machines[3].up(4, "--size", "4");
-      const output = await outputUntil(machines[3], /up --id 4 .*--size 4/);
-      const [stop, wipe] = commandsAfter(output, /start over with --size 4/);
-      for (const machine of machines) {
-        await machine.mustRun(stop!);
-        await machine.mustRun([...wipe!, "--yes"]);
-      }
-      startEach(machines, commandsAfter(output, /its own --id and --size 4/));
-      await expectAllVoters(machines);
-    },
-  );
 
   it("tell node 4 to restart if it alone lacks --size 4", async () => {
     const machines = createLab();
     for (const machine of machines.slice(0, 3)) machine.up(machine.id, "--size", "4");
-    machines[3].up(4);
-    const sentence = /If --size 4 is right, stop node 4,/;
-    await machines[3].node(4).waitForLine(sentence);
-    const commands = commandsAfter(await machines[0].mustRun(["status"]), sentence);
+    const remedy = /restart node 4 with --size 4/;
+    await machines[3].up(4).waitForLine(remedy);
+    expect(await machines[0].mustRun(["status"])).toMatch(remedy);
     await machines[3].node(4).stop();
-    startEach([machines[3]], commands);
+    machines[3].up(4, "--size", "4");
     await expectAllVoters(machines);
   });
 

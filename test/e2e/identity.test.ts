@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, waitForText, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
-import { normalizeOutput, normalizeLines } from "../support/e2e/normalize-output.ts";
+import { normalizeOutput } from "../support/e2e/normalize-output.ts";
 
 /** Runs `raft members replace` for a node, and waits until the cluster is healthy. */
 async function replaceMember(fixture: ProcessFixture, id: number): Promise<void> {
@@ -96,9 +96,8 @@ describe("a node that has lost data", () => {
     await fixture.node(leader).waitForLine(votingDisabled);
     const status = normalizeOutput(await fixture.runUntil(["status"], /does not vote/), fixture);
     expect(status).toMatch(/degraded: .*2 of 3 voters.*cannot tolerate a failure/);
-    const advice = `wipe ${id}\\n.*up --id ${id}\\n.*\\n.*members replace ${id}`;
     expect(status).toMatch(
-      new RegExp(`Node ${id} does not vote: its disk lost entr.*\\n.*\\n.*${advice}`),
+      new RegExp(`Node ${id} does not vote: its disk lost entr.*\\n.*stop node ${id} .*raft wipe`),
     );
     await fixture.mustRun(["send", "five"]);
     await restarted.stop();
@@ -132,34 +131,18 @@ describe("bootstrap", () => {
     await fixture.mustRun(["send", "precious"]);
     await Promise.all(fixture.nodes.map((node) => node.stop()));
     for (const id of [2, 3]) await fixture.mustRun(["wipe", String(id), "--yes"]);
-    const [first, second] = [fixture.up(1), fixture.up(2), fixture.up(3)];
-    const advice = await waitForText(
-      second,
-      /node 1 .* belongs to an older cluster[^]*? up --id 1.*/,
-    );
-    expect(normalizeLines(advice.split("\n"), fixture)).toEqual(
-      expect.arrayContaining([
-        expect.stringMatching(
-          /^node 1 \(ana@HOST\) belongs to an older cluster "raft" \(created D Mon, \d entries\), but node 2 has an empty data directory$/,
-        ),
-        "To keep the older cluster, start enough of nodes 2 and 3 with their original data to form a quorum.",
-        expect.stringMatching(
-          /from the log of node 1, .* will be lost. Run the following on HOST:$/,
-        ),
-        "./raft recover",
-        expect.stringMatching(
-          /^To discard the older cluster .* stop node 1, delete its data .* on HOST:$/,
-        ),
-        "./raft wipe 1",
-        "./raft up --id 1",
-      ]),
-    );
-    await first?.waitForLine(
-      /node 1 belongs to an older cluster .*, but node \d.* has an empty data/,
-    );
+    const problem = /ode 1 has data from an earlier run, but nodes 2 and 3 have none/;
+    await Promise.all([1, 2, 3].map((id) => fixture.up(id).waitForLine(problem)));
+    const status = await fixture.mustRun(["status"]);
+    expect(status).toMatch(problem);
+    expect(status.match(/permanently delete/g)).toHaveLength(1);
     const output = fixture.nodes.flatMap(({ lines }) => lines).join("\n");
     expect(output).not.toMatch(/cannot rejoin|bootstrapped cluster|is the leader in term/);
     await expectFailure(fixture, ["send", "x", "--timeout", "1s"], 4, /not appended/);
+
+    await fixture.node(1).stop();
+    await fixture.mustRun(["wipe", "1", "--yes"]);
+    await fixture.restart(1).ready();
   });
 });
 
@@ -187,7 +170,7 @@ describe("raft recover after a permanent loss of quorum", () => {
     expect(await fixture.run(["status", "--check"])).toMatchObject({
       code: 6,
       stdout: expect.stringMatching(
-        /has only 1 voter, but it was recovered or restored from a cluster that had 3\.\n.*\n.* members add ID/,
+        /has only 1 voter, but it was recovered or restored from a cluster that had 3\.\n.*add-the-other-nodes/,
       ),
     });
     expect(await fixture.mustRun(["send", "three"])).toMatch(/^\d{12,13}002 /);
@@ -200,9 +183,8 @@ describe("raft recover after a permanent loss of quorum", () => {
     // The status must show node 2's own advice, not the advice for a node that has no data.
     const status = await fixture.runUntil(["status"], /Node 2 reports: /);
     expect(status).not.toMatch(/is (not|no longer) a member/);
-    const [, wipe = ""] = /raft (wipe 2 .*)/.exec(status) ?? [];
     await restarted.stop();
-    await fixture.mustRun([...wipe.split(" "), "--yes"]);
+    await fixture.mustRun(["wipe", "2", "--data-dir", oldDataDir, "--yes"]);
     expect(existsSync(join(oldDataDir, "identity"))).toBe(false);
     await fixture.up(2).waitForLine(/members add 2/);
     await fixture.mustRun(["members", "add", "2", "--timeout", "20s"]);

@@ -76,7 +76,7 @@ describe("raft key rotate", () => {
     await fixture.mustRun(["key", "rotate"], on(1)); // 1
     copyTo(2); // 2
     copyTo(3); // 3
-    await expectStatus(0, /Nodes 1, 2 and 3 accept the new key[^]*"app"[^]*key rotate --finish/);
+    await expectStatus(0, /key rotation is in progress[^]*"app"[^]*key rotate --finish/);
     load.files = await issue("new"); // 4
     await morePuts(4);
     const { stderr } = await fixture.run(["key", "rotate", "--finish"], on(1)); // 5

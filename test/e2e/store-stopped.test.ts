@@ -44,7 +44,7 @@ describe("raft status", () => {
 
     const text = await waitForStatus(/^6 .*has stopped on node 1/);
     expect(text).toContain(`cannot apply the command at index ${before.index + 2}: `);
-    expect(text).toMatch(new RegExp(`raft restore DIR --id 1 --to ${before.index}\\b`));
+    expect(text).toMatch(new RegExp(`Restore the cluster with --to ${before.index}\\b`));
     expect(text).not.toMatch(/upgrade|apply\(\)|defrag/);
     await fixture.node(1).waitForLine(/cannot apply the command at index/);
 

@@ -18,40 +18,19 @@ function allowSlowCommands(...fixtures: ProcessFixture[]): void {
 }
 
 /**
- * Runs the indented commands in `advice`. `hostFor` receives the heading above each command and
- * returns the machine on which to run that command.
+ * Moves the node of each machine to the cluster of `kept`, as the troubleshooting guide says. Returns
+ * the entries of the first node's saved log.
  */
-async function followAdvice(
-  advice: string,
-  hostFor: (heading: string) => ProcessFixture,
-): Promise<void> {
-  let heading = "";
-  for (const line of advice.split("\n")) {
-    const [, command, file] = /^ {4,}\S*raft (.*?)(?: > (\S+))?$/.exec(line) ?? [];
-    if (command === undefined) {
-      heading = line;
-      continue;
-    }
-    const machine = hostFor(heading);
-    const args = command.split(" ");
-    if (args[0] === "up") await machine.start(args).waitForLine(/members (add|replace)/);
-    else if (file !== undefined)
-      await Bun.write(join(machine.directory, file), await machine.mustRun(args));
-    else await machine.mustRun(/^(wipe|resume)/.test(command) ? [...args, "--yes"] : args);
+async function moveNodes(machines: readonly LanHost[], kept: LanHost) {
+  for (const machine of machines) await machine.node(machine.id).stop();
+  for (const machine of machines)
+    await machine.mustRun(["wipe", String(machine.id), "--save-old", "old", "--yes"]);
+  for (const machine of machines) {
+    const [command] = await machine.restart(machine.id).waitForLine(/members (add|replace) \d/);
+    await kept.mustRun(command.split(" "));
   }
-}
-
-/**
- * Parses raft's comparison of two clusters. Returns each cluster's ID and the suggested steps for
- * keeping that cluster.
- */
-function parseChoices(text: string): { id: string; steps: string }[] {
-  const choices = [...text.matchAll(/^ *To keep cluster (\w{8}) .*\n((?: .*\n)+)/gm)];
-  return choices.map(([, id = "", steps = ""]) => ({ id, steps }));
-}
-
-function savedEntries(machine: LanHost, clusterId: string): (string | undefined)[] {
-  const saved = readFileSync(join(machine.directory, `${clusterId}-${machine.id}.jsonl`), "utf8");
+  await kept.waitUntilHealthy();
+  const saved = await machines[0]!.mustRun(["log", "--offline", "old", "--json"]);
   return parseLog(saved).map(({ entry }) => entry);
 }
 
@@ -76,8 +55,8 @@ describe("raft resume", () => {
     );
 
     await expectFailure(fixture, ["resume", "--yes"], 8, /is still running/);
-    expect(parseChoices(await fixture.mustRun(["clusters"]))[0]?.steps).toMatch(
-      /wipe 9 [^]*raft resume/,
+    expect(await fixture.mustRun(["clusters"])).toMatch(
+      /has been replaced, so its nodes do not vote/,
     );
     await fixture.node(9).stop();
     await expectFailure(fixture, ["resume", "--yes"], 8, /still has data in /);
@@ -153,9 +132,7 @@ describe.skipIf(noLanReason !== null)(
       await stray.runUntil(["status", "--check"], 4);
       await whileUnplugged?.(stray);
       await stray.mustRun(["recover", "--yes", "--ignore-network"]);
-      const hostFor = (heading: string): LanHost =>
-        machines.find(({ address }) => heading.includes(address)) ?? leader;
-      return { leader, stray, hostFor };
+      return { leader, stray, machines };
     }
 
     /** Starts the recovered node, reconnects it, and returns what `status` reports. */
@@ -165,7 +142,7 @@ describe.skipIf(noLanReason !== null)(
       stray.setLinkUp(true);
       return until("two clusters are compared", async () => {
         const { code, stderr } = await leader.run(["status"]);
-        return code === 8 && parseChoices(stderr).length === 2 && stderr;
+        return code === 8 && stderr.includes("Choose one cluster") && stderr;
       });
     }
 
@@ -181,7 +158,7 @@ describe.skipIf(noLanReason !== null)(
     });
 
     it("can be undone with the steps that raft status suggests", async () => {
-      const { leader, stray, hostFor } = await recoverStray(async (machine) => {
+      const { leader, stray } = await recoverStray(async (machine) => {
         machine.bridge("docker0", "172.17.0.1/16");
         await expectFailure(
           machine,
@@ -217,24 +194,19 @@ describe.skipIf(noLanReason !== null)(
         }),
       );
 
-      const [original, recovered] = parseChoices(comparison);
-      const [stop = "", ...rest] = original!.steps.split(/(?<=raft stop .*\n)/);
-      await followAdvice(stop, hostFor);
-      // A user who has run only the first step must not be told to start the stray node again.
-      await leader.runUntil(["status"], new RegExp(`now belongs to cluster ${recovered!.id}`));
-      await followAdvice(`  on ${stray.address}:\n${rest.join("")}`, hostFor);
-      await leader.waitUntilHealthy();
+      await stray.node(stray.id).stop();
+      // A user who has only stopped the stray node must not be told to start it again.
+      await leader.runUntil(["status"], /now belongs to cluster/);
+      expect(await moveNodes([stray], leader)).toEqual(["shared", "only in the stray"]);
       expect(await stray.mustRun(["log", "--raw"])).toBe("shared\nonly in the majority\n");
-      expect(savedEntries(stray, recovered!.id)).toEqual(["shared", "only in the stray"]);
     }, 120_000);
 
     it("creates a second cluster, and raft status explains how to keep that one", async () => {
-      const { leader, stray, hostFor } = await recoverStray();
-      const [original, recovered] = parseChoices(await reconnect(stray, leader));
-      await followAdvice(recovered!.steps, hostFor);
-      await stray.waitUntilHealthy();
+      const { leader, stray, machines } = await recoverStray();
+      await reconnect(stray, leader);
+      const others = [leader, ...machines.filter((each) => each !== leader && each !== stray)];
+      expect(await moveNodes(others, stray)).toEqual(["shared", "only in the majority"]);
       expect(await leader.mustRun(["log", "--raw"])).toBe("shared\nonly in the stray\n");
-      expect(savedEntries(leader, original!.id)).toEqual(["shared", "only in the majority"]);
     }, 120_000);
   },
 );

@@ -100,15 +100,10 @@ describe("an upgrade to a release with a newer data format", () => {
     rmSync(current.dataDirOf(1), { recursive: true });
     await next
       .up(1, "--data-dir", "big")
-      .waitForLine(/The cluster cannot register the copy as node 1/);
-    // Run the suggested commands exactly as they are printed.
-    const suggestedArgs = (text: string): string[] =>
-      (/raft ((?:recover|up) .*)$/m.exec(text)?.[1] ?? "").split(" ");
-    const recovered = await next.mustRun([
-      ...suggestedArgs(await next.mustRun(["status"])),
-      "--yes",
-    ]);
-    await next.start(suggestedArgs(recovered)).ready();
+      .waitForLine(/no quorum without the original data of node 1/);
+    expect(await next.mustRun(["status"])).toContain("recover-from-a-surviving-node");
+    await next.mustRun(["recover", "--data-dir", "big", "--yes"]);
+    await next.up(1, "--data-dir", "big").ready();
     await next.mustRun(["status", "--check"]);
     expect(await next.mustRun(["log", "--raw"])).toBe("before\n");
     await until("the recovered cluster has raised its format", () => isFormatRaised(next));

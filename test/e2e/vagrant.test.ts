@@ -32,9 +32,9 @@ describe.skipIf(noLanReason !== null)("machines whose first address is 10.0.2.15
     }
     // Without a peer, the node cannot know which address is right, so it must name both.
     await first.up(1).waitForLine(/ on 10\.0\.2\.15:7401 and 10\.77\.0\.1:7401 /);
-    await first.node(1).waitForLine(/every other node .*--peers 10\.0\.2\.15,10\.77\.0\.1$/);
+    await first.node(1).waitForLine(/--peers .*its own is 10\.0\.2\.15,10\.77\.0\.1\)/);
     const linesAlone = first.node(1).lines.length;
-    await second.up(2).waitForLine(/every other node .*--peers 10\.77\.0\.2$/);
+    await second.up(2).waitForLine(/--peers .*its own is 10\.77\.0\.2\)/);
     second.up(3);
     await first.waitUntilHealthy();
 

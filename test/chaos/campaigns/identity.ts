@@ -28,7 +28,7 @@ const BOOTSTRAP_CONFLICT = /two conflicting attempts to bootstrap cluster/;
 const BECAME_VOTER = /this node is now a voter/;
 const JOINED = /\bready:|this node is now a voter/;
 const DUPLICATE_CLUSTER_NAME = /two clusters are named "\S+"/;
-const OLDER_CLUSTER = /\) belongs to an older cluster/;
+const OLDER_CLUSTER = /ha(s|ve) data from an earlier run/;
 
 /**
  * The scenarios by name. Each throws if a check fails. `addFixture` creates a second cluster with
@@ -204,7 +204,7 @@ async function duplicateClusterName(
   await local.send();
   await local.check();
   // No node may advise the operator to wipe a member.
-  const wipe = /.*safe to wipe.*/.exec(local.formatNodeOutput() + foreign.formatNodeOutput());
+  const wipe = /.*no entries to lose.*/.exec(local.formatNodeOutput() + foreign.formatNodeOutput());
   if (wipe !== null) throw new Error(`advice to wipe a member: ${wipe[0]}`);
   await Promise.all(local.nodes.map((node) => node.stop()));
   foreign.env["RAFT_MULTICAST_PORT"] = originalPort;
@@ -303,7 +303,9 @@ async function followAdvice(
         if (replacement.code === 0) followed.add(node);
       } else if (isAdvice(status)) {
         followed.add(node);
-        const older = Number(/\braft wipe (\d+)/.exec(node.lines.join("\n"))?.[1]);
+        const older = Number(
+          /stop nodes? (\d+).*permanently delete/.exec(node.lines.join("\n"))?.[1],
+        );
         const targetId = status === OLDER_CLUSTER ? older : id;
         // Several nodes may suggest wiping the same node.
         if (fixture.ids.includes(targetId) && !wipedIds.has(targetId))
