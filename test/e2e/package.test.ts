@@ -26,7 +26,6 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 const TUTORIAL = "src/docs/state-machines.md";
 /** The documents whose TypeScript code blocks must compile. */
 const DOCUMENTS = [
-  "README.md",
   TUTORIAL,
   "src/docs/kv.md",
   "src/docs/library.md",

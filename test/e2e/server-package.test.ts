@@ -225,6 +225,21 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
     });
   });
 
+  it("runs the program of the project's README on Node.js, with the README's commands", async () => {
+    const readme = readDocument("README.md");
+    const steps = /`(npx .*?)`\. Save this program as `(.*?)`, and run `(node .*?)`/.exec(readme);
+    expect(steps).not.toBeNull();
+    const [, up = "", file = "", command = ""] = steps ?? [];
+    project.write(".", { [file]: samplesInDocument(readme)[0] ?? "" });
+    const { start, run } = createMachine();
+    const cluster = start(up);
+    await cluster.ready();
+    expect(await run(command)).toMatchObject({ code: 0, output: "blue\n5" });
+    expect(await run(command)).toMatchObject({ code: 0, output: "blue\n10" });
+    process.kill(-cluster.pid, "SIGINT");
+    await cluster.exited;
+  });
+
   it("runs the program of its README", async () => {
     const { env } = createFixture();
     const [example = ""] = samplesInDocument(readDocument("build/npm/server.md"));
