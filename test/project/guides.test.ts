@@ -34,7 +34,7 @@ async function problemsOf([name = "", ...rest]: string[], isComplete = true): Pr
         () => [],
         (error) => [String(error)],
       );
-    const isKnown = ["--all", "TOPIC", ...HELP_TOPICS].includes(topic);
+    const isKnown = ["--all", "TOPIC", "COMMAND", ...HELP_TOPICS].includes(topic);
     return isKnown || (await loadCommand(topic)) !== null ? [] : [`unknown topic ${topic}`];
   }
   const command = await loadCommand(name);

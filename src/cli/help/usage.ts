@@ -111,7 +111,7 @@ export function formatVariablesAndExitCodes(): string {
 }
 
 /**
- * Returns the text of `raft COMMAND --help`, or that of a subcommand if `firstPositional` names one.
+ * Returns the text of `raft COMMAND --help`, or of the subcommand `firstPositional`, if any.
  * The examples come last, so that they stay on a small screen.
  */
 export function formatShortCommandHelp(
