@@ -110,6 +110,8 @@ export type NodeEvent =
     }
   /** This leader has sent TimeoutNow to node `to`, or has aborted the leadership transfer. */
   | (Extract<CoreEvent, { type: "transfer" }> & { readonly term: Term })
+  /** This node has deleted uncommitted entries that conflict with the leader's log (§5.3). */
+  | Extract<CoreEvent, { type: "truncated" }>
   /** A new configuration was committed. */
   | { readonly type: "members changed"; readonly configuration: Configuration }
   /** This node has completed or rejected an administrative request. */

@@ -54,7 +54,7 @@ function isQuorumLoss({ type }: Diagnostic): boolean {
 export interface MemberWatchDependencies {
   readonly self: Pick<NodeIdentity, "id">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  readonly core: Pick<Core, "status" | "timings">;
+  readonly core: Pick<Core, "status" | "timings" | "isLogStateKnown">;
   /** Returns the highest index that a leader is known to have committed. */
   readonly leaderCommitIndex: () => LogIndex;
   readonly peers: Pick<Peers, "statusOf" | "nameOf">;
@@ -120,6 +120,9 @@ export class MemberWatch {
     if (status.leader === null)
       this.#outage ??= { sinceMs: nowMs, wasLeader: this.#leader === self.id, isReported: false };
     if (event.type === "transfer") emit({ ...event, term: status.term });
+    // If corruption hides the terms of the log, the core may also replace committed entries, with
+    // identical ones. That is a repair and not a conflict.
+    if (event.type === "truncated" && this.#deps.core.isLogStateKnown) emit(event);
     if (event.type === "configuration") this.#handleConfiguration(event, status);
     if (event.type === "role") {
       if (event.role === "pre-candidate" && this.#leader !== null && !this.#isLeaderUnreachable) {
@@ -168,6 +171,8 @@ export class MemberWatch {
     { configuration, reason }: Extract<CoreEvent, { type: "configuration" }>,
     { commitIndex }: CoreStatus,
   ): void {
+    if (reason === "rolled back")
+      this.#configurationIndex = Math.min(this.#configurationIndex, configuration.index);
     // After a restart, the core commits the configurations of the existing log again.
     if (reason !== "committed" || configuration.index <= this.#configurationIndex) return;
     this.#configurationIndex = configuration.index;

@@ -341,6 +341,7 @@ const STARTUP_EVENTS: readonly NodeEvent["type"][] = [
     "peer connected",
     "bootstrapped",
     "leader changed",
+    "truncated",
   ] as const),
 ];
 

@@ -20,6 +20,7 @@ import {
   advice,
   formatDayAndTime,
   formatEntryCount,
+  lines,
   spellNumber,
   type PeerName,
   formatPeer,
@@ -31,6 +32,7 @@ import { commandMessageContext, type MessageContext } from "../../diagnostics/me
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
 import type { AdminRequest } from "../../protocol/permissions.ts";
 import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
+import { formatRange } from "../../raft/reasons.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import type { LogMessage } from "./logger.ts";
 import { formatCertificate } from "./revocations.ts";
@@ -180,6 +182,8 @@ function describe(
       return record("member.role_changed", ROLE_MESSAGES[event.role], { role: event.role });
     case "members changed":
       return describeMembers(event);
+    case "truncated":
+      return describeTruncation(event, context.self);
     case "ready":
       return record("node.ready", formatReady(context));
     case "stopping":
@@ -382,13 +386,13 @@ function describeStart(
     suggestions.localSize === null
       ? [`node ${id} of cluster "${cluster}" on ${formatList([address, ...others])}`, dataDir]
       : [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")];
-  const lines = [
+  const banner = lines(
     `starting ${subject} (raft ${version})`,
     `Data directory: ${directory} (${formatExistingData(event, suggestions)})`,
     formatAuthentication(event, suggestions),
-  ];
+  );
   const records = [
-    record("node.started", lines.join("\n"), {
+    record("node.started", banner, {
       version,
       clusterId,
       address,
@@ -520,11 +524,26 @@ function describeShutdown({ leader, transferMs }: EventOf<"stopping">): LogMessa
 function describeMembers({
   configuration: { index, members },
 }: EventOf<"members changed">): LogMessage {
-  const named = members.map(({ id, role }) => `node ${id} (${role})`);
-  return record("member.list_changed", `the members of the cluster are now ${formatList(named)}`, {
+  const groups = (["voter", "joining", "learner"] as const).flatMap((role) => {
+    const ids = members.filter((member) => member.role === role).map(({ id }) => String(id));
+    const noun = role === "joining" ? "joining member" : role;
+    return ids.length === 0 ? [] : `${noun}${ids.length === 1 ? "" : "s"} ${formatList(ids)}`;
+  });
+  const message = `committed a new configuration at index ${index}: ${groups.join("; ")}`;
+  return record("member.list_changed", message, {
     index,
     members: members.map(({ id, role }) => ({ id, role })),
   });
+}
+
+function describeTruncation(event: EventOf<"truncated">, self: NodeId): LogMessage {
+  const { type: _, ...fields } = event;
+  const { firstIndex, lastIndex, localEntryTerm, leaderEntryTerm } = fields;
+  const message = lines(
+    `node ${self} deleted ${formatRange(event)}, which ${firstIndex === lastIndex ? "was" : "were"} never committed (Raft §5.3)`,
+    `The leader's entry ${firstIndex} of term ${leaderEntryTerm} overwrites this node's entry of term ${localEntryTerm}.`,
+  );
+  return record("log.overwritten", message, fields);
 }
 
 function describeStopRequest(event: EventOf<"stop requested">, self: NodeId): LogMessage {

@@ -96,6 +96,7 @@ export const EVENT_LEVELS = {
   "retention.delayed": "info",
   "retention.blocked": "warn",
   "retention.clock_skew": "warn",
+  "log.overwritten": "info",
   "log.trimmed": "info",
   "log.cleaned": "info",
   "kv.cleared": "info",

@@ -23,11 +23,12 @@ class MemberWatchFixture {
   readonly #watch: MemberWatch;
   readonly #events: NodeEvent[] = [];
 
-  constructor(self: number, status: Partial<CoreStatus> = {}) {
+  constructor(self: number, status: Partial<CoreStatus> = {}, isLogStateKnown = true) {
     this.status = { ...leaderOfThree, ...status };
     this.#watch = new MemberWatch({
       core: {
         status: () => this.status,
+        isLogStateKnown,
         timings: { heartbeatMs: 50, electionMinMs: 300, electionMaxMs: 600 },
       },
       leaderCommitIndex: () => this.leaderCommitIndex,
@@ -183,6 +184,24 @@ describe("MemberWatch", () => {
     ]);
     expect(fixture.checkEvents(400)).toEqual([]);
     expect(commit(91)).toEqual(["members changed"]);
+  });
+
+  it("reports a configuration that is committed at the index of an overwritten one", () => {
+    const original = leaderOfThree.configuration;
+    const configuration = { ...original, index: 50 };
+    const types = new MemberWatchFixture(2, { configuration }).handleCoreEvents(
+      { type: "configuration", configuration: original, reason: "rolled back" },
+      { type: "configuration", configuration: original, reason: "committed" },
+      { type: "configuration", configuration, reason: "committed" },
+    );
+    expect(types).toEqual(["members changed"]);
+  });
+
+  it("reports overwritten entries, unless corruption hides their terms", () => {
+    const terms = { localEntryTerm: 1, leaderEntryTerm: 2 };
+    const event = { type: "truncated", firstIndex: 4, lastIndex: 5, ...terms } as const;
+    expect(new MemberWatchFixture(2).handleCoreEvents(event)).toEqual(["truncated"]);
+    expect(new MemberWatchFixture(2, {}, false).handleCoreEvents(event)).toEqual([]);
   });
 
   it("reports a member's data loss both on that member and on the leader", () => {
