@@ -10,11 +10,13 @@ export function truncateToWidth(text: string, maxColumns: number): string {
     : truncated;
 }
 
+/** The start of a log message: a time of day, possibly after a node number. */
+const LOG_PREFIX_PATTERN = /^(node \d+ \| )?\d\d:\d\d:\d\d {2}/;
 /**
- * The prefix of a line that precedes its message: a node number, indentation, and a time or name
- * that is followed by two or more spaces.
+ * The prefix of any other line that precedes its message: indentation, and a name that is followed
+ * by two or more spaces.
  */
-const MARGIN_PATTERN = /^(node \d+ \| )?\s*(\S+ {2,})?/;
+const MARGIN_PATTERN = /^\s*(\S+ {2,})?/;
 /** A word with the spaces before it. Quoted text counts as one word. */
 const WORD_PATTERN = /\s*("[^"]*"|(?<![^\s=])'[^']*'|\S)+/g;
 /**
@@ -25,7 +27,8 @@ const MIN_TEXT_COLUMNS = 20;
 
 /**
  * Wraps long lines between words for a terminal that is `columns` wide, and aligns each
- * continuation with the start of the message.
+ * continuation with the start of the message. A log message continues with an indentation of two
+ * columns instead, like its further lines.
  *
  * A wrapped row is padded with spaces instead of ending in a newline. A command that spans two rows
  * is therefore still one command when the user copies it.
@@ -38,10 +41,10 @@ export function wrapAtWords(text: string, columns: number): string {
 }
 
 function wrapLine(line: string, columns: number): string {
-  const [margin = ""] = MARGIN_PATTERN.exec(line) ?? [];
+  const [margin = ""] = LOG_PREFIX_PATTERN.test(line) ? ["  "] : (MARGIN_PATTERN.exec(line) ?? []);
   const indent = margin.length;
   if (indent + MIN_TEXT_COLUMNS > columns) return line;
-  let wrapped = margin;
+  let wrapped = line.slice(0, indent);
   let column = indent;
   for (const word of line.slice(indent).match(WORD_PATTERN) ?? []) {
     const startsNewRow = column !== indent && column + Bun.stringWidth(word) > columns;

@@ -2,18 +2,22 @@
  * Decides when a node reports a diagnostic, which is a detected problem together with its remedy.
  *
  * A problem is first reported after it has lasted 2 s without interruption, because incomplete
- * information can briefly suggest a problem that does not exist. It is reported again after 10 s,
- * after 1 min, and then every 10 min. Its end is reported too.
+ * information can briefly suggest a problem that does not exist. A brief reminder follows every
+ * 10 min, and its end is reported too. The report is also brief while another problem may be the
+ * cause. In that case, the full report follows if the problem outlasts its cause.
  */
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
+import { rankOf } from "../diagnostics/ranking.ts";
 import type { DiagnosticEvent } from "./events.ts";
 
-/** The times of the first reports, measured from the start of the problem. */
-const REPORT_DELAYS_MS = [2_000, 10_000, 60_000] as const;
-/** The interval between reports of a problem that has outlasted `REPORT_DELAYS_MS`. */
-const REPEAT_INTERVAL_MS = 600_000;
+/** The time for which a problem must last before it is reported. */
+const REPORT_DELAY_MS = 2_000;
+/** The time that replaces `REPORT_DELAY_MS` for the `DELAYED_TYPES`. */
+const LONG_REPORT_DELAY_MS = 10_000;
+/** The interval between the reminders of a lasting problem. */
+const REMINDER_INTERVAL_MS = 600_000;
 
 /**
  * The diagnostics that are first reported after 10 s instead of 2 s. They are normal while the user
@@ -67,13 +71,16 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
 interface ActiveDiagnostic {
   readonly diagnostic: Diagnostic;
   readonly sinceMs: MonotonicMs;
-  isReported: boolean;
+  /** The time of the latest report, or null if there has been none. */
+  reportedMs: MonotonicMs | null;
+  /** Whether a report has included the cause and the remedy. */
+  isExplained: boolean;
+  /** The last time at which another problem was a possible cause of this one. */
+  symptomMs: MonotonicMs;
   /**
    * Whether this diagnostic replaced a reported one of the same type without a report of its end.
    */
   readonly continues: boolean;
-  /** The position of the next report in the schedule that starts with `REPORT_DELAYS_MS`. */
-  step: number;
 }
 
 /** Turns the current list of problems into events when they begin, persist and end. */
@@ -82,8 +89,8 @@ export class DiagnosticTracker {
 
   /** The problems that have been reported and still exist. */
   get reported(): readonly Diagnostic[] {
-    return [...this.#active.values()].flatMap(({ diagnostic, isReported }) =>
-      isReported ? [diagnostic] : [],
+    return [...this.#active.values()].flatMap(({ diagnostic, reportedMs }) =>
+      reportedMs === null ? [] : [diagnostic],
     );
   }
 
@@ -94,10 +101,10 @@ export class DiagnosticTracker {
     const current = new Map(diagnostics.map((diagnostic) => [keyOf(diagnostic), diagnostic]));
     const events: DiagnosticEvent[] = [];
     const continued: Diagnostic["type"][] = [];
-    for (const [key, { diagnostic, isReported, continues }] of this.#active) {
+    for (const [key, { diagnostic, reportedMs, continues }] of this.#active) {
       if (current.has(key)) continue;
       this.#active.delete(key);
-      if (!isReported && !continues) continue;
+      if (reportedMs === null && !continues) continue;
       // The problem is not over if only its details have changed, such as the affected nodes.
       const hasChanged = [...current].some(
         ([other, { type }]) => type === diagnostic.type && !this.#active.has(other),
@@ -105,31 +112,48 @@ export class DiagnosticTracker {
       if (hasChanged) continued.push(diagnostic.type);
       else events.push({ type: "diagnostic resolved", diagnostic });
     }
-    for (const [key, diagnostic] of current) {
-      const step = DELAYED_TYPES.has(diagnostic.type) ? 1 : 0;
-      const active = this.#active.get(key) ?? {
-        diagnostic,
-        sinceMs: nowMs,
-        isReported: false,
-        step,
-        continues: continued.includes(diagnostic.type),
-      };
-      this.#active.set(key, active);
+    for (const [key, diagnostic] of current)
+      if (!this.#active.has(key))
+        this.#active.set(key, {
+          diagnostic,
+          sinceMs: nowMs,
+          reportedMs: null,
+          isExplained: false,
+          symptomMs: -Infinity,
+          continues: continued.includes(diagnostic.type),
+        });
+    return [...events, ...this.#takeDueReports(current, nowMs)];
+  }
+
+  /** Returns the reports that are due, with causes before their symptoms. */
+  #takeDueReports(
+    current: ReadonlyMap<string, Diagnostic>,
+    nowMs: MonotonicMs,
+  ): readonly DiagnosticEvent[] {
+    const events: DiagnosticEvent[] = [];
+    let hasCause = false;
+    const ranked = [...current].toSorted(([, a], [, b]) => rankOf(a.type) - rankOf(b.type));
+    for (const [key, diagnostic] of ranked) {
+      const { type } = diagnostic;
+      const active = this.#active.get(key)!;
       const lastedMs = nowMs - active.sinceMs;
-      const dueMs =
-        REPORT_DELAYS_MS[active.step] ??
-        (active.step - REPORT_DELAYS_MS.length + 1) * REPEAT_INTERVAL_MS;
+      const delayMs = DELAYED_TYPES.has(type) ? LONG_REPORT_DELAY_MS : REPORT_DELAY_MS;
+      // The types after "no quorum" occur in a working cluster too, so an outage is not their cause.
+      if (hasCause && rankOf(type) <= rankOf("no quorum")) active.symptomMs = nowMs;
+      // A problem counts as a cause as soon as its own report is near.
+      hasCause ||= lastedMs >= delayMs - REPORT_DELAY_MS;
+      if (lastedMs < delayMs) continue;
+      const explains = !active.isExplained && nowMs - active.symptomMs >= REPORT_DELAY_MS;
       // Report corruption only once, because its diagnostic remains active even after the repair.
-      const isReportedOnce =
-        diagnostic.type === "corrupt entries" || diagnostic.type === "headers repaired";
-      if (lastedMs < dueMs || (active.isReported && isReportedOnce)) continue;
-      active.isReported = true;
-      active.step += 1;
-      events.push({
-        type: "diagnostic",
-        diagnostic,
-        durationSeconds: Math.round(lastedMs / 1_000),
-      });
+      const hasReminders = type !== "corrupt entries" && type !== "headers repaired";
+      const isDue =
+        active.reportedMs === null ||
+        (hasReminders && nowMs - active.reportedMs >= REMINDER_INTERVAL_MS);
+      if (!explains && !isDue) continue;
+      active.reportedMs = nowMs;
+      active.isExplained ||= explains;
+      const durationSeconds = Math.round(lastedMs / 1_000);
+      events.push({ type: "diagnostic", diagnostic, durationSeconds, isBrief: !explains });
     }
     return events;
   }

@@ -227,6 +227,11 @@ export type DiagnosticEvent =
       readonly type: "diagnostic";
       readonly diagnostic: Diagnostic;
       readonly durationSeconds: number;
+      /**
+       * True if the problem needs no explanation, because an earlier event has reported it or
+       * because another problem may be its cause.
+       */
+      readonly isBrief?: boolean;
     }
   /** A problem that was reported earlier has ended. */
   | { readonly type: "diagnostic resolved"; readonly diagnostic: Diagnostic };

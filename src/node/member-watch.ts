@@ -322,7 +322,9 @@ export class MemberWatch {
           reachable: reachableVoters,
           total: voters,
         });
-        if (!wasUnreachable) emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
+        // Without a quorum, this leader is about to step down, and then explains the outage.
+        const isBrief = reachableVoters < majorityOf(voters) && !member.stopped;
+        if (!wasUnreachable) emit({ type: "diagnostic", diagnostic, durationSeconds: 0, isBrief });
         this.#unreachable.add(peer.id);
       } else if (wasUnreachable && (matchIndex ?? 0) >= commitIndex) {
         emit({ type: "peer recovered", peer, reachableVoters, voters });

@@ -67,7 +67,6 @@ describe("the output of raft up", () => {
       /^starting node 1 of cluster "raft" on A\.B\.C\.D:P \(raft \d+\.\d+\.\d+\)$/,
       "Data directory: ~/state/raft/raft/1 (new)",
       "No cluster key: anyone on this machine can read, write or falsify the data.",
-      "Restart with the raft.key of your other nodes. If they have none: ./raft key new",
       "waiting for nodes 2 and 3 to start",
       "Start each missing node on another machine or in another terminal:",
       "./raft up --id 2",

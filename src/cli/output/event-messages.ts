@@ -9,7 +9,7 @@ import type {
   NodeId,
   WallMs,
 } from "../../base/types.ts";
-import { clusterFlag, type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
   formatResolution,
   type Diagnostic,
@@ -34,7 +34,7 @@ import type { AdminRequest } from "../../protocol/permissions.ts";
 import { indexGaps, successorStartIndex } from "../../protocol/successor.ts";
 import { formatRange } from "../../raft/reasons.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
-import type { LogMessage } from "./logger.ts";
+import { type LogMessage, textOf } from "./logger.ts";
 import { formatCertificate } from "./revocations.ts";
 
 /**
@@ -57,6 +57,14 @@ const MAX_RECENT_MESSAGES = 64;
 const MAX_LOGGED_REJECTIONS = 20;
 const REJECTIONS_INTERVAL_MS = 10_000;
 
+/** The diagnostics that need no explanation once the node has reported a missing network. */
+const NETWORK_SYMPTOMS: ReadonlySet<Diagnostic["type"]> = new Set([
+  "multicast blocked",
+  "undiscovered",
+  "unreachable",
+  "no quorum",
+]);
+
 /** The variants of `NodeEvent` that have one of the given types. */
 type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly type: Type }>;
 
@@ -78,14 +86,21 @@ export function createEventFormatter(
     stopMethod,
   };
   const recentMs = new Map<string, WallMs>();
-  const isNew = ({ message }: LogMessage, wallMs: WallMs): boolean => {
+  const isNew = (record: LogMessage, wallMs: WallMs): boolean => {
+    const message = textOf(record);
     if (Math.abs(wallMs - (recentMs.get(message) ?? -Infinity)) < REPEAT_INTERVAL_MS) return false;
     if (recentMs.size >= MAX_RECENT_MESSAGES) recentMs.clear();
-    recentMs.set(message, wallMs);
+    // A brief repetition has only the first line.
+    for (const text of [message, ...message.split("\n", 1)]) recentMs.set(text, wallMs);
     return true;
   };
   const limitRejections = createRejectionLimit();
+  let isNetworkDown = false;
   return (event, timeMs) => {
+    if (event.type === "notice" && event.topic.startsWith("network "))
+      isNetworkDown = event.topic === "network down";
+    if (event.type === "diagnostic" && isNetworkDown && NETWORK_SYMPTOMS.has(event.diagnostic.type))
+      event = { ...event, isBrief: true };
     if (suggestions.localSize !== null && isRoutineLocalEvent(event)) return [];
     const described =
       event.type === "started" ? describeStart(event, suggestions) : describe(event, context);
@@ -164,6 +179,7 @@ function describe(
         {
           ...diagnosticFields(event.diagnostic),
           durationMs: diagnosticDurationMs(event),
+          ...(event.isBrief === true && { brief: true }),
         },
       );
     case "diagnostic resolved":
@@ -356,8 +372,7 @@ function describeDiagnosticEnd(diagnostic: Diagnostic, context: MessageContext):
   const [, event] = DIAGNOSTIC_EVENTS[diagnostic.type];
   if (event === null) return null;
   const [summary] = formatDiagnostic(diagnostic, context).split("\n");
-  const message =
-    formatResolution(diagnostic) ?? `this node no longer detects the following problem: ${summary}`;
+  const message = formatResolution(diagnostic) ?? `no longer detected: ${summary}`;
   return record(event, message, {
     diagnostic: diagnosticName(diagnostic),
     ...diagnosticFields(diagnostic),
@@ -389,7 +404,9 @@ function describeStart(
   const banner = lines(
     `starting ${subject} (raft ${version})`,
     `Data directory: ${directory} (${formatExistingData(event, suggestions)})`,
-    formatAuthentication(event, suggestions),
+    event.auth === "key"
+      ? "Nodes and clients authenticate with a cluster key."
+      : formatMissingKeyRisk(isLoopback(event.address.host)),
   );
   const records = [
     record("node.started", banner, {
@@ -452,26 +469,11 @@ export function formatMissingKeyRisk(isLoopbackOnly: boolean): string {
   return `No cluster key: anyone on this ${isLoopbackOnly ? "machine" : "network"} can read, write or falsify the data.`;
 }
 
-function formatAuthentication(
-  { auth, address, cluster }: EventOf<"started">,
-  suggestions: CommandSuggestions,
-): string {
-  if (auth === "key") return "Nodes and clients authenticate with a cluster key.";
-  const risk = formatMissingKeyRisk(isLoopback(address.host));
-  const command = `${suggestions.executable} key new${clusterFlag(cluster)}`;
-  return suggestions.localSize === null
-    ? `${risk}\nRestart with the raft.key of your other nodes. If they have none: ${command}`
-    : `${risk}\nTo create one, stop the nodes and run: ${command}`;
-}
-
 function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogMessage {
   const { startedMs, rebooted } = event;
-  const cause = rebooted
-    ? "The machine has restarted since then, so the likely cause is a power loss or a system crash."
-    : "The process crashed or was killed, or the machine lost power.";
   return record(
     "node.unclean_shutdown",
-    `the previous run of this node (started ${formatDayAndTime(startedMs)}) did not shut down cleanly\n${cause} The node recovers automatically.`,
+    "the previous run did not shut down cleanly; no action needed",
     { previousStartAt: formatTime(startedMs), rebooted },
   );
 }

@@ -33,10 +33,18 @@ export interface LogMessage {
   readonly event: EventName;
   /** The human-readable message, which may have several lines. */
   readonly message: string;
-  /** Additional fields for the JSON format. `node` and `cluster` override those of the logger. */
+  /**
+   * Additional fields for the JSON format. `node` and `cluster` override those of the logger. If
+   * `brief` is true, the text formats show only the first line of the message.
+   */
   readonly fields?: Readonly<Record<string, unknown>>;
   /** The time of the event. The default is the time at which it is logged. */
   readonly timeMs?: WallMs;
+}
+
+/** Returns the part of a record's message that the text formats show. */
+export function textOf({ message, fields }: Pick<LogMessage, "message" | "fields">): string {
+  return fields?.["brief"] === true ? message.split("\n", 1).join() : message;
 }
 
 /** Logs a record, unless the level of its event is below the configured level. */
@@ -179,16 +187,18 @@ const formatJson: LineFormatter = (
 const formatPlain: LineFormatter = (line, options) => {
   const level = line.level.toUpperCase().padEnd("ERROR".length);
   const prefix = `${formatTimestamp(line.timeMs)} ${level} [${line.event}] ${nodeLabel(line, options)}`;
-  const [first, ...rest] = line.message.split("\n").filter((text) => text !== "");
+  const [first, ...rest] = textOf(line)
+    .split("\n")
+    .filter((text) => text !== "");
   return [`${prefix}${first ?? ""}`, ...rest.map((text) => `${prefix}  ${text}`)].join("\n");
 };
 
 const formatForTerminal: LineFormatter = (line, options) => {
-  const { level, message } = line;
+  const { level } = line;
+  const message = textOf(line);
   const prefix = `${nodeLabel(line, options)}${formatTimeOfDay(line.timeMs)}  `;
   const label = level === "warn" ? "warning" : level === "error" ? level : null;
-  const text = label === null ? message.replaceAll("\n", "\n  ") : labeled(label, message);
-  return prefix + text.replaceAll("\n", `\n${" ".repeat(prefix.length)}`);
+  return prefix + (label === null ? message.replaceAll("\n", "\n  ") : labeled(label, message));
 };
 
 function nodeLabel({ fields: { node } }: LogLine, { showsNode }: LoggerOptions): string {
@@ -227,7 +237,6 @@ export function classifyLine(line: string): { event: EventName; continues: boole
 export function shortenPlainLine(line: string): string {
   const [, time, level, , node = "", text = ""] = PLAIN_LINE.exec(line) ?? [];
   if (time === undefined) return line;
-  const prefix = `${node}${time}  `;
-  if (text.startsWith("  ")) return " ".repeat(prefix.length) + text;
-  return `${prefix}${level === "WARN" ? "warning: " : level === "ERROR" ? "error: " : ""}${text}`;
+  if (text.startsWith("  ")) return text;
+  return `${node}${time}  ${level === "WARN" ? "warning: " : level === "ERROR" ? "error: " : ""}${text}`;
 }

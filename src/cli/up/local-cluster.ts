@@ -17,7 +17,7 @@ import type { ServiceReport } from "../../protocol/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters } from "../host/local-nodes.ts";
-import type { Logger } from "../output/logger.ts";
+import { type Logger, textOf } from "../output/logger.ts";
 import { KeyWatcher } from "./key-watcher.ts";
 import { chooseFreePort, readChosenPort } from "./local-etcd-port.ts";
 import type { UpSettings } from "./node-options.ts";
@@ -194,13 +194,13 @@ function checkClusterSize({ nodes }: UpSettings): void {
 export function withoutDuplicates(log: Logger, clock: Pick<Clock, "monotonicMs">): Logger {
   const logged = new Map<string, { readonly node: unknown; readonly atMs: number }>();
   return (record) => {
-    const { event, message, fields = {} } = record;
+    const { event, fields = {} } = record;
     const { node, term } = fields;
     const atMs = clock.monotonicMs();
     // Treat all messages about the leader of one term as duplicates. Their texts differ, because
     // only the leader's own message lists the votes.
     const namesLeader = event === "leader.elected" || event === "leader.following";
-    const key = namesLeader ? `leader ${String(term)}` : message;
+    const key = namesLeader ? `leader ${String(term)}` : textOf(record);
     const previous = logged.get(key);
     if (
       previous !== undefined &&

@@ -399,9 +399,10 @@ export class Bootstrapper {
       (id) => id !== self.id && !this.#reportedConnected.has(id),
     );
     if (ids.length === 0 || this.#reportedWaitingFor === ids.join()) return;
+    const isBrief = this.#reportedWaitingFor !== "";
     this.#reportedWaitingFor = ids.join();
     const diagnostic = { type: "not bootstrapped", ids } as const;
-    emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
+    emit({ type: "diagnostic", diagnostic, durationSeconds: 0, isBrief });
   }
 
   /**

@@ -12,8 +12,8 @@ import { executable, type ProcessFixture } from "./process-fixture.ts";
 export function runInTerminal(fixture: ProcessFixture, args: readonly string[]) {
   const decoder = new TextDecoder();
   let text = "";
-  const child = Bun.spawn([executable, ...args], {
-    argv0: "./raft",
+  const child = Bun.spawn([...fixture.wrapper, executable, ...args], {
+    ...(fixture.wrapper.length === 0 && { argv0: "./raft" }),
     cwd: fixture.directory,
     env: fixture.env,
     terminal: {

@@ -8,20 +8,23 @@ describe("wrapAtWords", () => {
     (wrapAtWords(line, 40).match(/.{1,40}/g) ?? []).map((row) => row.trimEnd());
 
   it.each([
-    ["14:05:02  ", "          "],
-    ["node 2 | 14:05:02  ", "                   "],
+    ["14:05:02  ", "  "],
+    ["node 2 | 14:05:02  ", "  "],
     ["  next    ", "          "],
     ["  ", "  "],
     ["", ""],
-  ])("indents wrapped lines by the width of the first line's prefix: %j", (margin, indent) => {
-    const text = "node 3 is unreachable: 2 of 3 voters left";
-    const [first = "", ...rest] = rows(margin + text);
-    expect(first.startsWith(`${margin}node 3`)).toBe(true);
-    expect(rest.every((row) => row.startsWith(indent) && row[indent.length] !== " ")).toBe(true);
-    expect([first.slice(margin.length), ...rest.map((row) => row.trimStart())].join(" ")).toBe(
-      text,
-    );
-  });
+  ])(
+    "indents wrapped lines by the width of the prefix, or by two columns after a time: %j",
+    (margin, indent) => {
+      const text = "node 3 is unreachable: 2 of 3 voters left";
+      const [first = "", ...rest] = rows(margin + text);
+      expect(first.startsWith(`${margin}node 3`)).toBe(true);
+      expect(rest.every((row) => row.startsWith(indent) && row[indent.length] !== " ")).toBe(true);
+      expect([first.slice(margin.length), ...rest.map((row) => row.trimStart())].join(" ")).toBe(
+        text,
+      );
+    },
+  );
 
   it("never breaks a line inside quotes, because that would change a pasted command", () => {
     const command = `./raft send --request-id a7 "an entry  of several words" 'it is "mine"'`;

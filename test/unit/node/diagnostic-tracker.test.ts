@@ -1,4 +1,4 @@
-/** Tests when a node reports a diagnostic: after a short delay, and then at growing intervals. */
+/** Tests when a node reports a diagnostic: after a short delay, and in full only once. */
 
 import { describe, expect, it } from "vitest";
 import type { Diagnostic } from "../../../src/diagnostics/diagnostics.ts";
@@ -27,13 +27,34 @@ function reportTimes(
 const NON_MEMBER: Diagnostic = { type: "non-member", ids: [4], members: [1, 2, 3] };
 
 describe("DiagnosticTracker", () => {
-  it("repeats the warning about a lasting problem at growing intervals, up to once every 10 minutes", () => {
-    expect(reportTimes(1_900, () => NON_MEMBER)).toEqual([2, 10, 60, 600, 1_200, 1_800]);
+  it("reminds of a lasting problem every 10 minutes", () => {
+    expect(reportTimes(1_900, () => NON_MEMBER)).toEqual([2, 602, 1_202, 1_802]);
+  });
+
+  it("explains a problem once, and a symptom only if it outlasts its cause", () => {
+    const tracker = new DiagnosticTracker();
+    const reports = (nowMs: number, ...diagnostics: Diagnostic[]) =>
+      tracker
+        .update(diagnostics, nowMs)
+        .flatMap((event) =>
+          event.type === "diagnostic" ? [[event.diagnostic.type, event.isBrief]] : [],
+        );
+    const symptom: Diagnostic = { type: "no quorum", peers: [], quorum: 2, voters: 3 };
+    const cause: Diagnostic = { type: "version mismatch", host: "10.0.0.8", version: "older" };
+    reports(0, symptom, NON_MEMBER, cause);
+    expect(reports(2_000, symptom, NON_MEMBER, cause)).toEqual([
+      ["version mismatch", false],
+      ["no quorum", true],
+      ["non-member", false],
+    ]);
+    expect(reports(3_000, symptom)).toEqual([]);
+    expect(reports(4_000, symptom)).toEqual([["no quorum", false]]);
+    expect(reports(604_000, symptom)).toEqual([["no quorum", true]]);
   });
 
   it("waits 10 s before it warns about missing nodes, because they may be about to start", () => {
     const undiscovered: Diagnostic = { type: "undiscovered", ids: [3], localHost: "10.0.0.7" };
-    expect(reportTimes(61, () => undiscovered)).toEqual([10, 60]);
+    expect(reportTimes(61, () => undiscovered)).toEqual([10]);
   });
 
   it("reports a problem only after it has lasted 2 s without interruption", () => {

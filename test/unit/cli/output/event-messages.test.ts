@@ -42,7 +42,6 @@ describe("createEventFormatter", () => {
       'starting node 1 of cluster "g4" on 10.0.0.7:7401 (raft 1.0.0)',
       "Data directory: /home/ana/.local/state/raft/g4/1 (42 entries, cluster created 14 Nov 14:05, last used 14 Nov 15:31)",
       "No cluster key: anyone on this network can read, write or falsify the data.",
-      "Restart with the raft.key of your other nodes. If they have none: ./raft key new --cluster g4",
       "UDP port 7400 is already in use, so this node uses port 7401 instead",
       "The node has saved this choice and will use port 7401 again after a restart.",
     ]);

@@ -39,8 +39,8 @@ describe("logger", () => {
   it("starts each message with the time of day and a label if the output is a terminal", () => {
     expect(linesOf([quorumLost], {}, true)).toEqual([
       "14:05:02  error: no quorum",
-      "            Start node 3:",
-      "                raft up --id 3",
+      "  Start node 3:",
+      "      raft up --id 3",
     ]);
   });
 
@@ -68,6 +68,13 @@ describe("logger", () => {
       expect(line.split(" ")[0]).toBe(timestamp);
     },
   );
+
+  it("shows only the first line of a brief message, except in JSON", () => {
+    const brief = { ...quorumLost, fields: { brief: true } };
+    expect(linesOf([brief], {}, true)).toEqual(["14:05:02  error: no quorum"]);
+    expect(linesOf([brief], {})).toEqual([expect.stringMatching(/\[quorum\.lost\] no quorum$/)]);
+    expect(linesOf([brief], { format: "json" }).map(parseChildLine)).toMatchObject([brief]);
+  });
 
   it("writes one JSON object per event, even on a terminal", () => {
     const lines = linesOf([quorumLost], { format: "json" }, true);
