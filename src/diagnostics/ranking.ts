@@ -31,8 +31,8 @@ const RANKING = [
   // Nodes that are running cannot form one cluster.
   "id in use",
   "two clusters",
-  "superseded",
   "successor missing",
+  "superseded",
   "older cluster",
   "bootstrap conflict",
   "initial members mismatch",
