@@ -77,7 +77,7 @@ describe("the advice that client commands print", () => {
     );
   });
 
-  it("suggests creating a key to separate two clusters that have the same name and no key", async () => {
+  it("says how to separate two clusters that have the same name and no key", async () => {
     const fixture = createFixture();
     const key = await createKeyFile(fixture, "own");
     await fixture.up(1, "--size", "1").ready();
@@ -87,7 +87,7 @@ describe("the advice that client commands print", () => {
     const keylessNode = fixture.up(2, ...dataDirFlag, "--key-file", "off");
     await keylessNode.waitForLine(/Stop all nodes of one of them\.$/);
     expect(await fixture.mustRun(["clusters"])).toMatch(
-      /a cluster key of its own.*\n +\S+ key new/,
+      /to keep both clusters, see .*two-clusters-have-the-same-name/,
     );
     await fixture.mustRun(["stop", "2"]);
     await fixture.up(2, ...dataDirFlag, ...key).ready();

@@ -56,9 +56,9 @@ describe("raft status on a single-node cluster with a corrupt log entry", () => 
 
     const status = await fixture.runUntil(["status"], /The log of node 1 is corrupt/);
     expect(status).not.toMatch(/ trim |no acknowledged entry is lost/);
-    const [, advised = ""] = /after the corruption:\n +\S+ (.*)/.exec(status) ?? [];
+    expect(status).toContain("troubleshooting the-log-is-corrupt");
     await fixture.node(1).stop();
-    const command = advised.split(" ").map((arg) => (arg === "DIR" ? fixture.dataDirOf(1) : arg));
+    const command = ["log", "--offline", fixture.dataDirOf(1)];
     expect((await fixture.run(command)).stdout).toContain("first");
     expect(await fixture.mustRun([...command, "--from", "4"])).toContain("third");
   });

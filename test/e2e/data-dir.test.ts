@@ -1,7 +1,4 @@
-/**
- * Tests nodes with a custom `--data-dir`. Every suggested command must include the directory, so
- * that a user who runs the command restarts the existing node instead of an empty one.
- */
+/** Tests nodes with a custom `--data-dir`. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -16,42 +13,7 @@ async function bootstrapWithDataDirs(fixture: ProcessFixture, ...flags: string[]
   await fixture.mustRun(["send", "kept"]);
 }
 
-/** Returns the arguments of the first `raft up` command that `text` suggests. */
-function suggestedUpArgs(text: string): string[] {
-  const [, commandLine = ""] = /\S*raft (up --id .*)$/m.exec(text) ?? [];
-  return commandLine.trim().split(/ +/);
-}
-
 describe("a node with a custom --data-dir", () => {
-  it("can be restarted with the command that raft status suggests", async () => {
-    const fixture = createFixture();
-    await bootstrapWithDataDirs(fixture, "--election-timeout", "300ms");
-    const timings = "--heartbeat-interval T --election-timeout T";
-    const [leader, id = 0] = await fixture.roles();
-    for (const [method, role, phrase] of [
-      ["stop", "stopped", "was shut down at"],
-      ["kill", "unreachable", "has not responded since"],
-    ] as const) {
-      await fixture.node(id)[method]();
-      const message = waitForText(
-        fixture.node(leader),
-        new RegExp(`node ${id} ${phrase} [^]*? up --id .*`),
-      );
-      expect(normalizeOutput(await message, fixture)).toMatch(
-        new RegExp(` on HOST .*:\n \\./raft up --id ${id} --data-dir HERE/d${id} ${timings}$`),
-      );
-      const status = await fixture.runUntil(["status"], /degraded:/);
-      expect(status).toMatch(new RegExp(`^ *${id} +${role} `, "m"));
-      expect(normalizeLines(status.trimEnd().split("\n").slice(-6, -3), fixture)).toEqual([
-        `Node ${id} ${phrase} HH:MM:SS.`,
-        expect.stringContaining(" on HOST (A.B.C.D), with the options that it had:"),
-        `./raft up --id ${id} --data-dir HERE/d${id} ${timings}`,
-      ]);
-      fixture.start(suggestedUpArgs(status));
-      await fixture.waitUntilHealthy();
-    }
-  });
-
   it("has its directory named if it is not running", async () => {
     const fixture = createFixture();
     await bootstrapWithDataDirs(fixture);
@@ -69,15 +31,13 @@ describe("a node with a custom --data-dir", () => {
       /^starting node 2 of cluster "raft" with an empty log.*\n.*\n The node with --id 2 .*--data-dir HERE\/d2 has /,
     );
     await empty.stop();
-    // The new processes have never connected to node 2, so they do not know its data directory.
     for (const id of [1, 3]) fixture.up(id, "--data-dir", `d${id}`);
     const { id } = await fixture.leader();
-    await waitForText(
-      fixture.node(id),
-      /node 2 has not responded yet[^]*? up --id 2.* --data-dir DIR$/m,
-    );
+    await waitForText(fixture.node(id), /node 2 has not responded yet[^]*?Start node 2 again/);
     const status = await fixture.mustRun(["status"]);
-    expect(status).toMatch(/Node 2 has not responded yet\.\n.*\n.* up --id 2.* --data-dir DIR$/m);
+    expect(status).toMatch(
+      /Node 2 has not responded yet\.\n *Start node 2 again .* the command that you used before/,
+    );
     expect(await fixture.mustRun(["log", "--raw"])).toBe("kept\n");
   });
 

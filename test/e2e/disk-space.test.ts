@@ -201,7 +201,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     for (const id of [2, 3]) fixture.up(id);
     await fixture.ready();
     await fixture.waitUntilHealthy();
-    const full = /The log uses only .* disk, so trimming it would not free enough space/;
+    const full = /The log uses .* disk.* is free, and a node needs up to/;
     fillDisk(disk);
     await fixture.node(1).waitForLine(full);
     const checked = await fixture.run(["status", "--check"]);

@@ -40,11 +40,11 @@ describe("a node that was started without the cluster's key file", () => {
     const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
     await waitForText(
       first,
-      /Node 3 at .* "raft" and has no cluster key.* Copy .* restart node 3\./,
+      /node 3 at .* uses "raft"[^]*it lacks the key file.* Copy .* restart node 3\./,
     );
     await waitForText(
       third,
-      /"prod" and requires a cluster key.* Copy raft\.key .* restart node 3\./,
+      /uses "prod"[^]*node 3 lacks the key file.* Copy raft\.key .* restart node 3\./,
     );
     // A node of another test may be listed too, because it queries the ports that it remembers.
     const output = [...first.lines, ...third.lines].join("\n");

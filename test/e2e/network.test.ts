@@ -69,12 +69,8 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
     await node.waitForLine(
       /this node is no longer the leader: no response from .* cannot reach a quorum \(1 of 3 voters reachable\)/,
     );
-    await node.waitForLine(/If node \d is running, check the network/);
-    expectConditionalStartAdvice(
-      node.lines
-        .slice(node.lines.findIndex((line) => /has not responded since/.test(line)))
-        .join("\n"),
-    );
+    await node.waitForLine(/still running, check the network|no network connection/);
+    expectConditionalStartAdvice(node.lines.join("\n"));
     await other.runUntil(["status", "--check"], 6);
     expectConditionalStartAdvice(await other.mustRun(["status"]));
     for (const command of [["status"], ["send", "nowhere"], ["log"], ["members", "remove", "3"]]) {

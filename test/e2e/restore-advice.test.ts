@@ -47,7 +47,7 @@ describe("an old member, after raft recover has rebuilt the cluster from a corru
     ]);
     await fixture.restart(3).ready();
 
-    await fixture.restart(1).waitForLine(/may have the only intact copy of older entries/);
+    await fixture.restart(1).waitForLine(/may have the only intact copy of older ones/);
     const status = await fixture.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy/);
     const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n[^]* wipe 1/.exec(status) ?? [];
     await fixture.node(1).stop();

@@ -166,7 +166,7 @@ describe.skipIf(noLanReason !== null)(
           8,
           /no network connection[^]*--ignore-network/,
         );
-        expect(await machine.mustRun(["status"])).toMatch(/this machine has no network connection/);
+        expect(await machine.mustRun(["status"])).toMatch(/This machine has no network connection/);
         const leave = machine.joinOtherNetwork("192.168.9.5/24");
         await expectFailure(
           machine,
