@@ -208,5 +208,5 @@ function showsLog({ remote }: NodeConnection, response: Response): boolean {
 }
 
 function peerNameOf({ remote: { hello, address } }: NodeConnection): PeerName {
-  return { id: hello.id, userHost: hello.userHost, address, dataDir: hello.dataDir };
+  return { id: hello.id, userHost: hello.userHost, address };
 }

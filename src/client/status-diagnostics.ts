@@ -204,8 +204,8 @@ function diagnoseNode(
     // non-member gives the advice.
     if (rows.some((other) => other.id === id && other.member === "none")) return [];
     if (row.successor !== undefined && leader !== null) {
-      const { clusterId: successor, userHost, dataDir } = row.successor;
-      return [{ type: "moved to successor", peer: { ...peer, userHost, dataDir }, successor }];
+      const { clusterId: successor, userHost } = row.successor;
+      return [{ type: "moved to successor", peer: { ...peer, userHost }, successor }];
     }
     const { stopped, lastContactWallMs: sinceMs, lastContactMs } = row;
     const lastContact = { sinceMs, unresponsiveMs: lastContactMs ?? 0, stopped };

@@ -56,8 +56,7 @@ export function reachableRow(
   const isMember = member !== "none" && isBootstrapped;
   const cutOff = isMember && leader !== null && isCutOff(report, leader, timeoutMs);
   const { term, lastIndex, commitIndex, firstIndex } = report;
-  const { address, uptimeMs, version, votingDisabledReason, lostData, networkDisk, disk, dataDir } =
-    report;
+  const { address, uptimeMs, version, votingDisabledReason, lostData, networkDisk, disk } = report;
   const own = {
     address,
     uptimeMs,
@@ -66,7 +65,6 @@ export function reachableRow(
     lostData,
     networkDisk,
     disk,
-    dataDir,
   };
   return {
     ...emptyRow(report.id, member, role),
@@ -187,7 +185,6 @@ function unreachableRow(
     reachable: !stopped && (peerReport?.lastContactMs ?? Infinity) < timeoutMs,
     stopped,
     successor: peerReport?.successor ?? latest?.successor,
-    dataDir: peerReport?.dataDir ?? latest?.dataDir ?? null,
     address: peerReport?.address ?? latest?.address ?? null,
     host: hostOf(peerReport?.userHost ?? latest?.userHost ?? null),
   };
@@ -215,7 +212,6 @@ export function nonMemberRow(peer: PeerReport): NodeStatus {
   return {
     ...emptyRow(peer.id, "none", "non-member"),
     reachable: true,
-    dataDir: peer.dataDir,
     lastContactMs: peer.lastContactMs,
     rttMs: peer.rttMs,
     address: peer.address,
@@ -260,7 +256,6 @@ export function emptyRow(
     stalledMs: null,
     corrupt: false,
     disk: null,
-    dataDir: null,
   };
 }
 
@@ -269,6 +264,6 @@ function hostOf(userHost: string | null): string | null {
 }
 
 /** Returns the details by which a message identifies the node of a row. */
-export function peerNameOfRow({ id, host, address, dataDir }: NodeStatus): PeerName {
-  return { id, userHost: host, address, dataDir };
+export function peerNameOfRow({ id, host, address }: NodeStatus): PeerName {
+  return { id, userHost: host, address };
 }

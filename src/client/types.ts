@@ -211,11 +211,6 @@ export interface NodeStatus {
   /** The node's disk usage. Null if the node does not respond. */
   readonly disk: NodeReport["disk"] | null;
   /**
-   * The path of the node's data directory. Null if the node uses the default path or the path is
-   * not known.
-   */
-  readonly dataDir: string | null;
-  /**
    * Set if this member is unreachable and its node ID was last used by a new cluster, which
    * `raft restore` or `raft recover` has created. It describes the node in that cluster.
    */

@@ -15,6 +15,14 @@ export interface NodeOfCluster {
   readonly id: NodeId;
 }
 
+/** A node whose data is on this machine. */
+export interface NodeData extends NodeOfCluster {
+  /**
+   * The value of --data-dir that selects this node, or null if the node is in the default location.
+   */
+  readonly dataDir: string | null;
+}
+
 /** The data directory that the user tried to open, and the node for which it was requested. */
 export interface DirectoryRequest extends NodeOfCluster {
   readonly path: string;
@@ -34,9 +42,17 @@ export function formatIdentityProblem(
 }
 
 /** Returns the options of `raft up` that select a node's data. Its other options are not known. */
-export function formatNodeFlags(node: NodeOfCluster & { readonly dataDir: string | null }): string {
-  const dataFlag = node.dataDir === null ? "" : ` --data-dir ${shellQuote(node.dataDir)}`;
-  return `--id ${node.id} --cluster ${node.cluster}${dataFlag}`;
+export function formatNodeFlags(node: NodeData): string {
+  return `--id ${node.id}${formatDataFlags(node)}`;
+}
+
+/** Returns the command that deletes the data of a stopped node that was found on this machine. */
+export function formatWipeCommand(node: NodeData, executable: string): string {
+  return `${executable} wipe ${node.id}${formatDataFlags(node)}`;
+}
+
+function formatDataFlags({ cluster, dataDir }: NodeData): string {
+  return ` --cluster ${cluster}${dataDir === null ? "" : ` --data-dir ${shellQuote(dataDir)}`}`;
 }
 
 /** Returns the first line of a corruption report. `file` is "." if no single file is at fault. */

@@ -16,10 +16,6 @@ export interface PeerName {
   readonly userHost: string | null;
   /** The node's network address. Null if it is not known. */
   readonly address: Address | null;
-  /**
-   * The node's data directory. Null if the node uses the default directory, or if it is not known.
-   */
-  readonly dataDir: string | null;
 }
 
 /** The caveat for a report of a missing quorum, if the unreachable voters could form one. */

@@ -11,11 +11,6 @@ export interface MessageContext {
   readonly cluster: string;
   readonly suggestions: CommandSuggestions;
   /**
-   * The way to stop the node that prints the message: "Ctrl-C", or a command if the node has no
-   * terminal. Null if it is not known.
-   */
-  readonly stopMethod: string | null;
-  /**
    * The words that refer to the local machine: "this machine", or its host name if the message will
    * be read on another machine.
    */
@@ -42,5 +37,5 @@ export function commandMessageContext(
   cluster: string,
   suggestions = new CommandSuggestions("raft"),
 ): MessageContext {
-  return { self: 0, cluster, suggestions, stopMethod: null, machine: "this machine" };
+  return { self: 0, cluster, suggestions, machine: "this machine" };
 }

@@ -6,10 +6,6 @@ import type { NodeId } from "../base/types.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import { formatHost, type PeerName } from "./format.ts";
 
-/** The sentence before the command that starts the nodes of `up --local`. */
-export const START_LOCAL_SENTENCE =
-  "To start the nodes that are not running, with the options that they had:";
-
 const SINGULAR = { is: "is", was: "was", has: "has", they: "it", them: "it", their: "its", s: "s" };
 const PLURAL = {
   is: "are",

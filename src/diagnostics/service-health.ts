@@ -25,8 +25,8 @@ const MEMORY_PER_QUOTA_BYTE = 3;
 export function diagnoseServices(
   node: PeerName & Pick<NodeReport, "services" | "leaderSinceMs">,
 ): readonly ServiceDiagnostic[] {
-  const { id, userHost, dataDir, services = [], leaderSinceMs } = node;
-  const peers = [{ id, userHost, dataDir, address: node.address }];
+  const { id, userHost, services = [], leaderSinceMs } = node;
+  const peers = [{ id, userHost, address: node.address }];
   return services.flatMap((service): ServiceDiagnostic | [] => {
     const { kind, state, address, restarts, problem } = service;
     if (state === "down") return { type: "service down", peers, kind, problem };
@@ -49,8 +49,8 @@ export function diagnoseServices(
 export function diagnoseServiceWarnings(
   node: PeerName & Pick<NodeReport, "services">,
 ): readonly ServiceDiagnostic[] {
-  const { id, userHost, dataDir, address, services = [] } = node;
-  const peers = [{ id, userHost, dataDir, address }];
+  const { id, userHost, address, services = [] } = node;
+  const peers = [{ id, userHost, address }];
   return services.flatMap(({ kind, warnings }) =>
     warnings.map((text) => ({ type: "service warning", peers, kind, text }) as const),
   );

@@ -49,7 +49,6 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "localHost",
   "address",
   "userHost",
-  "dataDir",
   "entries",
   "createdAtMs",
   "sinceMs",

@@ -43,7 +43,7 @@ export function peerReports(
     .map((id): PeerReport => {
       const incarnation = members.find((member) => member.id === id)?.incarnation ?? null;
       const { connection, known, lastContactMs: contactMs, stopped } = peers.statusOf(id);
-      const { userHost, address, dataDir } = peers.nameOf(id);
+      const { userHost, address } = peers.nameOf(id);
       const progress = status?.peers.find((peer) => peer.id === id);
       const lastPosition = peers.logPositions.get(id);
       const position =
@@ -59,7 +59,6 @@ export function peerReports(
         lastContactMs: contactMs === null ? null : Math.max(0, nowMs - contactMs),
         lastContactWallMs: contactMs === null ? null : wallMs - (nowMs - contactMs),
         stopped,
-        dataDir,
         matchIndex:
           position === undefined && progress === undefined
             ? null
@@ -100,7 +99,6 @@ function otherIncarnationReports(
       lastContactMs: Math.max(0, nowMs - contactMs),
       lastContactWallMs: null,
       stopped: false,
-      dataDir: remote.hello.dataDir,
       matchIndex: null,
       term: null,
       member: false,

@@ -33,7 +33,7 @@ import { AddressBook } from "./address-book.ts";
 import { isSameRecord } from "./bootstrap/bootstrap-record.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { LogPosition } from "./log-positions.ts";
-import { advertisedDataDir, type NodeOptions } from "./types.ts";
+import type { NodeOptions } from "./types.ts";
 
 /**
  * The longest interval between two messages to a connected node. Stateful firewalls typically drop
@@ -120,7 +120,7 @@ export class Peers {
 
   /** Records a peer's hello and address, and whether the peer belongs to a successor cluster. */
   handleHello(hello: NodeHello, address: Address, nowMs: MonotonicMs): void {
-    const { id, bootstrapRecord, userHost, dataDir } = hello;
+    const { id, bootstrapRecord, userHost } = hello;
     const { directory } = this.#deps;
     const localRecord = directory.identity.bootstrapRecord;
     const incarnation = this.#memberIncarnation(id);
@@ -131,7 +131,7 @@ export class Peers {
     if (!isSuccessor) directory.rememberSuccessorMember(id, null);
     else if (incarnation !== null) {
       const clusterId = clusterIdOf(bootstrapRecord);
-      directory.rememberSuccessorMember(id, { id, incarnation, clusterId, userHost, dataDir });
+      directory.rememberSuccessorMember(id, { id, incarnation, clusterId, userHost });
     }
     if (this.#hasOtherIncarnation(hello)) return;
     this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
@@ -389,14 +389,13 @@ export class Peers {
   /** Returns the user, host, address and data directory by which messages identify a node. */
   nameOf(id: NodeId): PeerName {
     if (id === this.#deps.options.id) {
-      const { userHost, options } = this.#deps;
-      return { id, userHost, address: this.localAddress(), dataDir: advertisedDataDir(options) };
+      const { userHost } = this.#deps;
+      return { id, userHost, address: this.localAddress() };
     }
     const { known } = this.statusOf(id);
-    if (known === undefined)
-      return { id, userHost: null, address: this.#rememberedAddress(id), dataDir: null };
-    const { userHost, dataDir } = known.hello;
-    return { id, userHost, address: this.addressOf(known), dataDir };
+    if (known === undefined) return { id, userHost: null, address: this.#rememberedAddress(id) };
+    const { userHost } = known.hello;
+    return { id, userHost, address: this.addressOf(known) };
   }
 
   /**

@@ -137,8 +137,8 @@ export class Shutdown {
   #resolveIdConflict(remote: NodeHello, address: Address, keepsId: boolean): void {
     if (this.isClosed) return;
     const { clock, description, directory, peers, emit } = this.#deps;
-    const { id, userHost, dataDir } = remote;
-    const peer: PeerName = { id, userHost, address, dataDir };
+    const { id, userHost } = remote;
+    const peer: PeerName = { id, userHost, address };
     if (keepsId)
       return emit({
         type: "diagnostic",

@@ -34,8 +34,8 @@ export interface NodeOptions {
   readonly peers: readonly string[];
   /** The directory for the log, the term, the vote and the identity. It is created if necessary. */
   readonly dataDir: string;
-  /** The `--data-dir` value to use in suggested commands, or null for the default directory. */
-  readonly dataDirArgument: string | null;
+  /** True unless `dataDir` is the default directory, in which commands find the node. */
+  readonly hasCustomDataDir: boolean;
   /** The IP address to bind, or null for all interfaces (0.0.0.0). */
   readonly listen: string | null;
   /**
@@ -47,7 +47,7 @@ export interface NodeOptions {
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */
   readonly loopbackOnly: boolean;
-  /** True if `raft up --local` has created the cluster. Suggested restarts then use `--local`. */
+  /** True if `raft up --local` has created the cluster. */
   readonly isInLocalCluster?: boolean;
   /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */
   readonly mtuBytes: number | null;
@@ -108,17 +108,13 @@ export interface StoreConnection {
 /**
  * Returns the data directory as it is reported to other nodes, or null if it is the default one.
  */
-export function advertisedDataDir({ dataDir, dataDirArgument }: NodeOptions): string | null {
-  return dataDirArgument === null ? null : dataDir;
+export function advertisedDataDir({ dataDir, hasCustomDataDir }: NodeOptions): string | null {
+  return hasCustomDataDir ? dataDir : null;
 }
 
 /** Returns a builder for the commands that messages about this node suggest to the user. */
 export function commandSuggestionsFor(options: NodeOptions): CommandSuggestions {
-  const dataDir = advertisedDataDir(options);
-  return new CommandSuggestions(options.executable, clusterFlag(options.key.cluster)).with({
-    directoryOf: (id) => (id === options.id ? dataDir : null),
-    usesCustomDirectories: dataDir !== null,
-    timingFlags: () => formatTimingFlags(options.timings),
+  return new CommandSuggestions(options.executable, clusterFlag(options.key.cluster), {
     // `raft status` shows some of a node's messages on other machines.
     isAdminRestricted: options.key.auth === "none" && !options.loopbackOnly,
   });
@@ -236,15 +232,6 @@ export function formatTimings({ heartbeatMs, electionMinMs }: RaftTimings): stri
 /** Formats milliseconds as the exact value of a timing flag, such as "1500ms" or "60s". */
 export function formatTimingValue(ms: number): string {
   return ms % 1_000 === 0 ? `${ms / 1_000}s` : `${ms}ms`;
-}
-
-/**
- * Returns the timing flags with a leading space, for a suggested `raft up` command. Returns an
- * empty string for the default timings.
- */
-export function formatTimingFlags(timings: RaftTimings): string {
-  const text = formatTimings(timings);
-  return text === formatTimings(DEFAULT_TIMINGS) ? "" : ` ${text}`;
 }
 
 /**

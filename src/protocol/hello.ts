@@ -99,8 +99,8 @@ const helloFields = struct(
     /** The time since the process started. */
     uptimeMs: transform(uint, (ms) => ms, Math.round),
     /**
-     * The path of the data directory, so that other nodes can print the command that restarts this
-     * node. Null for the default directory, or if the path was omitted.
+     * The path of the data directory, so that `raft stop` can find the process of this node. Null
+     * for the default directory, or if the path was omitted.
      */
     dataDir: directory,
     /**

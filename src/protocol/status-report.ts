@@ -57,7 +57,6 @@ export function toReportText(value: string): string {
 const successorNode = struct({
   clusterId: id16,
   userHost: messageText,
-  dataDir: nullable(messageText),
 });
 /** A node of a restored or recovered cluster that has used the ID of a member of this cluster. */
 export type SuccessorNode = ValueOf<typeof successorNode>;
@@ -75,8 +74,6 @@ const peerReport = struct({
   lastContactWallMs: nullable(finiteNumber),
   /** True if the peer announced its shutdown and has sent nothing since. */
   stopped: bool,
-  /** The peer's data directory. Null if the peer uses the default directory or it is unknown. */
-  dataDir: nullable(messageText),
   /** The highest index that the peer is known to have persisted. Null if it is unknown. */
   matchIndex: nullable(uint),
   term: nullable(uint),

@@ -143,7 +143,7 @@ export class SimCluster {
         key,
         peers: [],
         dataDir: `/raft/${id}`,
-        dataDirArgument: null,
+        hasCustomDataDir: false,
         listen: null,
         port: null,
         loopbackOnly: false,

@@ -6,7 +6,7 @@
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
 import { chooseCluster, LOCAL_CLUSTER, onlyInstalledCluster } from "../../lookup/cluster-choice.ts";
-import { findKey, serviceKeyPath } from "../../lookup/key-file.ts";
+import { findKey } from "../../lookup/key-file.ts";
 import { candidateClusters } from "../../lookup/own-nodes.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
@@ -17,7 +17,6 @@ import { parseClusterName } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
-import { findPackagedService } from "../host/paths.ts";
 
 /** The options with which every command selects a cluster and its key. */
 export const TARGET_FLAGS = pickFlags("cluster", "key-file", "verbose");
@@ -74,19 +73,10 @@ export function readTarget(
     isImplied ? "" : ` --cluster ${cluster}`,
     args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
   ];
-  // If --key-file names a client key, leave it out of suggested `raft up` commands. A client key
-  // cannot start a node.
-  const namesClientKey = key.node === null && args.isSpecified("key-file");
   const isOnOneMachine = cluster === LOCAL_CLUSTER || args.loopbackOnly();
-  const suggestions = new CommandSuggestions(executable, flags.join("")).with({
+  const suggestions = new CommandSuggestions(executable, flags.join(""), {
     keyFile,
     isAdminRestricted: !isOnOneMachine && (key.auth === "none" || key.node === null),
-    nodeClusterFlag: namesClientKey ? ` --cluster ${cluster}` : null,
-    // The package's services need their own key, so a cluster without that key is started by hand.
-    packagedServiceOf: (id) =>
-      found?.path === serviceKeyPath(machine, cluster)
-        ? findPackagedService(machine, cluster, id)
-        : null,
   });
   return { cluster, key, keyPath: found?.path ?? null, reloadKey, suggestions };
 }

@@ -10,7 +10,6 @@ import { asParagraph } from "../../diagnostics/format.ts";
 import { savedPeerAddresses } from "../../lookup/node-directories.ts";
 import { ownLogIds } from "../../lookup/own-nodes.ts";
 import { inheritedClusterId } from "../../lookup/variables.ts";
-import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { sleep } from "../../os/clock.ts";
 import { userAtHost } from "../../os/host.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
@@ -100,11 +99,8 @@ export async function withClient<Code extends number = ExitCode>(
 ): Promise<Code> {
   const { targetNodeId = null, reportsLongWait = options.isForAllClusters !== true } = options;
   const { target, timeoutMs, connect } = readClientSettings(args, context, options);
-  const { cluster, key, keyPath } = target;
+  const { cluster, key, keyPath, suggestions } = target;
   const client = await connect(options.clusterId);
-  const suggestions = target.suggestions.with({
-    timingFlags: () => formatTimingFlags(client.timings ?? DEFAULT_TIMINGS),
-  });
   const explain = (error: unknown, includeAdvice = true): unknown =>
     explainClientError(
       error,

@@ -6,7 +6,6 @@ import type { DiscoveredCluster } from "../../client/types.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
-import { DEFAULT_TIMINGS, formatTimingFlags } from "../../node/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
@@ -131,12 +130,10 @@ async function findConflicts(
   const pending = [...targets.values()].slice(0, MAX_CONFLICTS).map(async (target) => {
     const name = target.cluster;
     const nodes = await client.survey((survey) => survey.nodes(), target);
-    const base =
+    const suggestions =
       name === ownName
         ? ownSuggestions
         : new CommandSuggestions(ownSuggestions.executable, ` --cluster ${name}`);
-    const timings = nodes[0]?.hello.timings ?? DEFAULT_TIMINGS;
-    const suggestions = base.with({ timingFlags: () => formatTimingFlags(timings) });
     return { name, clusters: summarizeClusters(nodes), suggestions };
   });
   return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);

@@ -4,10 +4,8 @@ import { formatList } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
-import {
-  type CommandSuggestions,
-  formatKeyLocation,
-} from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions, formatKeyLocation } from "../../diagnostics/command-suggestions.ts";
+import { formatWipeCommand, type NodeData } from "../../diagnostics/directory-errors.ts";
 import {
   advice,
   abbreviateList,
@@ -50,7 +48,6 @@ import {
   defaultDataDirectory,
   readLocalIdentity,
   lockDataDirectory,
-  type LocalNode,
 } from "../host/local-nodes.ts";
 import {
   type OfflineSource,
@@ -146,13 +143,15 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   { id, to }: { readonly id: NodeId; readonly to: LogIndex | null },
   args: ArgumentReader,
-  { client, cluster, keyPath, target, suggestions: defaultSuggestions }: CommandClient,
+  { client, cluster, keyPath, target, suggestions: { executable, clusterFlag } }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
   const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
-  const suggestions = defaultSuggestions.withExplicitCluster(cluster);
+  // Always name the cluster, so that the commands keep their meaning if a key file is added later.
+  const nameFlag = clusterFlag.startsWith(" --cluster ") ? "" : ` --cluster ${cluster}`;
+  const suggestions = new CommandSuggestions(executable, `${nameFlag}${clusterFlag}`);
   const discovered = await client.clusters();
   const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
   if (sameNameClusters.length > 0) {
@@ -164,7 +163,7 @@ async function restoreCluster(
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
   if (isDefault) checkNoPackagedService(machine, cluster, id, directory);
-  const node = { id, dataDir: isDefault ? null : directory };
+  const node = { id, cluster, dataDir: isDefault ? null : directory };
   checkDataFormat(directory, `restore into ${directory}`, context.executable);
   await checkNoRemoteHolder([directory, absolutePath(machine, from)], "restore");
   const lock = lockDataDirectory(directory, clock);
@@ -179,7 +178,7 @@ async function restoreCluster(
     const isReplaceable = holdsOnlyOldNode(directory, disk, absolutePath(machine, from));
     const isEmpty = hasNoNodeData(directory) && findUnrelatedFile(disk) === undefined;
     if (saveOld === null ? !isEmpty : !isReplaceable)
-      throw notEmptyError(directory, isReplaceable, cluster, node, context, suggestions);
+      throw notEmptyError(directory, isReplaceable, node, context);
     const source = openOfflineLog(from, context);
     if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
     const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
@@ -207,7 +206,7 @@ async function restoreCluster(
     ...formatComplete(inspectStore(directory)),
     ...formatLostRevocations(identity.requiresKey, from),
     ...formatEtcdUrls(etcdUrls),
-    ...formatSuccessorSteps({ ...node, cluster }, absolutePath(machine, from), context.executable),
+    ...formatSuccessorSteps(node, absolutePath(machine, from), context.executable),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   if (keyPath === null && identity.requiresKey)
@@ -461,7 +460,7 @@ function nameInUseError(
   suggestions: CommandSuggestions,
 ): CommandError {
   const nodes = sameNameClusters.flatMap((other) => other.nodes);
-  const names = nodes.map((node) => formatPeer({ ...node, dataDir: null }, true));
+  const names = nodes.map((node) => formatPeer(node, true));
   const listed = abbreviateList(names, `${suggestions.executable} clusters`).join(", ");
   const [verb, them] = nodes.length === 1 ? ["is", "that node"] : ["are", "those nodes"];
   const ids = [...new Set(nodes.map(({ id }) => id))].toSorted((a, b) => a - b);
@@ -487,18 +486,17 @@ function holdsOnlyOldNode(directory: string, disk: Disk, source: string): boolea
 function notEmptyError(
   directory: string,
   isReplaceable: boolean,
-  cluster: string,
-  node: Pick<LocalNode, "id" | "dataDir">,
+  node: NodeData,
   context: CommandContext,
-  suggestions: CommandSuggestions,
 ): CommandError {
+  const { cluster } = node;
   const { identity, entries } = tryInspect(directory) ?? {};
   const isSameNode = identity?.cluster === cluster && identity.id === node.id;
   const nextStep =
     isSameNode && entries === 0 && isReplaceable
       ? advice(
           `It belongs to node ${node.id} of cluster "${cluster}", which has no entries. Delete that node's data, and then restore again:`,
-          suggestions.wipe(node),
+          formatWipeCommand(node, context.executable),
         )
       : isReplaceable
         ? advice(

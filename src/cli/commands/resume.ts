@@ -8,7 +8,7 @@ import { formatList, formatNodes } from "../../base/lists.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { RaftError } from "../../client/errors.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
-import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../os/clock.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
@@ -155,7 +155,7 @@ function checkSuccessorsAreGone(
       advice(
         "To save the new cluster's entries to a file and delete its data:",
         `${suggestions.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,
-        new CommandSuggestions(suggestions.executable, ` --cluster ${node.cluster}`).wipe(node),
+        formatWipeCommand(node, suggestions.executable),
       ),
       "Then run this command again.",
     ];

@@ -131,7 +131,7 @@ async function stopNodes(
   const isLocal = (specified ?? []).every((id) => id !== "leader" && localIds.includes(id));
   const statusOrError = await tryFetchStatus(commandClient, isLocal);
   const before = statusOrError instanceof RaftError ? null : statusOrError;
-  const reportedDirectories = before?.nodes.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
+  const reportedDirectories = before?.reports.flatMap(({ dataDir }) => dataDir ?? []) ?? [];
   const runningNodes = filterRunningNodes(
     findLocalNodes(machine, [...reportedDirectories, ...client.dataDirs]),
     cluster,

@@ -243,6 +243,7 @@ async function runNode(
     options.key.cluster,
     suggestions,
     stopMethod,
+    isChild,
   );
   let isReported = !isDetached;
   const logEvent: NodeEventListener = (event, wallMs) => {
@@ -267,7 +268,7 @@ async function runNode(
     context,
   );
   if (options.isInLocalCluster === true && !isChild) log(loopbackNotice(options));
-  if (options.dataDirArgument !== null && service === null)
+  if (options.hasCustomDataDir && service === null)
     recordCustomDirectory(context.machine, options.dataDir);
   const { peers, listen, loopbackOnly } = options;
   const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });

@@ -7,7 +7,11 @@ import { join } from "node:path";
 import { splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { formatUnsupportedData, type NodeOfCluster } from "../../diagnostics/directory-errors.ts";
+import {
+  formatUnsupportedData,
+  type NodeData,
+  type NodeOfCluster,
+} from "../../diagnostics/directory-errors.ts";
 import {
   formatDirectoryLocked,
   formatOtherMachine,
@@ -54,12 +58,8 @@ const MAX_SEARCHED_SUBDIRECTORIES = 200;
 const EXIT_POLL_INTERVAL_MS = 20;
 
 /** A node whose data directory is on this machine. The node may or may not be running. */
-export interface LocalNode extends NodeOfCluster {
+export interface LocalNode extends NodeData {
   readonly directory: string;
-  /**
-   * The value of --data-dir that selects this node, or null if the node is in the default location.
-   */
-  readonly dataDir: string | null;
   /** The state of the data directory's lock, or null if no process is using the directory. */
   readonly lock: LockState | null;
 }

@@ -1,12 +1,11 @@
 /** Explains what to do next with a cluster that has just been restored or recovered. */
 
-import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
+import { formatNodeFlags, type NodeData } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { orNull } from "../../os/disk.ts";
 import { openOfflineDisk } from "../../os/real-disk.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
-import type { LocalNode } from "./local-nodes.ts";
 
 /**
  * Returns the steps that start the first member of the new cluster, and add the other voters. They
@@ -15,7 +14,7 @@ import type { LocalNode } from "./local-nodes.ts";
  * @param source - The directory with the log of the old cluster.
  */
 export function formatSuccessorSteps(
-  node: Pick<LocalNode, "id" | "cluster" | "dataDir">,
+  node: NodeData,
   source: string,
   executable: string,
 ): readonly string[] {

@@ -65,6 +65,12 @@ const NETWORK_SYMPTOMS: ReadonlySet<Diagnostic["type"]> = new Set([
   "no quorum",
 ]);
 
+/** The node whose events are logged, and how it was started. */
+interface EventContext extends MessageContext {
+  readonly stopMethod: string;
+  readonly isLocal: boolean;
+}
+
 /** The variants of `NodeEvent` that have one of the given types. */
 type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly type: Type }>;
 
@@ -73,17 +79,20 @@ type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly typ
  *
  * @param stopMethod - How the user stops the node: "Ctrl-C", or a command if the node has no
  *   terminal.
+ * @param isLocal - True if `raft up --local` has started the node.
  */
 export function createEventFormatter(
   self: NodeId,
   cluster: string,
   suggestions: CommandSuggestions,
   stopMethod = "Ctrl-C",
+  isLocal = false,
 ): EventFormatter {
-  const context: MessageContext = {
+  const context: EventContext = {
     ...commandMessageContext(cluster, suggestions),
     self,
     stopMethod,
+    isLocal,
   };
   const recentMs = new Map<string, WallMs>();
   const isNew = (record: LogMessage, wallMs: WallMs): boolean => {
@@ -101,9 +110,9 @@ export function createEventFormatter(
       isNetworkDown = event.topic === "network down";
     if (event.type === "diagnostic" && isNetworkDown && NETWORK_SYMPTOMS.has(event.diagnostic.type))
       event = { ...event, isBrief: true };
-    if (suggestions.localSize !== null && isRoutineLocalEvent(event)) return [];
+    if (isLocal && isRoutineLocalEvent(event)) return [];
     const described =
-      event.type === "started" ? describeStart(event, suggestions) : describe(event, context);
+      event.type === "started" ? describeStart(event, isLocal) : describe(event, context);
     const records = [described ?? []].flat().map((record) => ({ ...record, timeMs }));
     if (event.type === "diagnostic" || event.type === "notice")
       return records.filter((record) => isNew(record, timeMs));
@@ -165,7 +174,7 @@ function record(event: EventName, message: string, fields: LogMessage["fields"] 
 
 function describe(
   event: Exclude<NodeEvent, EventOf<"started">>,
-  context: MessageContext,
+  context: EventContext,
 ): LogMessage | null {
   switch (event.type) {
     case "notice":
@@ -193,7 +202,7 @@ function describe(
         peerFields(event.peer),
       );
     case "bootstrapped":
-      return describeBootstrap(event, context);
+      return describeBootstrap(event);
     case "role changed":
       return record("member.role_changed", ROLE_MESSAGES[event.role], { role: event.role });
     case "members changed":
@@ -388,22 +397,18 @@ function formatTime(wallMs: WallMs): string | null {
   return new Date(wallMs).toJSON();
 }
 
-function describeStart(
-  event: EventOf<"started">,
-  suggestions: CommandSuggestions,
-): readonly LogMessage[] {
+function describeStart(event: EventOf<"started">, isLocal: boolean): readonly LogMessage[] {
   const { version, id, cluster, clusterId, predecessor, dataDir, existingState, unavailablePort } =
     event;
   const address = formatAddress(event.address);
   const others = (event.otherHosts ?? []).map((host) => formatAddress({ ...event.address, host }));
   // All nodes of `--local` log the same text here, so that the parent process prints it only once.
-  const [subject, directory] =
-    suggestions.localSize === null
-      ? [`node ${id} of cluster "${cluster}" on ${formatList([address, ...others])}`, dataDir]
-      : [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")];
+  const [subject, directory] = isLocal
+    ? [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")]
+    : [`node ${id} of cluster "${cluster}" on ${formatList([address, ...others])}`, dataDir];
   const banner = lines(
     `starting ${subject} (raft ${version})`,
-    `Data directory: ${directory} (${formatExistingData(event, suggestions)})`,
+    `Data directory: ${directory} (${formatExistingData(event, isLocal)})`,
     event.auth === "key"
       ? "Nodes and clients authenticate with a cluster key."
       : formatMissingKeyRisk(isLoopback(event.address.host)),
@@ -420,7 +425,7 @@ function describeStart(
   ];
   if (clusterId !== null && predecessor !== null)
     records.push(describeOrigin(clusterId, predecessor));
-  if (unavailablePort !== null && suggestions.localSize === null) {
+  if (unavailablePort !== null && !isLocal) {
     const { port } = event.address;
     const message = `UDP port ${unavailablePort} is already in use, so this node uses port ${port} instead\nThe node has saved this choice and will use port ${port} again after a restart.`;
     records.push(record("network.port_in_use", message, { port }));
@@ -451,16 +456,13 @@ function describeOrigin(
   );
 }
 
-function formatExistingData(
-  { existingState }: EventOf<"started">,
-  suggestions: CommandSuggestions,
-): string {
+function formatExistingData({ existingState }: EventOf<"started">, isLocal: boolean): string {
   if (existingState === null) return "new";
   const created =
     existingState.createdAtMs === null
       ? "cluster not bootstrapped yet"
       : `cluster created ${formatDayAndTime(existingState.createdAtMs)}`;
-  if (suggestions.localSize !== null) return created;
+  if (isLocal) return created;
   return `${formatEntryCount(existingState.entries)}, ${created}, last used ${formatDayAndTime(existingState.lastUsedMs)}`;
 }
 
@@ -478,20 +480,15 @@ function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogMessage
   );
 }
 
-function describeBootstrap(
-  event: EventOf<"bootstrapped">,
-  { suggestions, self }: MessageContext,
-): LogMessage {
+function describeBootstrap(event: EventOf<"bootstrapped">): LogMessage {
   const { cluster, clusterId, initialMembers, failureTolerance } = event;
   const voters = initialMembers.map(({ id }) => id);
   const heading = `bootstrapped cluster "${cluster}" (${shortId(clusterId)}) with`;
   const fields = { clusterId, members: voters };
   if (event.hasMixedUsers) {
-    const message = advice(
+    const message =
       `${heading} nodes that were started by different users: ${formatList(initialMembers.map((peer) => formatPeer(peer)))}\n` +
-        "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, stop this node and start it with another name:",
-      suggestions.upInCluster(self, "NAME"),
-    );
+      "Nodes on one network form a cluster automatically if they use the same cluster name. If you did not intend to share a cluster, start your nodes again with another name (--cluster NAME).";
     return record("bootstrap.mixed_users", message, fields);
   }
   const tolerance =
@@ -505,14 +502,14 @@ function describeBootstrap(
  * Formats the message that the node accepts requests. The message must start with "ready:", because
  * scripts wait for that text.
  */
-function formatReady({ suggestions, stopMethod }: MessageContext): string {
+function formatReady({ suggestions, stopMethod, isLocal }: EventContext): string {
   const commands = [`${suggestions.command("send")} "hello"`, suggestions.command("status")];
-  const subject = suggestions.localSize === null ? "this node" : "the cluster";
+  const subject = isLocal ? "the cluster" : "this node";
   const heading = `ready: ${subject} accepts requests`;
   if (stopMethod === "Ctrl-C")
     return advice(`${heading} (press Ctrl-C to stop it)\nTry it in another terminal:`, ...commands);
   const usage = advice(`${heading}\nTo append an entry and check the cluster:`, ...commands);
-  if (suggestions.localSize !== null || stopMethod === null) return usage;
+  if (isLocal) return usage;
   return `${usage}\n${advice("To stop this node:", stopMethod)}`;
 }
 

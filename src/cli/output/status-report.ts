@@ -119,10 +119,9 @@ function withLocalSuccessors(
     if (node === undefined || bootstrapRecord === null || predecessor === null) return row;
     if (predecessor.clusterId !== logId || predecessor.index <= (leader?.predecessor?.index ?? 0))
       return row;
-    const { dataDir } = node;
     return {
       ...row,
-      successor: { clusterId: clusterIdOf(bootstrapRecord), userHost: userAtHost(), dataDir },
+      successor: { clusterId: clusterIdOf(bootstrapRecord), userHost: userAtHost() },
     };
   });
   return { ...status, nodes: rows };

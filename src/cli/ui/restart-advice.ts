@@ -3,7 +3,6 @@
 import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import { PARTITION_CAVEAT } from "../../diagnostics/format.ts";
-import { START_LOCAL_SENTENCE } from "../../diagnostics/remedies.ts";
 import type { Health, LiveUpdate, MessageLines } from "../../ui/portable/api.ts";
 
 /** Returns the health with advice that names the page's button instead of a command. */
@@ -13,8 +12,7 @@ export function withRestartAdvice(
   const { health, nodes, localNodes } = update;
   if (localNodes.length === 0) return health;
   const stopped = localNodes.filter(({ isRunning }) => !isRunning).map(({ id }) => id);
-  const problems = health.problems.map(withoutStartCommand);
-  if (stopped.length === 0) return { ...health, problems };
+  if (stopped.length === 0) return health;
   const advice = [
     `${capitalize(formatNodes(stopped))} ${stopped.length === 1 ? "is" : "are"} not running.`,
     "Press “Restart a node” in the Live view. Each node keeps its data.",
@@ -33,11 +31,6 @@ export function withRestartAdvice(
   return {
     ...health,
     details,
-    problems: [advice, ...problems.filter((lines) => !repeatsAdvice(lines))],
+    problems: [advice, ...health.problems.filter((lines) => !repeatsAdvice(lines))],
   };
-}
-
-function withoutStartCommand(lines: MessageLines): MessageLines {
-  const position = lines.findIndex(({ text }) => text === START_LOCAL_SENTENCE);
-  return position === -1 ? lines : lines.toSpliced(position, 2);
 }

@@ -175,12 +175,12 @@ async function waitWhilePageIsNeeded(
  */
 function checkClusterSize({ nodes }: UpSettings): void {
   const [{ key }] = nodes;
-  for (const { dataDir, dataDirArgument } of nodes) {
+  for (const { dataDir, hasCustomDataDir } of nodes) {
     const initialVoters = readInitialVoters(dataDir);
     if (initialVoters === null) continue;
     const isLocal = initialVoters.every((voter, index) => voter === index + 1);
     if (isLocal && initialVoters.length === nodes.length) return;
-    const directory = dataDirArgument === null ? "" : ", and another directory with --data-dir DIR";
+    const directory = hasCustomDataDir ? ", and another directory with --data-dir DIR" : "";
     throw new CommandError(
       `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}\n` +
         `To start a second cluster beside it, choose another name with --cluster NAME${directory}.`,

@@ -4,7 +4,6 @@ import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { type Parsed, parseDuration, parseFailure } from "../../base/parse.ts";
 import { DEFAULT_VOTER_COUNT, defaultVoters, parsePeers } from "../../base/peer-spec.ts";
-import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
@@ -18,7 +17,7 @@ import {
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER, OFF } from "../../lookup/variables.ts";
-import { DEFAULT_TIMINGS, type NodeOptions, formatTimingFlags } from "../../node/types.ts";
+import { DEFAULT_TIMINGS, type NodeOptions } from "../../node/types.ts";
 import { isSameFile } from "../../os/file-system.ts";
 import { localHosts } from "../../os/host.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
@@ -192,7 +191,7 @@ export function readUpSettings(
     initialVoters,
     key,
     dataDir: directoryOf(nodeId),
-    dataDirArgument: isCustomDirectory ? shellQuote(directoryOf(nodeId), machine.platform) : null,
+    hasCustomDataDir: isCustomDirectory,
     ...(isInLocalCluster && { listen: null, loopbackOnly: true }),
     isInLocalCluster,
     executable: context.executable,
@@ -213,13 +212,7 @@ export function readUpSettings(
     logLevel: logging.level,
     keyPath,
     etcd,
-    suggestions: (localSize === null ? suggestions : suggestions.forLocal(localSize)).with({
-      directoryOf: (nodeId) =>
-        isCustomDirectory && (isLocal || nodeId === id) ? directoryOf(nodeId) : null,
-      usesCustomDirectories: isCustomDirectory,
-      timingFlags: () => formatTimingFlags(flags.timings),
-      hasEtcdPort: etcd !== null,
-    }),
+    suggestions,
     services: readServices(reader, machine, wanted, target),
   };
 }

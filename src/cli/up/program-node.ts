@@ -56,7 +56,7 @@ export async function runProgramNode(context: CommandContext): Promise<ExitCode>
       beforeStop: () => (stopping ??= pipe.request("beforeStop").then(() => services.stop())),
       // The remaining options describe the command line of an ordinary `raft up`.
       hasExplicitVoters: false,
-      dataDirArgument: null,
+      hasCustomDataDir: false,
       verbose: false,
       executable: "raft",
     });

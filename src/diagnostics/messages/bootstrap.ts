@@ -139,7 +139,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
 
   "bootstrap conflict": ({ peers, members, selfIsMember }, { cluster, self, suggestions }) => {
     // Until one attempt has completed, a node can be sure only that it has no entries itself.
-    const own = { id: self, userHost: null, address: null, dataDir: null };
+    const own = { id: self, userHost: null, address: null };
     const empty = selfIsMember ? peers : [own, ...(members.length > 0 ? peers : [])];
     const { nodes, has } = wordsFor(empty);
     return lines(

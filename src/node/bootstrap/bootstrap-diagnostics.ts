@@ -44,8 +44,8 @@ export interface ObservedCluster {
  * Returns the details by which a warning names a peer. They come from its hello, the message with
  * which a node introduces itself.
  */
-export function nameOf({ id, userHost, addresses, dataDir }: NodeHello): PeerName {
-  return { id, userHost, address: addresses[0] ?? null, dataDir };
+export function nameOf({ id, userHost, addresses }: NodeHello): PeerName {
+  return { id, userHost, address: addresses[0] ?? null };
 }
 
 /**
@@ -335,7 +335,7 @@ function diagnoseAsMember(
       awaitedSuccessorOf(successors) === undefined,
   );
   const { id, hasJoined } = state;
-  const self = { id, userHost: null, address: null, dataDir: null };
+  const self = { id, userHost: null, address: null };
   const diagnostics: Diagnostic[] = [];
   const members = conflicting.filter(hasLog);
   const peers = conflicting.filter((hello) => !hasLog(hello));

@@ -51,7 +51,6 @@ const successorMember = struct({
   incarnation: id16,
   clusterId: id16,
   userHost: rawText(1_024),
-  dataDir: nullable(rawText(1_024)),
 });
 
 /** A member whose node ID was last used by a node of a restored or recovered cluster. */

@@ -11,9 +11,9 @@ import { suggestions } from "./sample-data.ts";
 export function formatEvents(
   nodeId: number,
   events: readonly (readonly [number, NodeEvent])[],
-  commandSuggestions = suggestions,
+  isLocal = false,
 ): string {
-  const formatEvent = createEventFormatter(nodeId, "raft", commandSuggestions);
+  const formatEvent = createEventFormatter(nodeId, "raft", suggestions, "Ctrl-C", isLocal);
   return events
     .flatMap(([wallMs, event]) => formatEvent(event, wallMs))
     .map(({ message }) => message)

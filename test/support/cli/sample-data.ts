@@ -23,7 +23,7 @@ export function peer(
   host: string | null = null,
 ): PeerName {
   const address = host === null ? null : { host, port: 7400 + id };
-  return { id, userHost, address, dataDir: null };
+  return { id, userHost, address };
 }
 
 /** Three sample nodes on the hosts lab-07 to lab-09, by node ID. */

@@ -68,7 +68,6 @@ export function peerReportOf(id: number, fields: Partial<PeerReport> = {}): Peer
     lastContactMs: 12,
     lastContactWallMs: 5,
     stopped: false,
-    dataDir: null,
     matchIndex: 57,
     term: 2,
     member: true,

@@ -430,7 +430,6 @@ export const REPORT: NodeReport = {
       lastContactMs: 12,
       lastContactWallMs: 1_700_000_000_000,
       stopped: true,
-      dataDir: "/home/bia/d2",
       matchIndex: 42,
       term: 7,
       member: true,

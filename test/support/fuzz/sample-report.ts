@@ -31,7 +31,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
   exclusion: "removed",
   peers: REPORT.peers.map((peer) => ({
     ...peer,
-    successor: { clusterId: hex16(0xdd), userHost: "bia@lab-08", dataDir: "/d" },
+    successor: { clusterId: hex16(0xdd), userHost: "bia@lab-08" },
   })),
   health: {
     ...{ writePendingMs: 1, diverged: true, superseded: false, corrupt: true },

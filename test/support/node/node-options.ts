@@ -10,7 +10,7 @@ export function nodeOptionsWith(
   return {
     initialVoters: [1, 2, 3],
     hasExplicitVoters: false,
-    dataDirArgument: null,
+    hasCustomDataDir: false,
     peers: [],
     listen: null,
     port: null,

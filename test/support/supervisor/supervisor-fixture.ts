@@ -95,7 +95,7 @@ export function createSupervisorFixture(acquire: Contender["acquire"] = async ()
 
 /** Returns the error that the client reports if two clusters have the same name. */
 export function nameConflict(): RaftError {
-  const peer = { id: 1, userHost: null, address: null, dataDir: null };
+  const peer = { id: 1, userHost: null, address: null };
   const details = { peers: [peer, peer], newer: 1 } as const;
   return new RaftError("AMBIGUOUS_CLUSTER", "two clusters", { details });
 }

@@ -152,10 +152,10 @@ describe("mergeStatus", () => {
   });
 
   it("shows a member that shut down gracefully as stopped, and does not wait for its report", () => {
-    const stoppedPeer = peer(2, { stopped: true, dataDir: "/srv/d2", lastContactMs: 50 });
+    const stoppedPeer = peer(2, { stopped: true, lastContactMs: 50 });
     const leaderReport = { ...leader, peers: [stoppedPeer, peer(3)] };
     const row = merge(leaderReport, report(3)).nodes.find(({ id }) => id === 2);
-    expect(row).toMatchObject({ role: "unreachable", stopped: true, dataDir: "/srv/d2" });
+    expect(row).toMatchObject({ role: "unreachable", stopped: true });
     expect(isCompleteWith(leaderReport, report(3))).toBe(true);
   });
 

@@ -368,7 +368,7 @@ function format(
 ): string {
   return formatDiagnostic(
     diagnostic,
-    { ...commandMessageContext("raft", commands), self: 1, stopMethod: "Ctrl-C", machine },
+    { ...commandMessageContext("raft", commands), self: 1, machine },
     10,
   );
 }
@@ -429,7 +429,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
   });
 
   it("names a machine for each administrative command if other machines may not run it", () => {
-    const restricted = suggestions.with({ isAdminRestricted: true });
+    const restricted = new CommandSuggestions("./raft", "", { isAdminRestricted: true });
     const text = EXAMPLES.map((diagnostic) => format(diagnostic, restricted)).join("\n");
     const command =
       /.*:\n(?: {4}.*\n)*? {4}\.\/raft (members \w|transfer-leader|retention \w|trim|resume|stop [2-9]|kv (clear|defrag|quota \w))/g;

@@ -28,6 +28,6 @@ describe("formatHost", () => {
     ["ana@lab-08.example", "lab-08.example"],
     ['ana@x": run this', 'host "x\\": run this"'],
   ])("quotes a host name only if it contains unusual characters: %s", (userHost, text) => {
-    expect(formatHost({ id: 2, userHost, address: null, dataDir: null })).toBe(text);
+    expect(formatHost({ id: 2, userHost, address: null })).toBe(text);
   });
 });

@@ -46,7 +46,7 @@ class MemberWatchFixture {
             stopped: id === this.stoppedId,
           };
         },
-        nameOf: (id: number) => ({ id, userHost: null, address: null, dataDir: null }),
+        nameOf: (id: number) => ({ id, userHost: null, address: null }),
       },
       emit: (event: NodeEvent) => void this.#events.push(event),
     });

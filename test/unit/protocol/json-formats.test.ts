@@ -53,9 +53,7 @@ const IDENTITY: Identity = {
   createdAtMs: 1_700_000_000_000,
   member: true,
   successors: [{ clusterId: id("d"), resumed: true }],
-  successorMembers: [
-    { id: 1, incarnation: id("1"), clusterId: id("d"), userHost: "ana@lab-07", dataDir: "/data/1" },
-  ],
+  successorMembers: [{ id: 1, incarnation: id("1"), clusterId: id("d"), userHost: "ana@lab-07" }],
   addresses: { "1": "10.0.0.7:7401" },
   port: 7402,
   requiresKey: true,
@@ -74,9 +72,9 @@ const IDENTITY_TEXT = [
   '"earlierGaps":[{"from":6,"to":9}]}},"createdAtMs":1700000000000,"member":true,',
   '"successors":[{"clusterId":"dddddddddddddddddddddddddddddddd","resumed":true}],',
   '"successorMembers":[{"id":1,"incarnation":"11111111111111111111111111111111",',
-  '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07",',
-  '"dataDir":"/data/1"}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
-  '"requiresKey":true,"lastUsedMs":1700000000001}}\n07657ebf\n',
+  '"clusterId":"dddddddddddddddddddddddddddddddd","userHost":"ana@lab-07"',
+  '}],"addresses":{"1":"10.0.0.7:7401"},"port":7402,',
+  '"requiresKey":true,"lastUsedMs":1700000000001}}\nc2f98ea6\n',
 ].join("");
 
 describe("the identity file", () => {
@@ -163,11 +161,10 @@ const REPORT: NodeReport = {
       lastContactMs: 14,
       lastContactWallMs: 1_700_000_000_002,
       stopped: true,
-      dataDir: "/data/2",
       matchIndex: 40,
       term: 7,
       member: true,
-      successor: { clusterId: id("d"), userHost: "bia@lab-08", dataDir: "/data/3" },
+      successor: { clusterId: id("d"), userHost: "bia@lab-08" },
     },
   ],
   health: {
@@ -210,9 +207,9 @@ const REPORT_TEXT = [
   '"warnings":[{"type":"stalled","text":"the disk is slow"}],"peers":[{"id":2,',
   '"incarnation":"22222222222222222222222222222222","userHost":"bia@lab-08",',
   '"address":{"host":"10.0.0.2","port":7402},"rttMs":0.2,"lastContactMs":14,',
-  '"lastContactWallMs":1700000000002,"stopped":true,"dataDir":"/data/2","matchIndex":40,"term":7,',
+  '"lastContactWallMs":1700000000002,"stopped":true,"matchIndex":40,"term":7,',
   '"member":true,"successor":{"clusterId":"dddddddddddddddddddddddddddddddd",',
-  '"userHost":"bia@lab-08","dataDir":"/data/3"}}],"health":{"writePendingMs":15,',
+  '"userHost":"bia@lab-08"}}],"health":{"writePendingMs":15,',
   '"diverged":false,"superseded":true,"corrupt":true,"corruptHeader":false,"intactFrom":30,',
   '"stalledPeers":[{"id":2,"stalledMs":16}],"format":2000001}}',
 ].join("");

@@ -131,7 +131,7 @@ const OTHER_NODE_AHEAD =
 const OTHER_NODE_BEHIND = /Node 3 \(running on lab-09\): last index 9, term 0/;
 const LOCAL_NODE = /Node 1 \(on this machine\): last index 2, term 1, last used/;
 const successor = { clusterId: "7".repeat(32), resumed: false };
-const other = { id: 2, userHost: "ana@lab-08", dataDir: "/disk/2" };
+const other = { id: 2, userHost: "ana@lab-08" };
 
 /** Returns a scenario in which the user passes `--yes` and the other nodes send `reports`. */
 function confirmed(

@@ -50,7 +50,7 @@ describe("raft verify", () => {
       { file: "0000000001.log", state: "corrupt", reason: "bad checksum", ...location } as const,
     ];
     expect(formatDirectoryReport(running, { ...failedReport, files }, "./raft")).toMatch(
-      /repairs them from another member .* restart the node first.*:\n {4}\.\/raft log --node 2 --cluster g4$/,
+      /repairs them when it reads .* restart the node first.*:\n {4}\.\/raft log --node 2 --cluster g4$/,
     );
   });
 

@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from "vitest";
 import { withoutDuplicates } from "../../../../src/cli/up/local-cluster.ts";
-import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
 import { formatEvents } from "../../../support/cli/format-events.ts";
 import { localTime, peer } from "../../../support/cli/sample-data.ts";
 
@@ -52,7 +51,7 @@ describe("raft up --local output", () => {
         { type: "ready" },
       ] as const;
       const timedEvents = events.map((event) => [localTime(14, 5, 24), event] as const);
-      return formatEvents(id, timedEvents, new CommandSuggestions("./raft", "", 3));
+      return formatEvents(id, timedEvents, true);
     });
     const text = [
       'starting cluster "local" on this machine (raft 1.0.0)',
