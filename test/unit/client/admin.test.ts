@@ -375,7 +375,9 @@ describe("RaftClient.leader", () => {
     const { code, message } = await fail((client) => client.leader());
     expect([code, message]).toEqual([
       "NO_LEADER",
-      expect.stringMatching(/^the cluster has no leader\n.*quorum of 2 .*\nNothing was changed/),
+      expect.stringMatching(
+        /^the cluster has no leader\nNode 1 has not responded[^]*\nNothing was changed/,
+      ),
     ]);
     expect(cluster.time.nowMs).toBeLessThan(1_800);
   });

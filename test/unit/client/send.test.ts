@@ -197,7 +197,9 @@ describe("RaftClient.send", () => {
       for (const id of [2, 3]) cluster.node(id).alive = false;
       const sent = client.send("x", { timeoutMs: 60_000 });
       cluster.time.after(3_000, () => void client.close());
-      expect((await expectFailure(cluster, sent)).message).toContain("but nodes 2 and 3 are not");
+      expect((await expectFailure(cluster, sent)).message).toContain(
+        "Nodes 2 and 3 have not responded",
+      );
     });
 
     it("rejects an oversized entry and an empty list of entries", async () => {
