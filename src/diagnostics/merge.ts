@@ -27,7 +27,8 @@ export function mergeDiagnostics(diagnostics: readonly Diagnostic[]): readonly D
 function merge(a: Diagnostic, b: Diagnostic): Diagnostic {
   if (a.type === "unreachable" && b.type === "unreachable") {
     const latest = (a.sinceMs ?? 0) > (b.sinceMs ?? 0) ? a : b;
-    return { ...latest, peers: [...a.peers, ...b.peers], stopped: a.stopped && b.stopped };
+    const peers = [...a.peers, ...b.peers].toSorted((left, right) => left.id - right.id);
+    return { ...latest, peers, stopped: a.stopped && b.stopped };
   }
   if (a.type === "stalled" && b.type === "stalled")
     return { ...a, peers: [...a.peers, ...b.peers], stalledMs: Math.min(a.stalledMs, b.stalledMs) };

@@ -40,7 +40,7 @@ describe("raft stop", () => {
     expect(secondStop.stderr).toMatch(
       new RegExp(
         `^Stopped node ${second}\\.\nwarning: the cluster has lost its quorum\n  No acknowledged entries are lost.*\n` +
-          `  Node ${second} was shut down at \\S+\n.* on \\S+ \\(127\\.0\\.0\\.1\\), .*:\n +\\S+raft up --id ${second}.*\n  Node ${first} was shut down .*\n.*\n.*\n$`,
+          `  Nodes \\d and \\d were shut down, the last at \\S+\n +Start nodes \\d and \\d again.*\n$`,
       ),
     );
     const status = await fixture.run(["status", "--check"]);

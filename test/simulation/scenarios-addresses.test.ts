@@ -129,7 +129,7 @@ describe("a client on a network without multicast", () => {
     const { fixture, client, followers } = await startWithClient(3);
     for (const machine of followers) machine.kill();
     await expect(fixture.send(client, "second")).rejects.toThrow(
-      /did not complete the request .*\nNo leader is reachable .*\n.* but nodes . and . are not/,
+      /did not complete the request .*\nNodes . and . have not responded/,
     );
   });
 });

@@ -13,6 +13,7 @@ import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, labeled, onHost } from "../../diagnostics/format.ts";
+import { mergeDiagnostics } from "../../diagnostics/merge.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -350,7 +351,7 @@ function formatQuorumLost(
     sinceMs: nowMs,
     unresponsiveMs: 0,
     stopped: true,
-    wasKilled,
+    ...(wasKilled && { wasKilled }),
     suspended: null,
     voterCounts: null,
   };
@@ -360,15 +361,17 @@ function formatQuorumLost(
   const diagnostics: Diagnostic[] = [
     { type: "unreachable", peers: stoppedVoters.map(peerNameOfRow), ...stoppedState },
   ];
-  for (const diagnostic of diagnoseCluster(before))
-    if (diagnostic.type === "unreachable" && diagnostic.peers.some(({ id }) => !ids.includes(id)))
-      diagnostics.push(diagnostic);
+  for (const diagnostic of diagnoseCluster(before)) {
+    if (diagnostic.type !== "unreachable") continue;
+    const peers = diagnostic.peers.filter(({ id }) => !ids.includes(id));
+    if (peers.length > 0) diagnostics.push({ ...diagnostic, peers });
+  }
   // A user who stops every voter with one command expects the cluster to stop.
   const isShutdown = stoppedVoters.length > 1 && stoppedVoters.length === before.voters;
   const text = [
     isShutdown ? "the whole cluster is now stopped" : "the cluster has lost its quorum",
     "No acknowledged entries are lost, but nothing can be appended until enough voters are running again.",
-    ...formatDiagnosticParagraphs(diagnostics, before, suggestions),
+    ...formatDiagnosticParagraphs(mergeDiagnostics(diagnostics), before, suggestions),
   ].join("\n");
   return labeled(isShutdown ? "note" : "warning", text);
 }
