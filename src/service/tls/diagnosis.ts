@@ -45,7 +45,7 @@ const CHAIN_REASONS: ReadonlySet<RejectionReason> = new Set([
 ]);
 
 /** The cause of a failed handshake. */
-export interface Diagnosis {
+export interface TlsDiagnosis {
   readonly reason: RejectionReason;
   /** The words for the certificate with the defect, or for the reason "other" the runtime's error.
    *  Undefined if the runtime has not kept the client's certificate. */
@@ -63,7 +63,7 @@ export function diagnoseHandshake(
   error: string,
   authorities: readonly X509Certificate[],
   nowMs: number,
-): Diagnosis {
+): TlsDiagnosis {
   const reason = CODES.find(([pattern]) => pattern.test(error))?.[1] ?? "other";
   if (reason === "other") return { reason, detail: printable(error) };
   const sent = readSentCertificates(socket);
@@ -73,7 +73,7 @@ export function diagnoseHandshake(
   if (own === undefined)
     return { reason: reason === "expired" || reason === "premature" ? "foreign" : reason };
   const ownWords = `its certificate ${quoteName(own.subject)}`;
-  const blame = (cause: RejectionReason, certificate = own): Diagnosis => ({
+  const blame = (cause: RejectionReason, certificate = own): TlsDiagnosis => ({
     reason: cause,
     detail:
       certificate === own ? ownWords : `the CA ${quoteName(certificate.subject)} above ${ownWords}`,
