@@ -31,8 +31,7 @@ import {
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
-import { diagnoseFromThisMachine } from "../output/status-report.ts";
-import type { CommandClient } from "./with-client.ts";
+import { diagnoseFromThisMachine, type DiagnosingClient } from "../output/status-report.ts";
 
 /**
  * Converts a `RaftError` to a `CommandError` with the matching exit code. Returns any other error
@@ -44,7 +43,7 @@ import type { CommandClient } from "./with-client.ts";
 export function explainClientError(
   error: unknown,
   context: CommandContext,
-  commandClient: Pick<CommandClient, "client" | "cluster" | "suggestions">,
+  commandClient: DiagnosingClient,
   targetNodeId: NodeId | null,
   includeAdvice: boolean,
 ): unknown {

@@ -5,6 +5,7 @@
 
 import { isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
+import type { RaftClient } from "../../client/client.ts";
 import { diagnoseStatus } from "../../client/diagnosis.ts";
 import { statusJson } from "../../client/json.ts";
 import { memberReports } from "../../client/status-reports.ts";
@@ -17,7 +18,6 @@ import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { formatTimingValue } from "../../node/types.ts";
 import { connectedInterfaces, describeMissingNetwork, userAtHost } from "../../os/host.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import {
   readLocalIdentity,
@@ -32,6 +32,13 @@ import { terminalColumns } from "./terminal.ts";
 /** The election timeout from which a wait for an election needs an explanation. */
 const LONG_ELECTION_TIMEOUT_MS = 5_000;
 
+/** The parts of a command's open client that a diagnosis needs. */
+export interface DiagnosingClient {
+  readonly client: RaftClient;
+  readonly cluster: string;
+  readonly suggestions: CommandSuggestions;
+}
+
 /** The amount of detail in a status: the first problem, everything, or everything as JSON. */
 export type StatusFormat = "brief" | "verbose" | "json";
 
@@ -42,7 +49,7 @@ export type StatusFormat = "brief" | "verbose" | "json";
  */
 export function formatStatusReport(
   status: ClusterStatus,
-  commandClient: CommandClient,
+  commandClient: DiagnosingClient,
   { machine }: CommandContext,
   format: StatusFormat,
   removed: NodeId | null = null,
@@ -57,7 +64,7 @@ export function formatStatusReport(
 /** Returns the ranked problems of a cluster, including those that only this machine can see. */
 export function diagnoseFromThisMachine(
   status: ClusterStatus,
-  { client, suggestions }: Pick<CommandClient, "client" | "suggestions">,
+  { client, suggestions }: DiagnosingClient,
   machine: CommandContext["machine"],
   removed: NodeId | null = null,
 ): readonly Diagnosis[] {
