@@ -159,7 +159,10 @@ export interface NodeState {
 export interface EntryLabel {
   readonly index: LogIndex;
   readonly term: Term;
-  /** "entry" for a client entry. Otherwise the kind that `raft log` shows, such as "noop". */
+  /**
+   * "entry" for a client entry, and "internal" for a command that only maintains the store, such as
+   * a lease checkpoint. Otherwise the kind that `raft log` shows, such as "noop".
+   */
   readonly kind: string;
   /**
    * The beginning of a client entry, decoded as UTF-8, or a command such as "put color = blue".

@@ -7,6 +7,7 @@ import type { LogIndex } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import type { LogEntry } from "../client/types.ts";
 import { formatCommandLabel } from "../protocol/command-text/command.ts";
+import { isInternalCommand } from "../protocol/kv/commands.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { LiveUpdate } from "./portable/api.ts";
 
@@ -56,7 +57,7 @@ export class NewestEntries {
         return bytes;
       }
       if (bytes < SMALL_READ_BYTES) this.#span = Math.min(MAX_SPAN, this.#span * SPAN_FACTOR);
-      const listed = entries.filter(({ kind }) => kind === "entry" || kind === "command");
+      const listed = entries.filter((entry) => isListed(entry));
       const added = listed.slice(-MAX_ENTRIES).map((entry) => toRow(entry));
       this.entries = [...added.reverse(), ...this.entries].slice(0, MAX_ENTRIES);
       this.#lastIndex = to;
@@ -69,6 +70,10 @@ export class NewestEntries {
 /** Returns the last committed index that may hold a client entry or a command. */
 function lastListedIndexOf({ lastClientIndex, commitIndex, disk }: NodeReport): LogIndex {
   return disk.store !== undefined ? commitIndex : (lastClientIndex ?? commitIndex);
+}
+
+function isListed({ kind, bytes }: LogEntry): boolean {
+  return kind === "entry" || (kind === "command" && !isInternalCommand(bytes));
 }
 
 function toRow({ index, term, kind, timeMs, bytes }: LogEntry): LiveUpdate["entries"][number] {

@@ -136,6 +136,19 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRegion(page, "Newest entries", "unseen");
   });
 
+  it("folds the lease checkpoints of a new leader, and keeps the users' entries", async () => {
+    const fixture = await startCluster(3, ...STABLE);
+    await fixture.mustRun(["kv", "put", "owner", "ana", "--ttl", "5m"]);
+    await fixture.mustRun(["send", "my-entry"]);
+    await fixture.mustRun(["stop", "leader", "--kill"]);
+    const { page } = await openPage(fixture);
+    await waitForRegion(page, "Logs", /put owner.*my-entry.*no-op.*([3-9]|\d\d) internal/);
+    await waitForRegion(page, "Newest entries", "my-entry");
+    expect(await page.locator("main").innerText()).not.toContain("checkpoint");
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
+  });
+
   it("transfers leadership, kills the leader and replays the election both ways", async () => {
     const fixture = await startCluster(3, ...STABLE);
     const permissions = ["clipboard-read", "clipboard-write"];

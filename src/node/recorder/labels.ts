@@ -3,6 +3,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import { formatCommandLabel } from "../../protocol/command-text/command.ts";
 import { beginningOf } from "../../protocol/command-text/excerpt.ts";
+import { isInternalCommand } from "../../protocol/kv/commands.ts";
 import {
   ENTRY_KINDS,
   forEachPayload,
@@ -37,8 +38,10 @@ function labelsOfRecord(record: Uint8Array, firstIndex: LogIndex): EntryLabel[] 
   let index = header.firstIndex;
   forEachPayload(record, 0, (from, to) => {
     if (index >= firstIndex) {
-      const text = formatPayload(kind, record.subarray(from, to));
-      labels.push({ index, term, kind: ENTRY_KINDS[kind], text });
+      const payload = record.subarray(from, to);
+      const isInternal = kind === RECORD_KIND.command && isInternalCommand(payload);
+      const text = formatPayload(kind, payload);
+      labels.push({ index, term, kind: isInternal ? "internal" : ENTRY_KINDS[kind], text });
     }
     index += 1;
   });

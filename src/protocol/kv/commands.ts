@@ -124,6 +124,15 @@ const CODE = {
   import: 13,
 } as const;
 
+/** The codes of the commands with which the nodes maintain the store. They change no key. */
+const INTERNAL_CODES: ReadonlySet<number | undefined> = new Set([
+  CODE.checkpoint,
+  CODE.renew,
+  CODE.compact,
+  CODE.register,
+  CODE.unregister,
+]);
+
 /** The code of a {@link StoreCaller}, which precedes the code of its command. */
 const CALLER_CODE = 14;
 
@@ -332,6 +341,11 @@ export function readCommand(reader: BinaryReader): StoreCommand {
   if (code !== CALLER_CODE) return readArguments(code, reader);
   const caller = { name: reader.text(), prefixes: reader.list(() => toKeyString(reader.bytes())) };
   return { ...readArguments(reader.integer(), reader), caller };
+}
+
+/** Reports whether the result of `encodeCommand` only maintains the store. Reads one byte. */
+export function isInternalCommand(encoded: Uint8Array): boolean {
+  return INTERNAL_CODES.has(encoded[0]);
 }
 
 function writeCaller(writer: BinaryWriter, { name, prefixes }: StoreCaller): void {

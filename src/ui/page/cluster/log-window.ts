@@ -3,7 +3,7 @@
 import type { LogIndex, Term } from "../../../base/types.ts";
 import type { NodeState } from "../../../trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
-import type { NodeView, Scene } from "../../../trace/steps.ts";
+import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 
 /** The narrowest legible column, in rem. It is used if the whole logs and their texts then fit. */
 const NARROW_COLUMN_REM = 3.1;
@@ -15,6 +15,17 @@ const PHONE_WIDTH_REM = 24;
 const WIDE_COLUMN_REM = 5.5;
 /** The most characters that fit into a narrow column. A longer text needs a wide one, and wraps. */
 export const MAX_SHORT_TEXT_LENGTH = 6;
+
+/** The kinds of entries that are never folded: those of users, and those of Raft itself. */
+const UNFOLDED_KINDS = new Set(["entry", "command", "noop", "configuration"]);
+
+/** One column of the table. */
+export interface Column {
+  /** The index of the column's entry, or that of the first entry that it folds. */
+  readonly index: LogIndex;
+  /** The number of internal entries that the column stands for, or 0 if it shows one entry. */
+  readonly foldedCount: number;
+}
 
 /** How safe an entry is, as far as the node that has it knows. */
 export type EntryStatus = "committed" | "on disk" | "in memory";
@@ -58,6 +69,44 @@ export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] 
     last = Math.min(highest, focus + half);
   }
   return range(Math.max(1, last - wideCount + 1), wideCount);
+}
+
+/**
+ * Folds consecutive internal entries into one column, and fills the freed columns with earlier
+ * entries. A fold ends wherever the term or the status changes on any node, so it never hides where
+ * a log ends, where the logs differ, or which entries are committed.
+ *
+ * @param indexes - The result of `chooseColumns`. The same number of columns is returned.
+ */
+export function foldColumns(
+  scene: Scene,
+  indexes: readonly LogIndex[],
+  labelOf: Replay["labelOf"],
+): Column[] {
+  const states = scene.nodes.flatMap(({ state }) => state ?? []);
+  const isInternal = (index: LogIndex) => {
+    const terms = states.flatMap((state) => termAt(state, index) ?? []);
+    const kinds = terms.map((term) => labelOf(index, term)?.kind ?? "entry");
+    return kinds.length > 0 && !kinds.some((kind) => UNFOLDED_KINDS.has(kind));
+  };
+  const looksLikePrevious = (index: LogIndex) =>
+    states.every(
+      (state) =>
+        termAt(state, index) === termAt(state, index - 1) &&
+        (index > state.lastIndex || statusAt(state, index) === statusAt(state, index - 1)),
+    );
+  const last = indexes.at(-1)!;
+  const columns: Column[] = [];
+  for (let index = last; index > 0 && columns.length < indexes.length; index--) {
+    let foldedCount = isInternal(index) ? 1 : 0;
+    while (foldedCount > 0 && isInternal(index - 1) && looksLikePrevious(index)) {
+      index -= 1;
+      foldedCount += 1;
+    }
+    columns.unshift({ index, foldedCount });
+  }
+  const later = range(last + 1, indexes.length - columns.length);
+  return [...columns, ...later.map((index) => ({ index, foldedCount: 0 }))];
 }
 
 /** Returns the end of the first log that has changed between two scenes, or null if none has. */

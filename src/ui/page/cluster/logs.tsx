@@ -11,7 +11,9 @@ import { Icon } from "../shell/controls.tsx";
 import { formatLabel, formatRole, termColor } from "./describe.ts";
 import {
   chooseColumns,
+  type Column,
   type EntryStatus,
+  foldColumns,
   MAX_SHORT_TEXT_LENGTH,
   overwrittenTermAt,
   statusAt,
@@ -20,6 +22,8 @@ import { type Marks, type PictureSelection, selectable } from "./selection.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
+/** The most characters of a range of indexes that fit above a column. */
+const MAX_HEADING_LENGTH = 9;
 
 interface LogTableProps {
   readonly scene: Scene;
@@ -33,6 +37,8 @@ interface LogTableProps {
   readonly focus?: LogIndex | null;
   /** The highest index that any scene will have, so that the columns keep their width. */
   readonly highestIndex?: LogIndex;
+  /** True to fold internal entries. A replay does not, because its steps name them. */
+  readonly foldsInternal?: boolean;
   /** The selection, if the user can select entries. */
   readonly selection?: PictureSelection;
 }
@@ -51,7 +57,10 @@ export function LogTable(props: LogTableProps): VNode {
     const terms = scene.nodes.flatMap(({ state }) => (state && termAt(state, index)) ?? []);
     return Math.max(0, ...terms.map((term) => formatLabel(labelOf(index, term)).length));
   };
-  const columns = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
+  const indexes = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
+  const columns = props.foldsInternal
+    ? foldColumns(scene, indexes, labelOf)
+    : indexes.map((index) => ({ index, foldedCount: 0 }));
   const sizes = {
     "--rows": String(scene.nodes.length),
     "--node-column": `${NODE_COLUMN_REM}rem`,
@@ -63,10 +72,8 @@ export function LogTable(props: LogTableProps): VNode {
           <thead>
             <tr>
               <th scope="col">index</th>
-              {columns.map((index) => (
-                <th key={index} scope="col" title={formatNumber(index)}>
-                  {formatColumnIndex(index)}
-                </th>
+              {columns.map((column) => (
+                <Heading key={column.index} {...column} />
               ))}
             </tr>
           </thead>
@@ -106,6 +113,17 @@ export function LogTable(props: LogTableProps): VNode {
   );
 }
 
+function Heading({ index, foldedCount }: Column): VNode {
+  const last = index + Math.max(0, foldedCount - 1);
+  const full = [...new Set([index, last])].map((each) => formatNumber(each)).join("–");
+  const short = last > index ? `to ${formatColumnIndex(last)}` : formatColumnIndex(index);
+  return (
+    <th scope="col" title={full}>
+      {full.length <= MAX_HEADING_LENGTH ? full : short}
+    </th>
+  );
+}
+
 /** Keeps only the last six digits of an index that is too wide, as it is after a restore. */
 export function formatColumnIndex(index: LogIndex): string {
   const text = formatNumber(index);
@@ -113,14 +131,14 @@ export function formatColumnIndex(index: LogIndex): string {
 }
 
 interface CellsProps extends RowProps {
-  readonly columns: readonly LogIndex[];
+  readonly columns: readonly Column[];
   readonly comparedIndex: LogIndex | undefined;
   readonly marks: Marks | null;
   readonly selection: PictureSelection | undefined;
 }
 
 function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: CellsProps): VNode {
-  const summary = summarizeHiddenLog(node, columns);
+  const summary = summarizeHiddenLog(node, columns[0]!.index);
   if (summary !== null) {
     return (
       <td colSpan={columns.length}>
@@ -141,10 +159,10 @@ function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: Cell
   };
   return (
     <>
-      {columns.map((index) => (
+      {columns.map(({ index, foldedCount }) => (
         <td key={index} data-index={index}>
           <div class="cell" data-compared={index === comparedIndex}>
-            <Cell node={node} labelOf={labelOf} index={index} />
+            <Cell {...{ node, labelOf, index, foldedCount }} />
           </div>
           {marks && <CellMark {...{ node, index, marks }} />}
           {buttonAt(index)}
@@ -168,11 +186,10 @@ function CellMark(props: { node: NodeView; index: LogIndex; marks: Marks }): VNo
   );
 }
 
-/** Says where a log is if none of it is in the columns. Returns null if the row has cells. */
-function summarizeHiddenLog(node: NodeView, columns: readonly LogIndex[]): string | null {
+/** Says where a log is if it ends before the first column. Returns null if the row has cells. */
+function summarizeHiddenLog(node: NodeView, first: LogIndex): string | null {
   const { state } = node;
   if (state === null) return "The log is not known.";
-  const first = columns[0]!;
   if (first === 1 || Math.max(state.lastIndex, node.overwritten?.lastIndex ?? 0) >= first) {
     return null;
   }
@@ -181,12 +198,12 @@ function summarizeHiddenLog(node: NodeView, columns: readonly LogIndex[]): strin
   return `← ${subject} ends at index ${formatNumber(state.lastIndex)}.`;
 }
 
-function Cell({ node, labelOf, index }: RowProps & { index: LogIndex }): VNode {
+function Cell({ node, labelOf, index, foldedCount }: RowProps & Column): VNode {
   const state = node.state!;
   const term = termAt(state, index);
   const oldTerm = overwrittenTermAt(node, index);
   const entry = (entryTerm: Term, status: EntryProps["status"]) => (
-    <Entry label={labelOf(index, entryTerm)} term={entryTerm} status={status} />
+    <Entry label={labelOf(index, entryTerm)} term={entryTerm} {...{ status, foldedCount }} />
   );
   if (term === undefined && oldTerm === undefined) {
     if (index > state.lastIndex) return <div class="no-entry" />;
@@ -209,10 +226,12 @@ interface EntryProps {
   readonly label: EntryLabel | undefined;
   readonly term: Term;
   readonly status: EntryStatus | "overwritten";
+  readonly foldedCount: number;
 }
 
-function Entry({ label, term, status }: EntryProps): VNode {
-  const text = formatLabel(label);
+function Entry({ label, term, status, foldedCount }: EntryProps): VNode {
+  const text = foldedCount > 0 ? `${formatNumber(foldedCount)} internal` : formatLabel(label);
+  const isInternal = foldedCount > 0 || (label?.kind !== "entry" && !label?.text);
   return (
     <div
       class="entry"
@@ -221,7 +240,7 @@ function Entry({ label, term, status }: EntryProps): VNode {
       data-term-color={termColor(term)}
       title={[text, `term ${term}`, status].filter(Boolean).join(", ")}
     >
-      <span class="entry-text" data-is-internal={label?.kind !== "entry" && !label?.text}>
+      <span class="entry-text" data-is-internal={isInternal}>
         {text}
       </span>{" "}
       <span class="entry-term">

@@ -77,7 +77,7 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         {scene.nodes.length === 0 ? (
           <p class="placeholder">No log is known yet.</p>
         ) : (
-          <LogTable scene={scene} labelOf={history.labelOf} />
+          <LogTable scene={scene} labelOf={history.labelOf} foldsInternal />
         )}
       </section>
       <Panels update={update} />

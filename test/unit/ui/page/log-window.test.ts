@@ -5,6 +5,7 @@ import type { Scene } from "../../../../src/trace/steps.ts";
 import {
   chooseColumns,
   focusOf,
+  foldColumns,
   type WindowOptions,
 } from "../../../../src/ui/page/cluster/log-window.ts";
 import { sceneOf } from "../../../support/browser/scenes.ts";
@@ -59,6 +60,39 @@ describe("chooseColumns", () => {
     const scene = sceneOf({ role: "leader", lastIndex: 100 }, { lastIndex: 50 });
     expect(windowOf(scene, { focus: 94 })).toEqual([94, 100]);
     expect(windowOf(scene, { focus: 50 })).toEqual([47, 53]);
+  });
+});
+
+describe("foldColumns", () => {
+  /** Folds four columns that end at index 9. Only the given indexes have no internal entry. */
+  function fold(scene: Scene, kinds: Record<number, string>): string[] {
+    const labelOf = (index: number, term: number) =>
+      index < 1 ? undefined : { index, term, kind: kinds[index] ?? "internal", text: "" };
+    return foldColumns(scene, [6, 7, 8, 9], labelOf).map(({ index, foldedCount }) =>
+      foldedCount === 0 ? `${index}` : `${index}-${index + foldedCount - 1}`,
+    );
+  }
+
+  it("shows earlier entries in place of internal ones, and never folds those of Raft", () => {
+    const kinds = { 1: "entry", 2: "command", 3: "configuration", 4: "noop", 7: "trim" };
+    expect(fold(sceneOf({ lastIndex: 9 }), kinds)).toEqual(["2", "3", "4", "5-9"]);
+  });
+
+  it("adds empty columns if the whole log then fits", () => {
+    expect(fold(sceneOf({ lastIndex: 9 }), { 1: "noop" })).toEqual(["1", "2-9", "10", "11"]);
+  });
+
+  it("ends a fold where a log ends, where the logs differ, and at a commit index", () => {
+    const termRuns = [
+      { firstIndex: 1, term: 1 },
+      { firstIndex: 6, term: 2 },
+    ];
+    const scene = sceneOf(
+      { lastIndex: 9, commitIndex: 7, termRuns },
+      { lastIndex: 9 },
+      { lastIndex: 3 },
+    );
+    expect(fold(scene, {})).toEqual(["1-3", "4-5", "6-7", "8-9"]);
   });
 });
 
