@@ -51,6 +51,17 @@ interface ScriptResult {
   readonly failures: readonly string[];
 }
 
+/** The optional parts of a note. */
+export interface NoteOptions {
+  /** What happens in the following steps, beginning with "Next". They no longer show it. */
+  readonly next?: string;
+  /**
+   * The rules without which the note is untrue even if the run stays the same. If one of them is
+   * off, the note says that instead.
+   */
+  readonly premises?: readonly RuleName[];
+}
+
 /** Selects Raft messages by their contents, sender and receiver. */
 export type MessageFilter = (message: TracedMessage, from: NodeId, to: NodeId) => boolean;
 
@@ -138,17 +149,17 @@ export class Script {
    *
    * @param headline - The main statement, as one sentence of at most 130 characters. It must be
    *   true of the cluster as it is now.
-   * @param text - The explanation, in at most 200 characters. It stays visible without the headline
-   *   until the next note. Begin a statement about later steps with "Next".
-   * @param premises - The rules without which the note is untrue even if the run stays the same.
-   *   If one of them is off, the note says that instead.
+   * @param text - The explanation. It stays visible without the headline until the next note, so it
+   *   must be true of the whole phase. Together with `next`, it has at most 200 characters.
    */
-  note(title: string, headline: string, text: string, premises: readonly RuleName[] = []): void {
+  note(title: string, headline: string, text: string, options: NoteOptions = {}): void {
+    const { premises = [], ...outlook } = options;
     const timeMs = this.#simulation.cluster.nowMs;
     this.#maybeStop();
     if (this.#hasLeftScript) return;
     const missing = premises.find((rule) => this.#recorded.input.rulesOff.includes(rule));
-    const wording = missing === undefined ? { headline, text } : describeMissingRule(missing);
+    const wording =
+      missing === undefined ? { headline, text, ...outlook } : describeMissingRule(missing);
     this.#recorded.record({ type: "note", timeMs, title, ...wording });
   }
 

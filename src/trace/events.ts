@@ -263,6 +263,8 @@ type Observation =
       readonly headline: string;
       /** The explanation, which stays visible until the next note. */
       readonly text: string;
+      /** What happens next. Only the note's own step shows it, because later it is in the past. */
+      readonly next?: string;
     };
 
 /** A node's response to a request for its recent events. */

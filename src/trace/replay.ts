@@ -137,7 +137,7 @@ class Narrator {
     this.list.advancePast(group.events.at(-1)!);
     if (event.type === "action") return this.list.beginAction();
     if (shown.every(isHarmless) && !this.list.hasPendingAction) return;
-    if (event.type === "note") this.list.note = { title: event.title, text: event.text };
+    if (event.type === "note") this.list.note = { title: event.title, text: formatNote(event) };
     else if (beginsPhase(event)) this.list.forget();
     if (event.type === "down" || event.type === "partition") this.#electionTerm = 0;
     const isFault = event.type === "down" || event.type === "partition";
@@ -151,6 +151,7 @@ class Narrator {
     } as const;
     if (event.type === "fault") this.list.addUnlessRepeated(event.from, draft);
     else this.list.add(draft);
+    if (event.type === "note") this.list.note = { title: event.title, text: event.text };
     if (event.type === "down" && event.cause === "crashed")
       this.#crash = { node: event.node, step: this.list.steps.at(-1) };
   }
@@ -167,6 +168,11 @@ class Narrator {
     this.#electionTerm = term;
     return "election";
   }
+}
+
+/** Returns the explanation of a note together with what happens next. */
+export function formatNote({ text, next }: Extract<ObserverEvent, { type: "note" }>): string {
+  return next === undefined ? text : `${text} ${next}`;
 }
 
 /** Returns the part that a node's step plays in a pre-vote, or null if it plays none. */

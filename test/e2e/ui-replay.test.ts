@@ -91,7 +91,10 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     const old = "no-op term 2 on disk";
     expect(await columnOf(page, 2)).toEqual([old, old, old, "", "no-op term 3 on disk"]);
 
+    await stepUntil(page, /turning point/);
+    expect(await page.locator(".context").textContent()).toContain("Next, in (d), node 1 crashes");
     await stepUntil(page, /^Node 3 votes for node 5/);
+    expect(await page.locator(".context").textContent()).not.toContain("Next");
     const compared = await page.locator('[data-compared="true"] .entry-term').allTextContents();
     expect(compared).toEqual(["term 2", "term 3"]);
 

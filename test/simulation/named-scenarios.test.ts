@@ -8,7 +8,7 @@ import type { DetailedOutcome } from "../../src/sim/simulate.ts";
 import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/trace/events.ts";
 import { foldPreVotes } from "../../src/trace/folding.ts";
 import { termAt } from "../../src/trace/node-state.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
+import { buildReplay, formatNote } from "../../src/trace/replay.ts";
 import { NO_INPUT, Player, runScenario } from "../support/playground.ts";
 
 const runs = new Map<ScenarioName, Promise<DetailedOutcome>>();
@@ -92,9 +92,15 @@ describe.each(SCENARIO_NAMES)("the scenario %s", (name) => {
     ]);
     const notes = events.filter((event) => event.type === "note");
     expect(
-      notes.filter(({ headline, text }) => headline.length > 130 || text.length > 200),
+      notes.filter((note) => note.headline.length > 130 || formatNote(note).length > 200),
     ).toEqual([]);
     expect(events.at(-1)).toBe(notes.at(-1));
+  });
+
+  it("announces a later step only at the step of the note itself", async () => {
+    const { steps } = buildReplay((await runOnce(name)).recording);
+    const texts = steps.flatMap(({ landmark, note }) => (landmark !== "note" && note?.text) || []);
+    expect(texts.filter((text) => /\b(Next|will|about to)\b/.test(text))).toEqual([]);
   });
 
   it("has a label for every entry, and a time that never decreases", async () => {

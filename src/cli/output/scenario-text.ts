@@ -6,7 +6,7 @@ import type { ChallengeState } from "../../playground/run.ts";
 import { formatEntryText } from "../../trace/entry-text.ts";
 import type { DownCause, NodeState, Recording } from "../../trace/events.ts";
 import { isOldLeader, latestLeaderTerm, termAt } from "../../trace/node-state.ts";
-import { buildReplay, indexLabels } from "../../trace/replay.ts";
+import { buildReplay, formatNote, indexLabels } from "../../trace/replay.ts";
 import type { Replay } from "../../trace/steps.ts";
 import { SimulationLines } from "./simulation-lines.ts";
 import { MAX_TABLE_WIDTH } from "./table.ts";
@@ -48,7 +48,7 @@ export function formatScenario(recording: Recording, isTrace: boolean): string {
     if (isTrace) traceLines.push(...formatter.format(event));
     if (event.type === "note") {
       endPhase();
-      blocks.push(`== ${event.title} ==\n${wrap(event.headline)}\n${wrap(event.text)}`);
+      blocks.push(`== ${event.title} ==\n${wrap(event.headline)}\n${wrap(formatNote(event))}`);
     } else if (event.type === "down") {
       const node = nodes.get(event.node);
       if (node !== undefined) nodes.set(event.node, { ...node, down: event.cause });

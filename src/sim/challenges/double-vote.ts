@@ -42,7 +42,8 @@ export const doubleVote: Scenario = {
     script.note(
       "Two candidates",
       "All nodes have just restarted, so the cluster has no leader.",
-      "Next, nodes 1 and 3 lose their link, and both campaign for term 2. The vote of node 2 decides.",
+      "If nodes 1 and 3 campaign for the same term, the vote of node 2 decides.",
+      { next: "Next, they lose their link, and both campaign for term 2." },
     );
     script.perform({ type: "cut", node: 1, peer: 3 });
     script.drop(({ type }, from) => type === "vote" && from === 3);

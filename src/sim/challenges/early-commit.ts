@@ -66,7 +66,8 @@ export const earlyCommit: Scenario = {
     script.note(
       "Two rival entries",
       `Node 1 stored "ant" and "bee" while it was cut off, and node 2 has won term 2 without them.`,
-      "The network has lost the copies of the no-op of node 2. Next, both nodes crash.",
+      "The network has lost the copies of the no-op of node 2.",
+      { next: "Next, both nodes crash." },
     );
     script.crash(1);
     script.crash(2);

@@ -48,7 +48,8 @@ export const mismatchedLogs: Scenario = {
     script.note(
       "Two histories",
       `Node 1 stored "ant" and "bee" while the network lost its messages, and node 2 has won term 2 without them.`,
-      `Next, node 1 crashes, and a client sends "cat" to leader 2.`,
+      `Leader 2 puts other entries at the indexes of "ant" and "bee".`,
+      { next: `Next, node 1 crashes, and a client sends "cat" to leader 2.` },
     );
     script.crash(1);
     await script.send(2, "cat");

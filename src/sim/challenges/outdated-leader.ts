@@ -35,7 +35,8 @@ export const outdatedLeader: Scenario = {
     script.note(
       "A commit without node 2",
       "Node 1 leads, and all logs are the same.",
-      `Next, node 2 is cut off, and a client sends "ant".`,
+      "Nodes 1 and 3 are a majority, so they can commit without node 2.",
+      { next: `Next, node 2 is cut off, and a client sends "ant".` },
     );
     script.isolate(OUTDATED);
     await script.send(1, "ant");

@@ -51,7 +51,8 @@ export const overwrittenMajority: Scenario = {
     script.note(
       "Two rival entries",
       `Node 1 stored "ant" and "bee" while it was cut off, and node 2 has won term 2 without them.`,
-      "The network has lost the copies of the no-op of node 2. Next, node 1 crashes.",
+      "The network has lost the copies of the no-op of node 2.",
+      { next: "Next, node 1 crashes." },
     );
     script.crash(1);
     script.note(

@@ -43,7 +43,8 @@ export const unsyncedEntry: Scenario = {
     script.note(
       "A slow disk",
       `Node 1 leads, and node 2 needs ${SLOW_SYNC_MS} ms to sync an entry to its disk.`,
-      "Next, the link between nodes 1 and 3 fails.",
+      "A commit needs the leader and one of its two followers.",
+      { next: "Next, the link between nodes 1 and 3 fails." },
     );
     script.perform({ type: "cut", node: 1, peer: 3 });
     script.note(

@@ -27,7 +27,10 @@ export const election: Scenario = {
     script.note(
       "The leader has crashed",
       "Without a leader, no heartbeat resets the election timers of the followers.",
-      "Each timeout is random, and that of node 2 is the shortest. Next, its timer runs out. It checks that it could win, becomes a candidate, and asks for votes.",
+      "Each timeout is random, and that of node 2 is the shortest.",
+      {
+        next: "Next, its timer runs out. It checks that it could win, becomes a candidate, and asks for votes.",
+      },
     );
     await script.until("node 2 campaigns", () => script.hasRole(2, "candidate"));
 
@@ -35,7 +38,7 @@ export const election: Scenario = {
       "The voting rule",
       "A node votes only for a candidate whose log is at least as up to date as its own (§5.4.1).",
       "Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Here both logs are the same, so node 3 can vote for node 2.",
-      ["up-to-date-log"],
+      { premises: ["up-to-date-log"] },
     );
     await script.untilLeader(2, 2);
 
@@ -47,9 +50,10 @@ export const election: Scenario = {
     await script.untilCommitted(2);
 
     script.note(
-      "The old leader is still down",
+      "The old leader returns",
       "Two of three nodes are a majority, so the cluster works without node 1.",
-      "Next, node 1 restarts as a follower. It learns of term 2 from the new leader, and receives the entry that it has missed.",
+      "A node always restarts as a follower. It learns of the new term from the leader, and receives the entries that it has missed.",
+      { next: "Next, node 1 restarts." },
     );
     script.restart(1);
     await script.untilCommitted(2);
@@ -59,7 +63,7 @@ export const election: Scenario = {
       "No entry was lost",
       "A committed entry survives a change of leader, because only a node that has it can win an election (§5.4.1).",
       `"ant" was committed on a majority, and a winner needs the votes of a majority. At least one node is in both, and it refuses a candidate that lacks "ant".`,
-      ["up-to-date-log"],
+      { premises: ["up-to-date-log"] },
     );
   },
 };

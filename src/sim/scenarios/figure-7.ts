@@ -42,8 +42,8 @@ export const figure7: Scenario = {
     script.note(
       "The voting rule",
       "Node 1 is a candidate, and a node votes for it only if its log is at least as up to date as the voter's own (§5.4.1).",
-      "Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Nodes 4 and 5 will refuse, but node 1 needs only four votes.",
-      ["up-to-date-log"],
+      "Compare the last entries of the two logs. The higher term wins. If the terms are equal, the longer log wins. Nodes 4 and 5 have newer logs, but node 1 needs only four votes.",
+      { premises: ["up-to-date-log"] },
     );
     await script.untilLeader(1, 8);
     script.checkLogs(`${LOGS[0]} 8`, ...LOGS.slice(1));
@@ -52,7 +52,7 @@ export const figure7: Scenario = {
       "The leader repairs the logs",
       "Node 1 leads term 8, and a leader makes every log match its own.",
       "Node 1 sends an empty entry, a no-op, with the index and term of the entry before it. If a follower lacks that entry, node 1 goes back. A follower deletes its entries from the first conflict on.",
-      ["previous-entry"],
+      { premises: ["previous-entry"] },
     );
     await script.untilCommitted(1);
     script.checkLogs(...LOGS.map(() => `${LOGS[0]} 8`));
@@ -61,7 +61,7 @@ export const figure7: Scenario = {
       "All logs match",
       "All logs now match that of the leader, which never changed its own entries (§5.3).",
       "No deleted entry was committed, because a node that lacks a committed entry cannot win an election. In the paper's Figure 7, nodes 2 to 7 are (a) to (f).",
-      ["up-to-date-log"],
+      { premises: ["up-to-date-log"] },
     );
   },
 };

@@ -30,7 +30,8 @@ export const figure8: Scenario = {
   async run(script) {
     await runPhasesAToC(
       script,
-      "Next, in (d), node 1 crashes. The log of node 5 ends with term 3, so nodes 3 and 4 can elect it. The scenario keeps nodes 1 and 2 from campaigning first.",
+      "The log of node 5 ends with term 3, which is enough for the votes of nodes 3 and 4. The scenario keeps nodes 1 and 2 from campaigning first.",
+      "Next, in (d), node 1 crashes.",
     );
 
     await replaceLeader(script, 1, 5);
@@ -61,9 +62,10 @@ export async function replaceLeader(script: Script, leader: NodeId, next: NodeId
 /**
  * Runs the phases that both endings share. Afterward, node 1 leads term 4.
  *
- * @param outlook - The text of the note on (c), which announces the ending.
+ * @param text - The explanation in the last note on (c), which stays visible during the ending.
+ * @param next - The sentence with which that note announces the ending.
  */
-export async function runPhasesAToC(script: Script, outlook: string): Promise<void> {
+export async function runPhasesAToC(script: Script, text: string, next: string): Promise<void> {
   script.favor(2);
   await script.untilLeader(2, 1);
   script.favor(1);
@@ -81,7 +83,8 @@ export async function runPhasesAToC(script: Script, outlook: string): Promise<vo
   script.note(
     "Figure 8 (a): two copies",
     "Node 1 leads term 2, and its entry at index 2 has reached only node 2. This is the entry to watch.",
-    "Each leader begins its term with an empty entry, a no-op. These play the entries of the paper's figure. Next, node 1 crashes, and node 5 wins with the votes of nodes 3 and 4.",
+    "Each leader begins its term with an empty entry, a no-op. These play the entries of the paper's figure.",
+    { next: "Next, node 1 crashes, and node 5 wins with the votes of nodes 3 and 4." },
   );
   await replaceLeader(script, 1, 5);
   // Node 2 has a newer log, so it would react to a pre-vote by campaigning itself.
@@ -94,7 +97,8 @@ export async function runPhasesAToC(script: Script, outlook: string): Promise<vo
   script.note(
     "Figure 8 (b): a rival entry",
     "Index 2 now holds two different entries: one of term 2, and one of term 3 on node 5.",
-    "Neither is on a majority, so neither is committed. Entry 1 stays committed, even if a restarted node does not know that. Next, node 5 crashes, and node 1 is elected again.",
+    "Neither is on a majority, so neither is committed. Entry 1 stays committed, even if a restarted node does not know that.",
+    { next: "Next, node 5 crashes, and node 1 is elected again." },
   );
   await replaceLeader(script, 5, 1);
   await script.untilLeader(1, 4);
@@ -102,7 +106,7 @@ export async function runPhasesAToC(script: Script, outlook: string): Promise<vo
   script.note(
     "Figure 8 (c): a third copy",
     "Node 1 leads term 4, and goes on copying its log. Unlike in the paper, node 2 will get entry 3 too.",
-    "Next, nodes 4 and 5 get nothing, and node 3 gets only entry 2. Entry 3 reaches node 3 too early and waits in its memory, but a crash erases it, and the second attempt is lost.",
+    "The scenario lets nothing reach nodes 4 and 5. Node 3 keeps only entry 2: entry 3 arrives too early and waits in its memory, a crash erases it, and the second attempt is lost.",
   );
   script.drop(({ type }, _from, to) => type === "append" && to >= 4);
   await script.until("node 3 rejects entry 3", () => script.node(3).leader === 1);
@@ -121,13 +125,15 @@ export async function runPhasesAToC(script: Script, outlook: string): Promise<vo
     script.note(
       "Figure 8 (c): committed too early",
       "Node 1 has counted three copies of an entry of term 2, and has committed it. The entry is not safe yet.",
-      outlook,
+      text,
+      { next },
     );
   } else {
     script.note(
       "Figure 8 (c): on a majority, but not committed",
       "This is the turning point: the entry of term 2 is on three of five disks, but node 5 could still win and replace it.",
-      outlook,
+      text,
+      { next },
     );
   }
 }

@@ -11,7 +11,8 @@ export const figure8e: Scenario = {
   async run(script) {
     await runPhasesAToC(
       script,
-      "Next, in (e), node 1 stays up long enough to send entry 3 to node 3 again. An entry of the leader's own term, 4, is then on a majority.",
+      "Entry 2 is safe only once an entry of the leader's own term, 4, is on a majority too.",
+      "Next, in (e), node 1 stays up long enough to send entry 3 to node 3 again.",
     );
 
     script.deliverAll();
@@ -22,8 +23,11 @@ export const figure8e: Scenario = {
     script.note(
       "Figure 8 (e): committed",
       "A majority has the entry of term 4, so it is committed, and the entry of term 2 before it is safe.",
-      "Next comes the worst case: node 1 crashes, and the timer of node 5 runs out first. Its last entry has term 3, and those of nodes 1, 2 and 3 have term 4.",
-      ["up-to-date-log"],
+      "The last entry of node 5 has term 3, and those of nodes 1, 2 and 3 have term 4.",
+      {
+        next: "Next comes the worst case: node 1 crashes, and the timer of node 5 runs out first.",
+        premises: ["up-to-date-log"],
+      },
     );
     await replaceLeader(script, 1, 5);
     // The lesson ends before nodes 2 and 3 hold an election of their own.
@@ -34,7 +38,7 @@ export const figure8e: Scenario = {
       "The commit rule",
       "Node 5 cannot win: every majority includes a node with the entry of term 4 (§5.4.1).",
       "Three copies of entry 2 were not enough, but three copies of entry 3 are. So a leader must count copies only for an entry of its own term, and commit older entries together with it (§5.4.2).",
-      ["up-to-date-log", "own-term-commit"],
+      { premises: ["up-to-date-log", "own-term-commit"] },
     );
   },
 };

@@ -15,7 +15,8 @@ export const oneServer: Scenario = {
     script.note(
       "A server and a client",
       "This server, node 1, stores a value for another program, the client.",
-      `The node that accepts changes is called the leader. It appends each change to a list, its log, as a numbered entry. Next, the client stores "x = 5".`,
+      "The node that accepts changes is called the leader. It appends each change to a list, its log, as a numbered entry.",
+      { next: `Next, the client stores "x = 5".` },
     );
     await script.send(1, "x = 5");
 
@@ -30,7 +31,8 @@ export const oneServer: Scenario = {
     script.note(
       "The server fails",
       "One server is enough for as long as it runs, but every machine fails at some time.",
-      "It loses power, its disk breaks, or it restarts for an update. Next, node 1 crashes, and the client tries to read the value again.",
+      "It loses power, its disk breaks, or it restarts for an update.",
+      { next: "Next, node 1 crashes, and the client tries to read the value again." },
     );
     script.crash(1);
     script.check("the read fails", (await script.read(1)) === null);

@@ -19,7 +19,8 @@ export const partitionedLeader: Scenario = {
     script.note(
       "The leader is cut off",
       "Node 1 leads term 1, and the network is about to cut it off from both followers.",
-      `Next, a client sends "bee" to node 1, which does not know of the partition. A commit needs the entry on two of the three disks.`,
+      "A commit needs the entry on two of the three disks.",
+      { next: `Next, a client sends "bee" to node 1, which does not know of the partition.` },
     );
     script.isolate(1);
     await script.send(1, "bee");
@@ -28,7 +29,8 @@ export const partitionedLeader: Scenario = {
     script.note(
       "The majority goes on",
       `"bee" is on only one disk, so it is not committed, and its client has no confirmation.`,
-      `Next, nodes 2 and 3 elect a leader. Node 2 can win without "bee", because a voter compares the candidate's log only with its own, and node 3 lacks "bee" too.`,
+      `Node 2 can win without "bee", because a voter compares the candidate's log only with its own, and node 3 lacks "bee" too.`,
+      { next: "Next, nodes 2 and 3 elect a leader." },
     );
     await script.untilLeader(2, 2);
     await script.until("node 2 commits its no-op", () => script.node(2).commitIndex === 3);
@@ -36,7 +38,8 @@ export const partitionedLeader: Scenario = {
     script.note(
       "Two leaders",
       "Nodes 1 and 2 both act as leader, but only node 2 can reach a majority.",
-      `Node 1 has not heard of term 2. That does no harm, because it cannot commit anything alone. Next, a client sends "cat" to node 2.`,
+      "Node 1 has not heard of term 2. That does no harm, because it cannot commit anything alone.",
+      { next: `Next, a client sends "cat" to node 2.` },
     );
     await script.send(2, "cat");
     script.check('"cat" is acknowledged', (await script.outcome("cat")) === 4);
@@ -46,7 +49,8 @@ export const partitionedLeader: Scenario = {
     script.note(
       "The logs conflict",
       `Index 3 holds two different entries: "bee" of term 1, and the committed no-op of term 2.`,
-      `Next, the partition ends. Node 1 sees the higher term and becomes a follower. A follower's log must match the leader's, so node 1 deletes "bee".`,
+      "A leader that sees a higher term becomes a follower, and a follower's log must match the leader's.",
+      { next: `Next, the partition ends, and node 1 deletes "bee".` },
     );
     script.reconnect(1);
     await script.untilCommitted(2);
@@ -56,7 +60,7 @@ export const partitionedLeader: Scenario = {
       "Only a majority can commit",
       `"bee" is gone, but it was never committed, so no client was told that it was safe.`,
       `A leader commits an entry only once a majority has it on disk. Had "bee" reached one follower before the partition, only a node with "bee" could have won while node 1 was cut off.`,
-      ["up-to-date-log", "sync-before-ack"],
+      { premises: ["up-to-date-log", "sync-before-ack"] },
     );
   },
 };

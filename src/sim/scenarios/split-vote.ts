@@ -20,7 +20,8 @@ export const splitVote: Scenario = {
     script.note(
       "Two timers expire together",
       "Node 1 is about to crash, and nodes 2 and 5 happen to have the same election timeout.",
-      "Next, both become candidates. Node 5 would let the lower ID go first if it heard of node 2 in time, so the scenario drops that message.",
+      "Node 5 would let the lower ID go first if it heard of node 2 in time, so the scenario drops that message.",
+      { next: "Next, both become candidates." },
     );
     script.drop(({ type }, from, to) => type === "preVote" && from === 2 && to === 5);
     script.crash(1);
@@ -33,7 +34,8 @@ export const splitVote: Scenario = {
     script.note(
       "The vote splits",
       "Nodes 2 and 5 are both candidates in term 2, and each node has only one vote per term.",
-      "All logs are the same, and so equally up to date. Each voter therefore chooses the candidate that asks first. Next, node 3 hears from node 2 first, and node 4 from node 5.",
+      "All logs are the same, and so equally up to date. Each voter therefore chooses the candidate that asks first.",
+      { next: "Next, node 3 hears from node 2 first, and node 4 from node 5." },
     );
     script.delay(2, ({ type }, from, to) => type === "vote" && from === 2 && to === 4);
     script.delay(2, ({ type }, from, to) => type === "vote" && from === 5 && to === 3);
@@ -44,16 +46,18 @@ export const splitVote: Scenario = {
     script.note(
       "Random timeouts break the tie",
       "Each candidate has two of the three votes that it needs, so term 2 has no leader.",
-      "Every node chose a new random timeout when it voted, and equal timeouts are rare. Next, the timer of node 3 runs out well before the others.",
+      "Every node chose a new random timeout when it voted, and equal timeouts are rare.",
+      { next: "Next, the timer of node 3 runs out well before the others." },
     );
     script.deliverAll();
     await script.untilLeader(3, 3);
     await script.untilCommitted(3);
 
     script.note(
-      "The old leader is still down",
+      "The old leader returns",
       "Node 3 has won term 3, because it asked for votes before any rival started.",
-      "Next, node 1 restarts as a follower, and receives the entry that it has missed.",
+      "A node always restarts as a follower, and receives the entries that it has missed.",
+      { next: "Next, node 1 restarts." },
     );
     script.restart(1);
     await script.untilCommitted(3);

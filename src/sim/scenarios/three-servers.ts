@@ -21,7 +21,7 @@ export const threeServers: Scenario = {
       "Three copies",
       "These three nodes form a cluster. Raft is the set of rules that keeps their logs the same.",
       `The leader sends each entry to the other nodes, its followers. It is committed once more than half of the nodes, a majority, have it on disk: here, two of three. Entry 1, "no-op", is internal.`,
-      ["sync-before-ack"],
+      { premises: ["sync-before-ack"] },
     );
     await script.send(1, "x = 5");
     script.check('"x = 5" is acknowledged', (await script.outcome("x = 5")) === 2);
@@ -36,7 +36,10 @@ export const threeServers: Scenario = {
     script.note(
       "A server fails again",
       "All three nodes now store the value, so no single crash can take it away.",
-      "Next, node 3 crashes. The client reads the value from node 2, and then changes it. The two remaining nodes are still a majority.",
+      "Any two of the three nodes are still a majority.",
+      {
+        next: "Next, node 3 crashes. The client reads the value from node 2, and then changes it.",
+      },
     );
     script.crash(3);
     script.check('the client reads "x = 5"', (await script.read(2)) === "x = 5");

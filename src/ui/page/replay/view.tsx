@@ -99,7 +99,9 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
     <div
       class="replay"
       data-begins-note={
-        subject === null && step.note !== null && step.note !== steps[position - 1]?.note
+        subject === null &&
+        step.note !== null &&
+        step.note.title !== steps[position - 1]?.note?.title
       }
     >
       <Narration step={step} isPlaying={playback.isPlaying} highlight={highlight} />
