@@ -19,7 +19,7 @@ import {
   RUN_LIMITS,
   type TimedAction,
 } from "../playground/run.ts";
-import { withoutInternalEntries } from "../trace/client-entries.ts";
+import { withNoOpTexts, withoutInternalEntries } from "../trace/client-entries.ts";
 import { buildReplay } from "../trace/replay.ts";
 import { type ActionQueue, exactActions, RetimedActions } from "./action-queue.ts";
 import { describeAction, performAction } from "./actions.ts";
@@ -57,7 +57,7 @@ type Checkpoint = () => Promise<void>;
 const NO_CHECKPOINT: Checkpoint = () => Promise.resolve();
 
 /** The part of a run before the user's first action. */
-interface Opening extends Pick<Scenario, "description" | "showsValue" | "challenge"> {
+interface Opening extends Pick<Scenario, "description" | "showsValue" | "noOpTexts" | "challenge"> {
   readonly title: string;
   readonly recorded: RecordedRun;
   readonly failures: readonly string[];
@@ -139,7 +139,10 @@ function finish(run: Run, opening: Opening): DetailedOutcome {
   const result = simulation.finish(true);
   const { fingerprint, violations } = result;
   const command = formatCommand(run, fingerprint);
-  const complete = { title, description, command, events, labels };
+  const complete = withNoOpTexts(
+    { title, description, command, events, labels },
+    opening.noOpTexts,
+  );
   const recording = isIntroduction(run.scenario) ? withoutInternalEntries(complete) : complete;
   const { finding } = simulation;
   const violation =

@@ -1,7 +1,7 @@
-/** Removes the internal entries from a recording, for a reader who is new to Raft. */
+/** Turns the log of a recording into one of client entries, for a reader who is new to Raft. */
 
 import type { LogIndex } from "../base/types.ts";
-import type { NodeState, Recording, TraceEvent } from "./events.ts";
+import type { EntryLabel, NodeState, Recording, TraceEvent } from "./events.ts";
 import { termAt } from "./node-state.ts";
 import { indexLabels } from "./replay.ts";
 
@@ -44,4 +44,17 @@ export function withoutInternalEntries(recording: Recording): Recording {
       : { ...converted, firstIndex, lastIndex };
   };
   return { ...recording, events: recording.events.map(convert), labels: [] };
+}
+
+/** Returns a recording in which the no-ops of terms 1, 2 and so on are entries with `texts`. */
+export function withNoOpTexts(recording: Recording, texts?: readonly string[]): Recording {
+  if (texts === undefined) return recording;
+  const rename = (label: EntryLabel): EntryLabel => {
+    const text = label.kind === "noop" ? texts[label.term - 1] : undefined;
+    return text === undefined ? label : { ...label, kind: "entry", text };
+  };
+  const events = recording.events.map((event) =>
+    "state" in event ? { ...event, entries: event.entries.map(rename) } : event,
+  );
+  return { ...recording, events, labels: recording.labels.map(rename) };
 }

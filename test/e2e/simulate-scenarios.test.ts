@@ -36,9 +36,9 @@ describe("raft simulate --scenario", () => {
         "          node 1       node 2       node 3       node 4       node 5",
         "          leader       follower     follower     follower     follower",
         "  index   term 4       term 4       term 4       term 4       term 4",
-        "      1   1 no-op     [1 no-op]     1 no-op     [1 no-op]     1 no-op",
-        "      2   2 no-op      2 no-op      2 no-op                   3 no-op",
-        "      3   4 no-op      4 no-op",
+        "      1   1 x = 1     [1 x = 1]     1 x = 1     [1 x = 1]     1 x = 1",
+        "      2   2 x = 2      2 x = 2      2 x = 2                   3 x = 3",
+        "      3   4 x = 4      4 x = 4",
       ].join("\n"),
     );
     expect(output).not.toContain("AppendEntries");

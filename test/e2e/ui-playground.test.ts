@@ -197,11 +197,11 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await stepUntil(page, /is on a majority.*§5\.4\.2/);
     const fork = await positionOf(page);
     await user.actOnNode(5, "Cut off");
-    expect(await finalEntry()).toBe("no-op term 2 committed");
+    expect(await finalEntry()).toBe("x = 2 term 2 committed");
 
     await user.press("Undo");
     expect(await positionOf(page)).toBe(fork);
-    expect(await finalEntry()).toMatch(/no-op term 3 on disk$/);
+    expect(await finalEntry()).toMatch(/x = 3 term 3 on disk$/);
     await page.goForward();
     await page.locator('.mark[data-kind="action"]').waitFor();
 

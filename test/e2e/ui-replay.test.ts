@@ -88,8 +88,8 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
 
     await stepUntil(page, /is on a majority.*§5\.4\.2/);
     expect(await page.locator(".context h2").textContent()).toContain("Figure 8 (c)");
-    const old = "no-op term 2 on disk";
-    expect(await columnOf(page, 2)).toEqual([old, old, old, "", "no-op term 3 on disk"]);
+    const old = "x = 2 term 2 on disk";
+    expect(await columnOf(page, 2)).toEqual([old, old, old, "", "x = 3 term 3 on disk"]);
 
     await stepUntil(page, /turning point/);
     expect(await page.locator(".context").textContent()).toContain("Next, in (d), node 1 crashes");
@@ -99,10 +99,10 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     expect(compared).toEqual(["term 2", "term 3"]);
 
     await stepUntil(page, /overwrite.*never committed/);
-    expect((await columnOf(page, 2))[1]).toMatch(/^no-op term 2 overwritten \/ no-op term 3/);
+    expect((await columnOf(page, 2))[1]).toMatch(/^x = 2 term 2 overwritten \/ x = 3 term 3/);
 
     await page.keyboard.press("End");
-    for (const cell of await columnOf(page, 2)) expect(cell).toMatch(/no-op term 3 on disk$/);
+    for (const cell of await columnOf(page, 2)) expect(cell).toMatch(/x = 3 term 3 on disk$/);
     const lost = (await columnOf(page, 2)).filter((cell) => /term 2 overwritten/.test(cell));
     expect(lost).toHaveLength(3);
     expect(await sentenceOf(page)).toContain("was on a majority, and is gone");

@@ -17,10 +17,7 @@ describe("the replay of a simulation", () => {
     ["partitioned-leader", '"bee" is gone, but it was never committed'],
     ["figure-8e", "Nodes 1, 2 and 3 reject the pre-vote: their last entry has term 4"],
     ["figure-7", "with a shorter log than node 7, because its last entry has a higher term"],
-    [
-      "figure-8",
-      "entry 2 (no-op of term 2), which was on a majority but never committed (§5.4.2).",
-    ],
+    ["figure-8", 'entry 2 ("x = 2"), which was on a majority but never committed (§5.4.2).'],
   ] as const)("explains the scenario %s", async (name, keyPhrase) => {
     const transcript = formatTranscript((await runScenario(name)).recording);
     expect(transcript).toContain(keyPhrase);

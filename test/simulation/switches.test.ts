@@ -52,10 +52,16 @@ describe("a run with a rule off", () => {
   });
 
   it("names the term of a lost no-op, and the node that committed it", async () => {
-    const { violation } = (await Player.open("figure-8", 1, ["own-term-commit"])).outcome;
-    const entry = "entry 2 of term 2, which node 1 committed before it crashed.";
-    expect(violation?.breach).toBe(`But node 5 has won term 5 without ${entry}`);
-    expect(violation?.loss).toContain(`Node 5 can now overwrite ${entry}`);
+    // With this seed, node 3 wins the last election.
+    const player = await Player.open("sandbox-3", 2, ["up-to-date-log"]);
+    await player.act({ type: "crash", node: 1 }, { type: "timeout", node: 2 });
+    await player.goTo(/Node 2 becomes the leader/).act({ type: "isolate", node: 3 });
+    await player.act({ type: "restart", node: 1 });
+    await player.goToEnd().act({ type: "crash", node: 2 }, { type: "reconnect", node: 3 });
+    const { violation } = player.outcome;
+    const entry = "entry 2 of term 2, which node 2 committed before it crashed.";
+    expect(violation?.breach).toBe(`But node 3 has won term 3 without ${entry}`);
+    expect(violation?.loss).toContain(`Node 3 can now overwrite ${entry}`);
   });
 
   it("shows every broken property and every conflicting index", async () => {

@@ -27,6 +27,7 @@ export const figure8: Scenario = {
   timings: { ...DEFAULT_TIMINGS, electionMaxMs: 4_000 },
   // The size of the cache also limits a read from disk, so a leader sends old entries one by one.
   limits: { maxCacheBytes: 1 },
+  noOpTexts: ["x = 1", "x = 2", "x = 3", "x = 4"],
   async run(script) {
     await runPhasesAToC(
       script,
@@ -82,8 +83,8 @@ export async function runPhasesAToC(script: Script, text: string, next: string):
   script.checkLogs("1 2", "1 2", "1", "1", "1");
   script.note(
     "Figure 8 (a): two copies",
-    "Node 1 leads term 2, and its entry at index 2 has reached only node 2. This is the entry to watch.",
-    "Each leader begins its term with an empty entry, a no-op. These play the entries of the paper's figure.",
+    `Node 1 leads term 2, and its entry "x = 2" has reached only node 2. This is the entry to watch.`,
+    `To match the paper's figure, the no-op with which a leader begins term 2 is shown as "x = 2", and so on up to term 4.`,
     { next: "Next, node 1 crashes, and node 5 wins with the votes of nodes 3 and 4." },
   );
   await replaceLeader(script, 1, 5);
