@@ -161,8 +161,7 @@ export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
     statement: "A follower syncs an entry to its disk before it acknowledges the entry.",
     section: "Figure 2",
     benefit: "prevents a false promise",
-    caveat:
-      "The acknowledgment waits for the disk. A crash before then still erases this copy, but the leader has not counted it.",
+    caveat: "This copy can still be lost.",
     edits: [
       {
         file: "src/raft/append-entries.ts",

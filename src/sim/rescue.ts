@@ -11,7 +11,7 @@ import type { Step } from "../trace/steps.ts";
 import { changeOf } from "../trace/topics.ts";
 
 /** The parts of a violation from which the step that prevents it can be recognized. */
-export type Threat = Pick<Violation, "term" | "nodes" | "lostEntry">;
+type Threat = Pick<Violation, "term" | "nodes" | "lostEntry">;
 
 /** What a rule has done at an event. */
 interface Intervention {

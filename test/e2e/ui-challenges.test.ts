@@ -106,7 +106,7 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
       const result = region(page, "Result");
       // The page can fold a pre-vote into other words than the solution has.
       await page.keyboard.press("v");
-      for (const { rule, moves, property, savingStep } of SOLUTIONS) {
+      for (const { rule, moves, property } of SOLUTIONS) {
         expect(await page.locator(".rule-banner").textContent()).toContain(RULES[rule].title);
         for (const move of moves) await perform(user, move);
         await page.keyboard.press("End");
@@ -121,12 +121,14 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
         if (device === "mouse") await expectPresentable(page);
 
         await user.press("Replay with the rule on");
-        expect(await result.textContent()).toContain(`Here the rule ${RULES[rule].benefit}`);
-        expect(await result.textContent()).toMatch(savingStep);
-        expect(await page.locator('.mark[data-kind="rescue"]').count()).toBe(1);
-        expect(await region(page, "Challenge").textContent()).toMatch(
-          /^The same run with the rule on.*The rule is on, so the /,
+        // Only the headline says what the rule does.
+        const { benefit, caveat = "" } = RULES[rule];
+        expect((await result.locator("h2, p").allTextContents()).join(" ").trim()).toBe(
+          `Here the rule ${benefit} Your actions no longer violate ${property}. ${caveat}`.trim(),
         );
+        expect(await sentenceOf(page)).toMatch(/remembers|refuses|does not/);
+        expect(await region(page, "Challenge").count()).toBe(0);
+        expect(await page.locator('.mark[data-kind="rescue"]').count()).toBe(1);
         if (device === "keyboard") await expectPresentable(page);
         await page.keyboard.press("End");
         expect(await page.locator(".safety").textContent()).toContain("checks passed");

@@ -284,7 +284,6 @@ describe.each(SOLUTIONS)("the challenge $name", (solution) => {
     const { rescue, skippedActions, outcome } = await player.flip();
     expect([rescue?.rule, skippedActions, outcome.violations]).toEqual([rule, 0, []]);
     expect(verdictOf(player).status).toBe("open");
-    expect(verdictOf(player).text).toMatch(/^The rule is on, so the /);
   }
 
   it("starts with its rule off, is open until the user acts, and has three short hints", async () => {
@@ -309,7 +308,6 @@ describe.each(SOLUTIONS)("the challenge $name", (solution) => {
       const player = await playSolution(solution, seed);
       await expectSolvedOnlyWithoutRule(player);
       expect(player.step.sentence, `seed ${seed}`).toMatch(savingStep);
-      expect(verdictOf(player).stepId).toBe(player.step.id);
     }
   });
 

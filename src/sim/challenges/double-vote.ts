@@ -21,7 +21,6 @@ export const doubleVote: Scenario = {
   nodes: 3,
   challenge: ruleChallenge({
     rule: "durable-vote",
-    threat: { term: TERM, nodes: [1, 3], lostEntry: null },
     goal: "Get a second leader elected in term 2, which node 1 has already won.",
     hints: [
       "Two majorities always share a node, so two leaders in one term need a node that votes twice. With the rule off, a vote lasts only as long as the node's memory.",
@@ -30,7 +29,6 @@ export const doubleVote: Scenario = {
     ],
     lesson:
       "One node voted twice, so two candidates had a majority in the same term. Both can now write different entries with the same index and term. This is why a vote is on disk before the reply is sent (§5.2).",
-    rescue: "the voter remembered its vote, and refused the second candidate of that term",
     createGuide,
   }),
   async run(script) {

@@ -35,7 +35,6 @@ export const earlyCommit: Scenario = {
   nodes: 3,
   challenge: ruleChallenge({
     rule: "own-term-commit",
-    threat: { term: 4, nodes: [2], lostEntry: ANT },
     goal: `Get "ant" committed as entry 2, and then get a leader elected that does not have it.`,
     hints: [
       `This is Figure 8. With the rule off, a leader commits "ant" as soon as two nodes have it. But the log of node 2 ends with a higher term, so node 2 can still win.`,
@@ -44,8 +43,6 @@ export const earlyCommit: Scenario = {
     ],
     lesson:
       "The entry was on a majority, but its term was old, so a node with a later last term could still win. An entry of the leader's own term on a majority rules that out. Only then is it safe to commit (§5.4.2).",
-    rescue:
-      "the leader did not commit an entry of an older term by counting its copies, and promised its client nothing",
     createGuide,
   }),
   async run(script) {

@@ -20,7 +20,6 @@ export const mismatchedLogs: Scenario = {
   nodes: 3,
   challenge: ruleChallenge({
     rule: "previous-entry",
-    threat: { term: 3, nodes: [1], lostEntry: CAT },
     goal: `Make node 1 accept an entry after index 3 while it keeps "bee" at that index, where "cat" is committed. Any entry counts, even a leader's no-op.`,
     hints: [
       "A follower replaces only the entries that a leader sends. With the rule off, it does not notice a conflict before them.",
@@ -29,8 +28,6 @@ export const mismatchedLogs: Scenario = {
     ],
     lesson:
       "Two logs end with the same entry but differ before it, and the leader believes that they match. Their nodes would apply different commands. Checking the previous entry makes the leader go back to the conflict (§5.3).",
-    rescue:
-      "the follower rejected an entry that did not fit its log, and the leader has to go back to the conflict",
     createGuide,
   }),
   async run(script) {

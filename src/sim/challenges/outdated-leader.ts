@@ -17,7 +17,6 @@ export const outdatedLeader: Scenario = {
   nodes: 3,
   challenge: ruleChallenge({
     rule: "up-to-date-log",
-    threat: { term: 2, nodes: [OUTDATED], lostEntry: ANT },
     goal: `Lose the committed entry "ant": get a leader elected that does not have it.`,
     hints: [
       "A leader makes every log match its own, so an entry that it lacks is lost. With the rule off, any node can win an election.",
@@ -26,7 +25,6 @@ export const outdatedLeader: Scenario = {
     ],
     lesson:
       "The new leader lacks a committed entry, and will overwrite it everywhere. Every majority includes a node that has the entry, but that helps only if this node refuses a candidate with an older log (§5.4.1).",
-    rescue: "the voter compared the two logs, and refused the candidate with the older one",
     createGuide: () => describeProgress,
   }),
   async run(script) {

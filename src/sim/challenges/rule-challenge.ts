@@ -5,18 +5,13 @@
 
 import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { Scene } from "../../trace/steps.ts";
-import { findRescue, type Threat } from "../rescue.ts";
-import { type Challenge, type Judge, type JudgedRun, open, solved } from "./challenge.ts";
+import { type Challenge, open, solved } from "./challenge.ts";
 
 /** The task of violating a safety property while only `rule` is off. */
 interface RuleChallenge extends Pick<Challenge, "goal" | "hints"> {
   readonly rule: RuleName;
-  /** The violation that the hints lead to. Any other violation solves the challenge too. */
-  readonly threat: Threat;
   /** The reason why Raft needs the rule. It must be true of every solution. */
   readonly lesson: string;
-  /** What the rule does to prevent the violation, as a clause in the past tense. */
-  readonly rescue: string;
   /**
    * Creates the function that says at each step how far the user has come with the rule off. A miss
    * is no failure, because the user can still cause a violation with other entries or terms.
@@ -32,23 +27,14 @@ export function ruleChallenge(challenge: RuleChallenge): Challenge {
     hints,
     rule,
     createJudge(_labelOf, run) {
-      if (run.rulesOff.length === 0) return judgeWithRuleOn(challenge, run);
+      if (run.rulesOff.length === 0)
+        return () =>
+          open(
+            `The rule is on, so no action can reach the goal. To solve the challenge, switch off "${RULES[rule].title}".`,
+          );
       const describeProgress = challenge.createGuide();
       return (scene, stepId) =>
         stepId === run.violation?.stepId ? solved(challenge.lesson) : open(describeProgress(scene));
     },
-  };
-}
-
-function judgeWithRuleOn({ rule, threat, rescue }: RuleChallenge, run: JudgedRun): Judge {
-  const rescueStepId = findRescue([rule], threat, run.recording)?.stepId;
-  let isRescued = false;
-  return (_scene, stepId) => {
-    isRescued ||= stepId === rescueStepId;
-    return open(
-      isRescued
-        ? `The rule is on, so ${rescue}.`
-        : `The rule is on, so no action can reach the goal. To solve the challenge, switch off "${RULES[rule].title}".`,
-    );
   };
 }

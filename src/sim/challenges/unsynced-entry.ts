@@ -21,7 +21,6 @@ export const unsyncedEntry: Scenario = {
   nodes: 3,
   challenge: ruleChallenge({
     rule: "sync-before-ack",
-    threat: { term: 2, nodes: [3], lostEntry: ANT },
     goal: "Get a new entry committed, and then lose it: get a leader elected that does not have it.",
     hints: [
       "A crash erases what a node has not synced yet. With the rule off, the leader also counts a copy that is only in a follower's memory.",
@@ -30,8 +29,6 @@ export const unsyncedEntry: Scenario = {
     ],
     lesson:
       "The leader counted a copy that was only in memory. After a crash, the entry was no longer on a majority, so the other nodes could elect a leader without it. This is why a follower syncs before it replies (Figure 2).",
-    rescue:
-      "the follower did not acknowledge the entry while it was only in memory, and the leader had to wait",
     createGuide,
   }),
   async run(script) {

@@ -6,7 +6,6 @@ import type { ChallengeState, Verdict } from "../../../playground/run.ts";
 import { useFittedText } from "../replay/narration.tsx";
 import { ShortcutButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import type { FlipReport } from "./shown-run.ts";
 
 interface ChallengePanelProps {
   readonly challenge: ChallengeState;
@@ -14,8 +13,6 @@ interface ChallengePanelProps {
   readonly verdict: Verdict | undefined;
   /** The number of the step whose picture the verdict describes. */
   readonly verdictStep: number;
-  /** The report of the flip if the run repeats a violation with the rule on, and else null. */
-  readonly replayed: FlipReport | null;
   readonly onRetry: () => void;
 }
 
@@ -24,16 +21,12 @@ export function ChallengePanel({
   challenge,
   verdict,
   verdictStep,
-  replayed,
   onRetry,
 }: ChallengePanelProps): VNode {
   const { goal, hints } = challenge;
-  const status = replayed === null ? (verdict?.status ?? "open") : "replayed";
-  // Any other verdict of a replay would ask the user to solve the challenge.
-  const showsVerdict = replayed === null || verdict?.stepId === replayed.rescue?.stepId;
+  const status = verdict?.status ?? "open";
   const heading = {
     open: "So far",
-    replayed: `At step ${verdictStep}`,
     solved: `Solved at step ${verdictStep}`,
     failed: `Not solved at step ${verdictStep}`,
   }[status];
@@ -56,12 +49,7 @@ export function ChallengePanel({
             {hints[page - 1] ?? goal}
           </p>
         )}
-        {replayed !== null && (
-          <p>
-            <b>The same run with the rule on:</b> Your actions no longer violate {replayed.averted}.
-          </p>
-        )}
-        {verdict && showsVerdict && (
+        {verdict && (
           <p class="challenge-verdict">
             <b>{heading}:</b> {verdict.text}
           </p>

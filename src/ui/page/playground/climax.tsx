@@ -75,22 +75,20 @@ function highlightViolation(
   };
 }
 
+/** Only the headline says what the rule does. The panel adds the result. */
 function highlightRescue({ flip }: ShownRun, step: Step, action: Shortcut | null): Highlight {
   const { rescue, averted } = flip!;
   const rule = rescue && RULES[rescue.rule];
+  const result = rule === null ? step.sentence : `Your actions no longer violate ${averted}.`;
   return {
     tone: "good",
-    headline:
-      rescue?.sentence ??
-      `The run takes another course this time, and the same actions do not violate ${averted}.`,
+    headline: rescue?.sentence ?? "The run takes another course this time.",
     marks: null,
     panel: (
       <ClimaxPanel
         tone="good"
         title={rule === null ? `${averted} holds` : `Here the rule ${rule.benefit}`}
-        text={[step.sentence, rule?.caveat, describeSkippedActions(flip!)]
-          .filter(Boolean)
-          .join(" ")}
+        text={[result, rule?.caveat, describeSkippedActions(flip!)].filter(Boolean).join(" ")}
         action={action}
       />
     ),

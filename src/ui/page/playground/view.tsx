@@ -23,7 +23,7 @@ import { useFoldedPlayback } from "./folding.tsx";
 import { RulesOff } from "./rules.tsx";
 import type { RunHistory } from "./run-history.ts";
 import { SafetyChecks } from "./safety.tsx";
-import type { FlipReport, ShownRun } from "./shown-run.ts";
+import type { ShownRun } from "./shown-run.ts";
 
 /** The label of the button that opens the next scenario, by that scenario's section. */
 const NEXT_LABELS = {
@@ -110,12 +110,11 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
       <div class="prompt">
         <Prompt {...props} {...{ playback, next, goToTurn, comparison }} />
       </div>
-      {outcome.challenge && (
+      {outcome.challenge && !repeatsSolution(shown) && (
         <ChallengePanel
           challenge={outcome.challenge}
           verdict={verdict}
           verdictStep={numberOf(replay.steps.findIndex(({ id }) => id === verdict?.stepId))}
-          replayed={replayedSolutionOf(shown)}
           onRetry={() => runs.startOver()}
         />
       )}
@@ -156,10 +155,10 @@ function progressAt({ run, outcome, replay: { steps } }: ShownRun, position: num
   return { verdict, finished, next };
 }
 
-/** Returns the report of the flip if a run repeats the violation of a rule's challenge safely. */
-function replayedSolutionOf({ run: { scenario, rulesOff }, flip }: ShownRun): FlipReport | null {
+/** Reports whether a run repeats the solution of a rule's challenge safely. It has no goal then. */
+function repeatsSolution({ run: { scenario, rulesOff }, flip }: ShownRun): boolean {
   const needsRuleOff = typeof scenario === "string" && LESSONS[scenario].section === "Break a rule";
-  return needsRuleOff && rulesOff.length === 0 && flip?.averted ? flip : null;
+  return needsRuleOff && rulesOff.length === 0 && Boolean(flip?.averted);
 }
 
 interface PromptProps extends PlaygroundViewProps {
