@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
+import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
 import type { NodeState, Recording, TraceEvent } from "../../src/trace/events.ts";
 import {
   BrowserFixture,
@@ -281,6 +282,22 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     }
     await page.setViewportSize(VIEWPORTS.narrowPhone);
     expect((await measureOverflow(page)).right).toBe(0);
+  });
+
+  it("opens every scenario on a phone with its nodes, and a challenge with its goal", async () => {
+    const page = await openSimulation("--scenario one-server", { viewport: VIEWPORTS.phone });
+    const hidden = (selector: string) =>
+      page.evaluate<number>(`
+      [...document.querySelectorAll("${selector}")].filter((box) =>
+        box.getBoundingClientRect().bottom + scrollY >
+          innerHeight - document.querySelector(".controls").offsetHeight).length`);
+    for (const name of SCENARIO_NAMES) {
+      await page.setViewportSize(VIEWPORTS.phone);
+      await new PlaygroundDriver(page).openLesson(name);
+      expect(await hidden(".node, .challenge, .sentence"), name).toBe(0);
+      await page.setViewportSize(VIEWPORTS.narrowPhone);
+      expect(await hidden(".node"), name).toBe(0);
+    }
   });
 
   it("shows a new note above the controls on a phone", async () => {

@@ -42,6 +42,12 @@ export function ChallengePanel({
   const box = useFittedText<HTMLDivElement>(`${status} ${page} ${verdict?.text}`);
   return (
     <section class="panel challenge" data-status={status} aria-label="Challenge">
+      {status === "open" && <ShortcutButton shortcut={turnPage} />}
+      {status === "failed" && (
+        <button type="button" onClick={onRetry}>
+          Try again
+        </button>
+      )}
       <div class="challenge-text" ref={box} aria-live="polite">
         {status === "open" && (
           <p>
@@ -55,12 +61,6 @@ export function ChallengePanel({
           </p>
         )}
       </div>
-      {status === "open" && <ShortcutButton shortcut={turnPage} />}
-      {status === "failed" && (
-        <button type="button" onClick={onRetry}>
-          Try again
-        </button>
-      )}
     </section>
   );
 }
