@@ -76,8 +76,9 @@ describe("the ranges of a writing transaction", () => {
     const request = txnRequest([op.put("done"), ...times(127, op.range("k", "l"))]);
     const examined = countExaminedKeys();
     const calls = Array.from({ length: 6 }, () => api.txn(request, call));
+    await sim.until("all transactions are applied", () => waiting.length === 6);
     const { revision } = (await etcd.put(server, "k1000", "later")).header;
-    expect([examined.count, waiting.length]).toEqual([0, 6]);
+    expect(examined.count).toBe(0);
     await sim.wait(api.compact({ revision, physical: false }, DEFAULT_CALL));
     expect(examined.count).toBe(4 * 127 * KEYS);
     admitAll();
