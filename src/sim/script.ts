@@ -39,8 +39,8 @@ export interface Scenario {
   /** True if the page shows the newest committed client entry as the value that a node stores. */
   readonly showsValue?: boolean;
   /**
-   * The texts with which the no-ops of terms 1, 2 and so on are shown as client entries. A figure of
-   * the paper has no no-ops, so real client entries would not have its indexes.
+   * The texts with which the no-ops of terms 1, 2 and so on are shown as client entries. A figure
+   * of the paper has no no-ops, so real client entries would not have its indexes.
    */
   readonly noOpTexts?: readonly string[];
   /** The task that the user gets after the script, if any. */

@@ -6,7 +6,7 @@ import type { Scenario } from "../script.ts";
 import { YOUR_TURN } from "./challenge.ts";
 import { ruleChallenge } from "./rule-challenge.ts";
 import { type JudgedNode, nodesOf, reachableFrom } from "./scene.ts";
-import { ANT, electNode1, FORGIVING_TIMING } from "./setup.ts";
+import { electNode1, FORGIVING_TIMING } from "./setup.ts";
 
 /**
  * The duration of a sync on node 2. It leaves the user several steps in which to act, but is below
