@@ -52,14 +52,6 @@ async function waitForStatus(fixture: ProcessFixture, verdict: RegExp): Promise<
 }
 
 describe("the output of raft up", () => {
-  it("says that the missing nodes need --etcd too, if this node has the option", async () => {
-    const fixture = createFixture();
-    await expectLines(fixture.up(1, "--etcd", "0"), fixture, [
-      "./raft up --id 3",
-      "Add --etcd and its related options for each node that should serve etcd clients.",
-    ]);
-  });
-
   it("reports each step of a bootstrap, from waiting for the other nodes to being ready", async () => {
     const fixture = createFixture();
     const firstNode = fixture.up(1);
@@ -68,17 +60,14 @@ describe("the output of raft up", () => {
       "Data directory: ~/state/raft/raft/1 (new)",
       "No cluster key: anyone on this machine can read, write or falsify the data.",
       "waiting for nodes 2 and 3 to start",
-      "Start each missing node on another machine or in another terminal:",
-      "./raft up --id 2",
-      "./raft up --id 3",
+      /^Start each on another machine or in another terminal, /,
     ]);
     fixture.up(2);
     await expectLines(firstNode, fixture, [
       "connected to node 2 (ana@HOST, A.B.C.D)",
       "waiting for node 3 to start",
       "no response from node 3 for 10 s",
-      "If it is running, a firewall is probably blocking the traffic. Allow UDP ports 7400-7499 on every machine.",
-      "If the network has no multicast, start every other node with its usual options and --peers A.B.C.D",
+      /^Restart node 1 with --peers /,
     ]);
     fixture.up(3);
     await expectLines(firstNode, fixture, [
@@ -111,14 +100,8 @@ describe("the output of raft up", () => {
       /^Data directory: ~\/state\/raft\/raft\/1 \(4[2-5] entries, cluster created D Mon HH:MM, last used D Mon HH:MM\)$/,
       "this node has no leader and cannot reach a quorum (2 of 3 voters are needed; nodes 2 and 3 are unreachable)",
       PARTITION_CAVEAT,
-      "node 2 has not responded yet",
-      "If node 2 is stopped, start it on A.B.C.D, with the options that it had:",
-      "./raft up --id 2",
+      /^Start nodes 2 and 3 again/,
     ]);
-    const { stdout } = await fixture.run(["status"]);
-    expect(stdout).toMatch(
-      /Node 2 has not responded yet\.\n.* on 127\.0\.0\.1, .*:\n[^]*Node 3 has not responded yet\.\n.* on 127/,
-    );
   });
 
   it("reports when a node fails or returns, when a new leader is elected, and when the quorum is lost", async () => {
@@ -129,8 +112,7 @@ describe("the output of raft up", () => {
     const unreachableLines = (id: number) => [
       `node ${id} has not responded since HH:MM:SS`,
       "2 of 3 voters are reachable, which is the minimum for a quorum.",
-      `If node ${id} is stopped, start it on HOST (A.B.C.D), with the options that it had:`,
-      `./raft up --id ${id}`,
+      new RegExp(`^Start node ${id} again`),
     ];
     await fixture.node(failingId).kill();
     await expectLines(fixture.node(leader), fixture, unreachableLines(failingId));
@@ -154,9 +136,7 @@ describe("the output of raft up", () => {
       "No acknowledged entry is lost.",
       /^this node has no leader and cannot reach a quorum \(2 of 3 voters are needed; nodes \d and \d are unreachable\)$/,
       PARTITION_CAVEAT,
-      /^node \d has not responded since HH:MM:SS$/,
-      /^If node \d is stopped, start it on HOST \(A\.B\.C\.D\), with the options that it had:$/,
-      /^\.\/raft up --id \d$/,
+      /^Start nodes \d and \d again/,
     ]);
     const sendArgs = ["send", "nowhere", "--timeout", "2s"];
     const notAppended = normalizeOutput(

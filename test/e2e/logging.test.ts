@@ -65,7 +65,8 @@ describe("JSON logs", () => {
 
     const [, removed = 0, remaining = 0] = await fixture.roles();
     await fixture.mustRun(["members", "remove", `${removed}`]);
-    await waitForEvent(fixture.node(remaining), "member.list_changed");
+    const { message } = await waitForEvent(fixture.node(remaining), "member.list_changed");
+    expect(message).toMatch(/^committed a new configuration at index \d+: voters \d and \d$/);
     const all = () => parseEvents(fixture.starts.flatMap(({ running }) => running.lines));
     await until("the removal is logged", () =>
       all().some(({ event }) => event === "member.removed"),

@@ -55,8 +55,9 @@ describe.skipIf(process.platform === "win32")("the terminal of a node", () => {
     for (const id of [1, 2]) rmSync(fixture.dataDirOf(id), { recursive: true });
     const start = (id: number) => runInTerminal(fixture, ["up", "--id", String(id)]);
     const [first, second, old] = [start(1), start(2), start(3)];
-    await expectOneScreen(old, /older cluster/, /cannot reach a quorum/);
-    for (const wiped of [first, second]) await expectOneScreen(wiped, /older cluster/);
+    await expectOneScreen(old, /but nodes 1 and 2 have none/, /cannot reach a quorum/);
+    for (const wiped of [first, second])
+      await expectOneScreen(wiped, /but nodes 1 and 2 have none/);
   });
 
   it.skipIf(noLanReason !== null)("shows a pulled cable on one screen", async () => {

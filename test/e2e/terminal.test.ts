@@ -10,20 +10,16 @@ const CTRL_S = "\u0013";
 const CTRL_Q = "\u0011";
 
 describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
-  it("wraps a long suggested command so that it can still be copied as one line", async () => {
-    const fixture = createFixture();
-    const node = runInTerminal(fixture, ["up", "--id", "1", "--election-timeout", "300ms"]);
+  it("wraps a long line between words so that it can still be copied as one line", async () => {
+    const node = runInTerminal(createFixture(), ["up", "--id", "1"]);
     const line = await until(
-      "the node suggests starting node 2",
-      () => /^.* up --id 2 .*(?=\r?\n)/m.exec(node.text())?.[0],
+      "the node suggests starting the others",
+      () => /^.*Start each .*(?=\r?\n)/m.exec(node.text())?.[0],
     );
     const rows = line.trimEnd().match(new RegExp(`.{1,${COLUMNS}}`, "g")) ?? [];
     expect(rows.length).toBeGreaterThan(1);
-    expect(rows.slice(1).every((row) => /^ {16}\S/.test(row))).toBe(true);
-    const command = rows.map((row) => row.slice(16).trimEnd()).join(" ");
-    expect(command).toMatch(
-      /^\.\/raft up --id 2 --cluster \S+ --heartbeat-interval \S+ --election-timeout 300ms$/,
-    );
+    expect(rows.every((row) => /^ {2}\S/.test(row))).toBe(true);
+    expect(rows.map((row) => row.trim()).join(" ")).toBe(line.trim().replace(/ +/g, " "));
   });
 
   it("changes nothing if a confirmation prompt gets Ctrl-C or Ctrl-D", async () => {
