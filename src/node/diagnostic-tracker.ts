@@ -137,7 +137,7 @@ export class DiagnosticTracker {
       const active = this.#active.get(key)!;
       const lastedMs = nowMs - active.sinceMs;
       const delayMs = DELAYED_TYPES.has(type) ? LONG_REPORT_DELAY_MS : REPORT_DELAY_MS;
-      // The types after "no quorum" occur in a working cluster too, so an outage is not their cause.
+      // The types after "no quorum" also occur in a working cluster, so they are no symptoms.
       if (hasCause && rankOf(type) <= rankOf("no quorum")) active.symptomMs = nowMs;
       // A problem counts as a cause as soon as its own report is near.
       hasCause ||= lastedMs >= delayMs - REPORT_DELAY_MS;

@@ -57,14 +57,6 @@ const MAX_RECENT_MESSAGES = 64;
 const MAX_LOGGED_REJECTIONS = 20;
 const REJECTIONS_INTERVAL_MS = 10_000;
 
-/** The diagnostics that need no explanation once the node has reported a missing network. */
-const NETWORK_SYMPTOMS: ReadonlySet<Diagnostic["type"]> = new Set([
-  "multicast blocked",
-  "undiscovered",
-  "unreachable",
-  "no quorum",
-]);
-
 /** The node whose events are logged, and how it was started. */
 interface EventContext extends MessageContext {
   readonly stopMethod: string;
@@ -108,7 +100,7 @@ export function createEventFormatter(
   return (event, timeMs) => {
     if (event.type === "notice" && event.topic.startsWith("network "))
       isNetworkDown = event.topic === "network down";
-    if (event.type === "diagnostic" && isNetworkDown && NETWORK_SYMPTOMS.has(event.diagnostic.type))
+    if (event.type === "diagnostic" && isNetworkDown && isNetworkSymptom(event.diagnostic))
       event = { ...event, isBrief: true };
     if (isLocal && isRoutineLocalEvent(event)) return [];
     const described =
@@ -122,6 +114,13 @@ export function createEventFormatter(
     if (event.type === "quorum restored" || event.type === "peer recovered") recentMs.clear();
     return records;
   };
+}
+
+/** Reports whether a missing network explains a diagnostic. It does not affect loopback peers. */
+function isNetworkSymptom(diagnostic: Diagnostic): boolean {
+  if (diagnostic.type === "no quorum" || diagnostic.type === "unreachable")
+    return diagnostic.peers.some(({ address }) => address !== null && !isLoopback(address.host));
+  return diagnostic.type === "undiscovered" || diagnostic.type === "multicast blocked";
 }
 
 /**

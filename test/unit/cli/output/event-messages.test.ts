@@ -96,6 +96,18 @@ describe("createEventFormatter", () => {
     expect(names).toEqual(["quorum.lost", "quorum.restored", "quorum.lost"]);
   });
 
+  it.each([
+    ["10.0.0.8", true],
+    ["127.0.0.1", undefined],
+  ])("blames a missing network only for peers on other machines: %s", (host, brief) => {
+    const formatEvent = createEventFormatter(1, "raft", suggestions);
+    formatEvent({ type: "notice", topic: "network down", text: "no network" }, localTime(14, 5));
+    const peers = [{ ...peer(2), address: { host, port: 7402 } }];
+    const diagnostic = { type: "no quorum", peers, quorum: 2, voters: 2 } as const;
+    const event = { type: "diagnostic", diagnostic, durationSeconds: 2 } as const;
+    expect(formatEvent(event, localTime(14, 5))[0]?.fields?.["brief"]).toBe(brief);
+  });
+
   it("logs a new retention policy with its age in days", () => {
     const changed: NodeEvent = {
       type: "admin",
