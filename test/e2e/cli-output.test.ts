@@ -176,9 +176,7 @@ describe("the output of raft status", () => {
       "Authentication: none.",
       "",
       "Waiting for node 3 to start.",
-      "The cluster is bootstrapped when all of its initial members are running.",
-      "Start the missing node on another machine or in another terminal:",
-      "./raft up --id 3",
+      expect.stringMatching(/^Start it on another machine .* --id 3\. .* --peers /),
     ]);
     const check = async () => (await fixture.run(["status", "--check"])).code;
     expect(await check()).toBe(4);
@@ -204,16 +202,11 @@ describe("the output of raft status", () => {
     ]);
     expect(await check()).toBe(0);
 
-    const unreachableAdvice = (id: number) => [
+    const unreachableAdvice = (nodes: string) => [
       "",
-      `Node ${id} has not responded since HH:MM:SS.`,
-      `If node ${id} is stopped, start it on HOST (A.B.C.D), with the options that it had:`,
-      `./raft up --id ${id}`,
-    ];
-    const guide = (condition: string, section: string) => [
-      "",
-      `${condition}, see:`,
-      `./raft help operations ${section}`,
+      expect.stringMatching(RegExp(`^${nodes} ha(s|ve) not responded since HH:MM:SS.$`, "i")),
+      expect.stringMatching(`^Start ${nodes} again on HOST, with the command that you used before`),
+      "If that fails, see './raft help troubleshooting a-node-does-not-respond'.",
     ];
     await fixture.node(failingId).kill();
     const degraded = await waitForStatus(fixture, /degraded:/);
@@ -223,8 +216,7 @@ describe("the output of raft status", () => {
     expect(degraded.slice(5)).toEqual([
       'degraded: cluster "raft" has 2 of 3 voters available and cannot tolerate a failure',
       leaderLine,
-      ...unreachableAdvice(failingId),
-      ...guide("If a node's machine or disk is permanently lost", "replace-a-machine"),
+      ...unreachableAdvice(`node ${failingId}`),
     ]);
     expect(await check()).toBe(6);
 
@@ -237,8 +229,7 @@ describe("the output of raft status", () => {
       'no leader: cluster "raft" has 1 of 3 voters available from here, but needs 2',
       "The reachable nodes cannot accept writes, but no acknowledged entry is lost.",
       PARTITION_CAVEAT,
-      ...[leader, failingId].toSorted((a, b) => a - b).flatMap(unreachableAdvice),
-      ...guide("If you cannot restart enough nodes for a quorum", "loss-of-quorum"),
+      ...unreachableAdvice(`nodes ${[leader, failingId].toSorted((a, b) => a - b).join(" and ")}`),
     ]);
     expect(await check()).toBe(4);
   });

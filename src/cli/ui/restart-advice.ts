@@ -27,7 +27,7 @@ export function withRestartAdvice(
   const mayBePartitioned = nodes.some(({ id, down }) => down !== null && !stopped.includes(id));
   const details = health.details.filter((line) => mayBePartitioned || line !== PARTITION_CAVEAT);
   const repeatsAdvice = (lines: MessageLines) =>
-    lines.length === 1 && stopped.some((id) => lines[0]!.text.startsWith(`Node ${id} `));
+    !mayBePartitioned && lines.some(({ text }) => /^Start nodes? \d.* again/.test(text));
   return {
     ...health,
     details,
