@@ -18,8 +18,8 @@ const PLURAL = {
 };
 
 /**
- * Returns the words with which a message refers to one or several nodes. `nodes` is their name, such
- * as "nodes 2 and 3", and `s` is the ending of a verb.
+ * Returns the words with which a message refers to one or several nodes. `nodes` is their name,
+ * such as "nodes 2 and 3", and `s` is the ending of a verb.
  */
 export function wordsFor(nodes: readonly (NodeId | PeerName)[]) {
   const ids = nodes.map((node) => (typeof node === "number" ? node : node.id));

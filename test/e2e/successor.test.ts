@@ -18,8 +18,8 @@ function allowSlowCommands(...fixtures: ProcessFixture[]): void {
 }
 
 /**
- * Moves the node of each machine to the cluster of `kept`, as the troubleshooting guide says. Returns
- * the entries of the first node's saved log.
+ * Moves the node of each machine to the cluster of `kept`, as the troubleshooting guide says.
+ * Returns the entries of the first node's saved log.
  */
 async function moveNodes(machines: readonly LanHost[], kept: LanHost) {
   for (const machine of machines) await machine.node(machine.id).stop();

@@ -48,8 +48,8 @@ export interface OlderClusterDiagnostic {
   /** The IDs of the nodes that are running without the cluster's data. */
   readonly emptyIds: readonly NodeId[];
   /**
-   * The IDs of the voters that are not running, and that could restore the quorum. The list is empty
-   * if too many voters have lost their data for that.
+   * The IDs of the voters that are not running, and that could restore the quorum. The list is
+   * empty if too many voters have lost their data for that.
    */
   readonly awaitedIds: readonly NodeId[];
 }
