@@ -10,14 +10,7 @@ import {
   isSameAddress,
   nearestHosts,
 } from "../base/hosts.ts";
-import type {
-  BootId,
-  BootstrapRecord,
-  Incarnation,
-  MonotonicMs,
-  NodeId,
-  NodeIdentity,
-} from "../base/types.ts";
+import type { BootId, Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { LeaderHint } from "../protocol/responses.ts";
