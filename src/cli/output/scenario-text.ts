@@ -10,6 +10,7 @@ import { buildReplay, formatNote, indexLabels } from "../../trace/replay.ts";
 import type { Replay } from "../../trace/steps.ts";
 import { SimulationLines } from "./simulation-lines.ts";
 import { MAX_TABLE_WIDTH } from "./table.ts";
+import { terminalColumns } from "./terminal.ts";
 
 const LEGEND =
   "A cell has the term and the text of an entry. [Brackets] mean that the node knows that the entry is committed. A node forgets this when it restarts.";
@@ -73,10 +74,7 @@ export function formatSteps(recording: Recording, isTrace: boolean): string {
   const lines = steps.flatMap(({ landmark, actionCount, timeMs, sentence, details }, position) => {
     const seconds = ((timeMs - steps[0]!.timeMs) / 1_000).toFixed(3);
     const prefix = `${String(position + 1).padStart(4)} ${seconds.padStart(8)}  `;
-    const text = [
-      Bun.wrapAnsi(sentence, MAX_TABLE_WIDTH - prefix.length),
-      ...(isTrace ? details : []),
-    ];
+    const text = [Bun.wrapAnsi(sentence, textWidth() - prefix.length), ...(isTrace ? details : [])];
     const line = prefix + text.join("\n").replaceAll("\n", `\n${" ".repeat(prefix.length)}`);
     if (landmark !== "action") return [line];
     return ["", `== Action ${actionCount}: ${actions[actionCount - 1]!.text} ==`, line];
@@ -153,5 +151,9 @@ function formatCell(state: NodeState, index: LogIndex, labelOf: Replay["labelOf"
 }
 
 function wrap(text: string): string {
-  return Bun.wrapAnsi(text, MAX_TABLE_WIDTH);
+  return Bun.wrapAnsi(text, textWidth());
+}
+
+function textWidth(): number {
+  return Math.min(MAX_TABLE_WIDTH, terminalColumns());
 }
