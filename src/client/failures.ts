@@ -482,10 +482,14 @@ function unacknowledgedError(
     return errorWith(`stopped responding (waited ${time})`);
   if (call.lastRejection?.code === "out of order")
     return errorWith(`cannot continue because ${SESSION_GAP_REASON}\n${RETRY_IN_ORDER_ADVICE}`);
+  const incomplete = `did not complete the request within ${time}`;
+  const current = statusOf(context);
+  // A leader with a long election timeout keeps its role for a while after it has lost its quorum.
+  if (current.bootstrapped && current.reachableVoters < majorityOf(current.voters))
+    return outcomeUnknownError(`${sent} ${incomplete}`, details, { status: current });
   // If the client knows a leader, a rejection from before it found that leader does not explain the
   // delay.
-  const isExplained = tracker.leader === null || lacksDiskQuorum(statusOf(context));
-  const incomplete = `did not complete the request within ${time}`;
+  const isExplained = tracker.leader === null || lacksDiskQuorum(current);
   if (!isExplained) return errorWith(incomplete);
   const status = statusOfError(classifyTimeout(call.lastRejection, context));
   return outcomeUnknownError(`${sent} ${incomplete}`, details, { status });
