@@ -74,7 +74,7 @@ export async function openDataSocket(
  * Explains why other machines cannot reach `host`, or returns null if they can. The result can
  * change at any time, for example when a DHCP lease is lost or regained.
  */
-function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
+export function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
   if (isLoopback(host)) return null;
   const hosts = env.localHosts(false);
   if (host === "0.0.0.0") {

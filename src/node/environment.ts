@@ -26,6 +26,8 @@ export interface NodeEnvironment {
   readonly userHost: string;
   /** Returns the IP addresses of this machine, the most useful one first. */
   readonly localHosts: (loopbackOnly: boolean) => readonly string[];
+  /** Empties the cache of `localHosts`, if it has one. */
+  readonly forgetLocalHosts?: () => void;
   /** Says why `localHosts` has no address that other machines can reach, if that is known. */
   readonly describeMissingNetwork?: () => string;
   /**

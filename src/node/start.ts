@@ -8,7 +8,7 @@ import { Discovery, type DiscoveryOptions } from "../discovery/discovery.ts";
 import type { Clock } from "../os/clock.ts";
 import { randomId } from "../os/entropy.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
-import { openDataSocket, type DataSocket } from "./data-socket.ts";
+import { describeNetworkProblem, openDataSocket, type DataSocket } from "./data-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import type { Emit, NodeEvent } from "./events.ts";
 import { RaftNode } from "./node.ts";
@@ -31,7 +31,12 @@ export async function startNodeIn(
   const env = createEnvironment((run) => (running === null ? run() : running.enter(run)));
   const { clock, discovery, userHost, storage } = env;
   const bootId = randomId(discovery.entropy);
-  const emit: Emit = (event) => options.onEvent(event, clock.wallMs());
+  let checkNetworkNow = (): void => {};
+  const emit: Emit = (event) => {
+    // A pulled cable is reported first, so that the user is not told to restart the other nodes.
+    if (event.type === "diagnostic" && event.diagnostic.type === "no quorum") checkNetworkNow();
+    options.onEvent(event, clock.wallMs());
+  };
   const directory = openDataDirectory({
     path: options.dataDir,
     cluster: options.key.cluster,
@@ -86,7 +91,13 @@ export async function startNodeIn(
       options.listen === null
         ? `the network is up: other machines can reach this node on UDP port ${address.port}`
         : `the network is up: this node is now listening on ${formatAddress(socket.address)}`;
-    void watchNetwork({ ended: node.ended, clock, emit }, dataSocket.listen, networkUpText);
+    const report = createNetworkReporter(emit, networkUpText);
+    void watchNetwork({ ended: node.ended, clock, report }, dataSocket.listen);
+    checkNetworkNow = () => {
+      env.forgetLocalHosts?.();
+      const problem = describeNetworkProblem(env, socket.address.host);
+      if (problem !== null) report(problem);
+    };
     return node;
   } catch (error) {
     // Report the unclean shutdown now. Taking the lock has replaced the old lock file, so the next
@@ -132,21 +143,33 @@ function startedEvent(
 interface NetworkWatchDependencies {
   readonly ended: Promise<unknown>;
   readonly clock: Clock;
-  readonly emit: Emit;
+  readonly report: (problem: string | null) => void;
+}
+
+/** Returns a function that emits a notice whenever the network goes down or comes up. */
+function createNetworkReporter(
+  emit: Emit,
+  networkUpText: string,
+): (problem: string | null) => void {
+  let wasUp = true;
+  return (problem) => {
+    const topic = problem === null ? "network up" : "network down";
+    if ((problem === null) !== wasUp)
+      emit({ type: "notice", topic, text: problem ?? networkUpText });
+    wasUp = problem === null;
+  };
 }
 
 /**
- * Checks the network immediately and then every 10 s until the node ends, and emits a notice
- * whenever the network goes down or comes up. A missing network never stops a node.
+ * Checks the network immediately and then every 10 s until the node ends, and reports each
+ * result. A missing network never stops a node.
  *
  * @param tryListen - Binds the socket if necessary. Returns a description of the problem, or null.
  */
 async function watchNetwork(
-  { ended, clock, emit }: NetworkWatchDependencies,
+  { ended, clock, report }: NetworkWatchDependencies,
   tryListen: () => Promise<string | null>,
-  networkUpText: string,
 ): Promise<void> {
-  let wasUp = true;
   let hasEnded = false;
   let cancel = (): void => {};
   void ended.then(() => {
@@ -156,10 +179,7 @@ async function watchNetwork(
   const check = async (): Promise<void> => {
     const problem = await tryListen();
     if (hasEnded) return;
-    const topic = problem === null ? "network up" : "network down";
-    if ((problem === null) !== wasUp)
-      emit({ type: "notice", topic, text: problem ?? networkUpText });
-    wasUp = problem === null;
+    report(problem);
     cancel = clock.after(NETWORK_CHECK_INTERVAL_MS, () => void check());
   };
   await check();

@@ -9,6 +9,7 @@ import { isNetworkDisk } from "../os/file-system.ts";
 import {
   datagramSizeLimits,
   describeMissingNetwork,
+  forgetLocalHosts,
   localHosts,
   cpuTimeMs,
   userAtHost,
@@ -64,6 +65,7 @@ export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
     userHost: userAtHost(),
     localHosts,
     describeMissingNetwork,
+    forgetLocalHosts,
     datagramSizeLimits,
     cpuTimeMs,
     openUdpSocket: (options) =>

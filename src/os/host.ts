@@ -104,6 +104,11 @@ export function localHosts(
   return cachedHosts.hosts;
 }
 
+/** Makes the next call of {@link localHosts} ask the operating system. */
+export function forgetLocalHosts(): void {
+  cachedHosts = null;
+}
+
 /**
  * Reports whether an address is in the network of a bridge to local containers. While no container
  * runs, such a bridge has no link. {@link localHosts} then omits its address, although it works.
