@@ -91,7 +91,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
     reachableVoters: reachable.length,
     failureTolerance,
     waitingFor: initialVoters.filter((id) =>
-      rows.some((row) => row.id === id && row.role === "undiscovered"),
+      rows.some((row) => row.id === id && ["undiscovered", "unreachable"].includes(row.role)),
     ),
     disagreement: proposals.length > 1 ? proposals : null,
     votersWithoutData: isQuorumLost ? withOtherData.map(({ id }) => id) : [],
