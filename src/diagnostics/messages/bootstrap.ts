@@ -84,7 +84,10 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
     const id = ids.length === 1 ? `--id ${ids[0]}` : "its own --id";
     return lines(
       `waiting for ${nodes} to start`,
-      `Start ${ids.length === 1 ? "it" : "each"} on another machine or in another terminal, with the same options but ${id}. If ${they} ${is} already running, restart ${self === 0 ? them : `node ${self}`} with --peers and the address of one other node.`,
+      `Start ${ids.length === 1 ? "it" : "each"} on another machine or in another terminal, with the same options but ${id}.`,
+      // A node says this only later, with the diagnostic "undiscovered".
+      self === 0 &&
+        `If ${they} ${is} already running, restart ${them} with --peers and the address of one other node.`,
     );
   },
 
