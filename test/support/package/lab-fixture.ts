@@ -2,15 +2,18 @@
  * Performs the exercises of the lab course, and compares their output with the guide.
  *
  * The guide is the only source of commands and expected output. Its `console` blocks contain what
- * the student types, and its `text` blocks contain messages that the nodes log.
+ * the student types, and its `text` blocks contain messages that the nodes log. Commands and nodes
+ * run in terminals, because their output is different elsewhere.
  */
 
 import { mkdirSync, symlinkSync } from "node:fs";
 import { hostname } from "node:os";
 import { delimiter, join } from "node:path";
 import { expect, type TestContext } from "vitest";
+import { findCrashes, throwIfCrashed } from "../e2e/crashes.ts";
 import { ProcessFixture } from "../e2e/process-fixture.ts";
 import type { RunningProcess } from "../e2e/running-process.ts";
+import { Screen } from "../e2e/screen.ts";
 import { until } from "../e2e/wait.ts";
 import { partsOf, readDocument, sectionOf } from "../guides.ts";
 import { outputOf, type ProjectFixture } from "./project-fixture.ts";
@@ -26,7 +29,7 @@ interface Input {
   readonly documented: readonly string[];
 }
 
-/** A message, without its timestamp, that the student finds in the terminal of a node. */
+/** A message that the student finds in the terminal of a node. */
 interface NodeMessage {
   readonly message: string;
 }
@@ -109,7 +112,7 @@ class LabFixture {
   readonly #nodeFlags: string;
   readonly #project: ProjectFixture | undefined;
   /** Every node process, including those that have exited. */
-  readonly #nodes: RunningProcess[] = [];
+  readonly #nodes: Screen[] = [];
   /** The running replicas, by prompt. */
   readonly #replicas = new Map<string, RunningProcess>();
   /** The real ID of each killed leader, by its ID in the guide. */
@@ -129,12 +132,12 @@ class LabFixture {
 
   /** True if a node has logged a higher term than the guide has mentioned so far. */
   get hadUnplannedElection(): boolean {
-    return highestTerm(this.#nodes.flatMap((node) => node.lines)) > this.#documentedTerm;
+    return highestTerm(this.#nodes.map((node) => node.text)) > this.#documentedTerm;
   }
 
   /** True if a node has logged that it got no CPU time for as long as an election timeout. */
   get hadPause(): boolean {
-    return this.#nodes.some((node) => node.lines.some((line) => line.includes("[node.paused]")));
+    return this.#nodes.some((node) => node.text.includes("was unresponsive for"));
   }
 
   /** Performs one step, and checks its output. */
@@ -147,7 +150,7 @@ class LabFixture {
     const line = step.line.replace(/(?<=--(id|node) )\d/, (id) => this.#killedIds.get(id) ?? id);
     if (step.prompt === "$") return this.#runCommand(line, documented);
     const flags = line.includes("--election-timeout") ? "" : this.#nodeFlags;
-    this.#nodes.push(this.#machine.start(["-c", `exec ${line}${flags}`], { program: "sh" }));
+    this.#nodes.push(new Screen(this.#machine, `exec ${line}${flags}`));
   }
 
   /** Checks that the exercise and the reset have ended every process. */
@@ -159,7 +162,9 @@ class LabFixture {
   /** Kills all processes and deletes the nodes' data. */
   async end(): Promise<void> {
     await Promise.all([...this.#replicas.values()].map((replica) => replica.kill()));
+    await Promise.all(this.#nodes.map((node) => node.kill()));
     await this.#machine.end();
+    throwIfCrashed(this.#nodes.flatMap(({ rows }) => findCrashes(rows)));
   }
 
   /**
@@ -170,14 +175,12 @@ class LabFixture {
     let output = "";
     const formatFailure = () => formatMismatch(line, documented, output);
     const isMeantToFail = documented.some((text) => text.startsWith("error:"));
-    const options = {
-      program: "sh",
-      ...(!isMeantToFail && { env: { RAFT_TIMEOUT: BUSY_TIMEOUT } }),
-    };
+    const env: Record<string, string> = isMeantToFail ? {} : { RAFT_TIMEOUT: BUSY_TIMEOUT };
     const attempt = async (): Promise<boolean> => {
-      const result = await this.#machine.run(["-c", `exec 2>&1; ${line}`], options);
-      output = result.stdout;
-      if (documented.length === 0 ? result.code === 0 : this.#matches(documented, output))
+      const screen = new Screen(this.#machine, line, { env });
+      await screen.closed;
+      output = screen.rows.join("\n");
+      if (documented.length === 0 ? screen.child.exitCode === 0 : this.#matches(documented, output))
         return true;
       if (!REPEATABLE.test(line) || this.hadUnplannedElection) throw new Error(formatFailure());
       return false;
@@ -191,14 +194,14 @@ class LabFixture {
   /** Waits until a running node has logged `message`. For "ready", waits for all of them. */
   async #waitForMessage(message: string): Promise<void> {
     const running = () => this.#nodes.filter((node) => node.isRunning);
-    const hasLogged = (node: RunningProcess) =>
-      node.lines.some((line) => this.#matches([message], line.replace(/^\S+ /, "")));
+    const hasLogged = (node: Screen) =>
+      this.#matches(["...", ...message.split("\n"), "..."], node.rows.join("\n"));
     const formatFailure = () => {
-      const logs = running().map((node) => node.lines.join("\n"));
+      const logs = running().map((node) => node.rows.join("\n"));
       return formatMismatch("the nodes' terminals", [message], logs.join("\n\n"));
     };
     await until(formatFailure, () => {
-      const isForAll = message.includes("[node.ready]");
+      const isForAll = message.includes("ready:");
       if (running().some(hasLogged)) return !isForAll || running().every(hasLogged);
       if (!isForAll && this.hadUnplannedElection) throw new Error(formatFailure());
       return false;
@@ -224,14 +227,17 @@ class LabFixture {
     expect([response], `${prompt} ${line}`).toEqual(documented);
   }
 
-  /** Compares output with the guide, in which `...` stands for any lines or the rest of a line. */
+  /**
+   * Compares output with the guide, in which `...` stands for any text. The places at which lines
+   * wrap are ignored, because they depend on the lengths of names and times.
+   */
   #matches(documented: readonly string[], output: string): boolean {
     const clusterInGuide = /^export RAFT_CLUSTER=(.*)/m.exec(LAB_GUIDE)![1]!;
     const lines = output.trimEnd().replaceAll(this.#machine.cluster, clusterInGuide).split("\n");
-    const pattern = this.#normalize(documented)
-      .map((line) => RegExp.escape(line).replace(/\\\.\\\.\\\.$/, ".*"))
-      .map((line) => (line === ".*" ? "(.*\n)*" : `${line}\n`));
-    return new RegExp(`^${pattern.join("")}$`).test(`${this.#normalize(lines).join("\n")}\n`);
+    const flatten = (text: readonly string[]) => this.#normalize(text).join("").replaceAll(" ", "");
+    const withGaps = documented.map((line) => line.replace(/\.\.\.$/, "\0"));
+    const pattern = flatten(withGaps).split("\0").map(RegExp.escape).join(".*");
+    return new RegExp(`^${pattern}$`).test(flatten(lines));
   }
 
   #normalize(lines: readonly string[]): string[] {
@@ -242,7 +248,11 @@ class LabFixture {
 
 function parseSteps(markdown: string): Step[] {
   return partsOf(markdown).codeBlocks.flatMap(({ language, lines }): Step[] => {
-    if (language === "text") return lines.map((message) => ({ message }));
+    if (language === "text")
+      return lines
+        .join("\n")
+        .split(/\n(?=\S)/)
+        .map((message) => ({ message }));
     if (language !== "console") return [];
     return lines
       .join("\n")
@@ -274,11 +284,13 @@ function withoutVaryingParts(line: string): string {
     line
       .trim()
       .replaceAll(/ +/g, " ")
+      .replace(/^\d\d:\d\d:\d\d /, "CLOCK ")
+      // The table omits columns that do not fit, and has only the measurements taken so far.
+      .replace(/^(ID ROLE .* LAG)( CONTACT| RTT| FSYNC)*/, "$1")
       .replaceAll(/\b\d+(\.\d+)? ?(ms|s)\b/g, "TIME")
       .replaceAll(/\b\d+(\.\d+){3}:\d+/g, "ADDRESS")
       .replace(new RegExp(` ADDRESS (lab-07|${RegExp.escape(hostname())})$`), " ADDRESS HOST")
-      // A row of `raft status` has only those measurements that have been taken so far.
-      .replace(/^(\d [a-z]+( [\d-]+){4})( TIME| -){3}/, "$1")
+      .replace(/^(\d [a-z]+( [\d-]+){4})( TIME| -)*/, "$1")
       // The row of an unreachable node shows what it last reported, which may be out of date.
       .replace(/^(\d unreachable) .*/, "$1")
       // Both followers may respond before the leader has synced its own copy.
