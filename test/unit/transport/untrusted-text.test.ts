@@ -89,7 +89,7 @@ describe("decoding of untrusted strings", () => {
       "a status report",
       [reportJson],
       (message) => decodeResponse(packed([3, new TextEncoder().encode(JSON.stringify(message))])),
-      ["0", "cluster", "dataDir", "dataPath", "executable", "userHost", "version"],
+      ["cluster", "dataDir", "dataPath", "executable", "text", "type", "userHost", "version"],
     ],
     [
       "a node's description in a handshake",
@@ -112,16 +112,16 @@ describe("decoding of untrusted strings", () => {
     ],
   ])(
     "escapes or rejects control characters in every string field (message: %s)",
-    (_, samples, decode, expected) => {
+    (subject, samples, decode, expected) => {
       const escapedFields = new Set<string>();
       const messages = samples.flatMap(injectMaliciousText);
       for (const message of messages) {
         const decoded = decode(message);
         if (typeof decoded === "string") continue;
         for (const [name, received] of stringsIn(decoded)) {
-          // The field "0" is the first element of a status report's `warnings`, which may contain
-          // newlines.
-          const text = name === "0" ? received.replaceAll("\n", "\\n") : received;
+          // The text of a warning in a status report may contain newlines.
+          const isWarning = subject === "a status report" && name === "text";
+          const text = isWarning ? received.replaceAll("\n", "\\n") : received;
           expect(text).not.toMatch(/[\p{Cc}\u202e]/u);
           if (text === ESCAPED_TEXT) escapedFields.add(name);
         }
