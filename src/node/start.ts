@@ -1,6 +1,6 @@
 /** Starts a node: locks its data directory, opens its sockets and starts its event loop. */
 
-import { formatAddress, defaultPort, isLoopback } from "../base/hosts.ts";
+import { type Address, formatAddress, defaultPort, isLoopback } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
@@ -87,11 +87,7 @@ export async function startNodeIn(
       after: clock.after,
     };
     node.start(await Discovery.open(discoveryOptions, discovery));
-    const networkUpText =
-      options.listen === null
-        ? `the network is up: other machines can reach this node on UDP port ${address.port}`
-        : `the network is up: this node is now listening on ${formatAddress(socket.address)}`;
-    const report = createNetworkReporter(emit, networkUpText);
+    const report = createNetworkReporter(emit, formatNetworkUp(options, socket.address));
     void watchNetwork({ ended: node.ended, clock, report }, dataSocket.listen);
     checkNetworkNow = () => {
       env.forgetLocalHosts?.();
@@ -144,6 +140,13 @@ interface NetworkWatchDependencies {
   readonly ended: Promise<unknown>;
   readonly clock: Clock;
   readonly report: (problem: string | null) => void;
+}
+
+/** Formats the notice that the network is available again to the socket with this address. */
+function formatNetworkUp({ listen }: NodeOptions, address: Address): string {
+  return listen === null
+    ? `the network is up: other machines can reach this node on UDP port ${address.port}`
+    : `the network is up: this node is now listening on ${formatAddress(address)}`;
 }
 
 /** Returns a function that emits a notice whenever the network goes down or comes up. */
