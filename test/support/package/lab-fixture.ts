@@ -236,7 +236,8 @@ class LabFixture {
     const lines = output.trimEnd().replaceAll(this.#machine.cluster, clusterInGuide).split("\n");
     const flatten = (text: readonly string[]) => this.#normalize(text).join("").replaceAll(" ", "");
     const withGaps = documented.map((line) => line.replace(/\.\.\.$/, "\0"));
-    const pattern = flatten(withGaps).split("\0").map(RegExp.escape).join(".*");
+    const parts = flatten(withGaps).split("\0");
+    const pattern = parts.map((part) => RegExp.escape(part)).join(".*");
     return new RegExp(`^${pattern}$`).test(flatten(lines));
   }
 
