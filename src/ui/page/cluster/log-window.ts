@@ -20,7 +20,7 @@ export const MAX_SHORT_TEXT_LENGTH = 6;
 const UNFOLDED_KINDS = new Set(["entry", "command", "noop", "configuration"]);
 
 /** One column of the table. */
-export interface Column {
+export interface LogColumn {
   /** The index of the column's entry, or that of the first entry that it folds. */
   readonly index: LogIndex;
   /** The number of internal entries that the column stands for, or 0 if it shows one entry. */
@@ -82,7 +82,7 @@ export function foldColumns(
   scene: Scene,
   indexes: readonly LogIndex[],
   labelOf: Replay["labelOf"],
-): Column[] {
+): LogColumn[] {
   const states = scene.nodes.flatMap(({ state }) => state ?? []);
   const isInternal = (index: LogIndex) => {
     const terms = states.flatMap((state) => termAt(state, index) ?? []);
@@ -96,7 +96,7 @@ export function foldColumns(
         (index > state.lastIndex || statusAt(state, index) === statusAt(state, index - 1)),
     );
   const last = indexes.at(-1)!;
-  const columns: Column[] = [];
+  const columns: LogColumn[] = [];
   for (let index = last; index > 0 && columns.length < indexes.length; index--) {
     let foldedCount = isInternal(index) ? 1 : 0;
     while (foldedCount > 0 && isInternal(index - 1) && looksLikePrevious(index)) {

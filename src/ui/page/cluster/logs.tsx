@@ -11,7 +11,7 @@ import { Icon } from "../shell/controls.tsx";
 import { formatLabel, formatRole, termColor } from "./describe.ts";
 import {
   chooseColumns,
-  type Column,
+  type LogColumn,
   type EntryStatus,
   foldColumns,
   MAX_SHORT_TEXT_LENGTH,
@@ -113,7 +113,7 @@ export function LogTable(props: LogTableProps): VNode {
   );
 }
 
-function Heading({ index, foldedCount }: Column): VNode {
+function Heading({ index, foldedCount }: LogColumn): VNode {
   const last = index + Math.max(0, foldedCount - 1);
   const full = [...new Set([index, last])].map((each) => formatNumber(each)).join("–");
   const short = last > index ? `to ${formatColumnIndex(last)}` : formatColumnIndex(index);
@@ -131,7 +131,7 @@ export function formatColumnIndex(index: LogIndex): string {
 }
 
 interface CellsProps extends RowProps {
-  readonly columns: readonly Column[];
+  readonly columns: readonly LogColumn[];
   readonly comparedIndex: LogIndex | undefined;
   readonly marks: Marks | null;
   readonly selection: PictureSelection | undefined;
@@ -198,7 +198,7 @@ function summarizeHiddenLog(node: NodeView, first: LogIndex): string | null {
   return `← ${subject} ends at index ${formatNumber(state.lastIndex)}.`;
 }
 
-function Cell({ node, labelOf, index, foldedCount }: RowProps & Column): VNode {
+function Cell({ node, labelOf, index, foldedCount }: RowProps & LogColumn): VNode {
   const state = node.state!;
   const term = termAt(state, index);
   const oldTerm = overwrittenTermAt(node, index);
