@@ -421,10 +421,11 @@ function formatRemainingNodes(
     .map(
       (report) => `  Node ${report.id} (running ${onHost(report, false)}): ${formatLogEnd(report)}`,
     );
-  const unreachable = (status === null ? [] : diagnoseCluster(status)).filter(
-    (diagnostic) =>
-      diagnostic.type === "unreachable" && diagnostic.peers.some(({ id }) => !isLocal(id)),
-  );
+  const unreachable = (status === null ? [] : diagnoseCluster(status)).flatMap((diagnostic) => {
+    if (diagnostic.type !== "unreachable") return [];
+    const peers = diagnostic.peers.filter(({ id }) => !isLocal(id));
+    return peers.length === 0 ? [] : { ...diagnostic, peers };
+  });
   return [
     `Cluster "${cluster}" has no leader as seen from this machine. State of its nodes:`,
     ...localLines,

@@ -18,7 +18,7 @@ import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { outcomeOf } from "../../../support/cli/run-command.ts";
-import { suggestions } from "../../../support/cli/sample-data.ts";
+import { clusterStatus, nodeStatus, suggestions } from "../../../support/cli/sample-data.ts";
 import { REPORT } from "../../../support/fuzz/sample-frames.ts";
 import {
   appendText,
@@ -47,6 +47,8 @@ interface Scenario {
   readonly successors?: Identity["successors"];
   /** The status reports that the other nodes send in response to every status request. */
   readonly reports?: readonly Partial<NodeReport>[];
+  /** The members that the status shows as unreachable. */
+  readonly unreachableIds?: readonly number[];
   /** True if node 1 is running, and its data directory is not in the default location. */
   readonly hasCustomDataDir?: boolean;
   /** The segment header that node 1 received from the leader before its two entries. */
@@ -68,6 +70,7 @@ async function recover(
     reachableCounts = [],
     successors = [],
     reports = [],
+    unreachableIds = [],
     hasCustomDataDir = false,
     snapshot,
   }: Scenario = {},
@@ -99,7 +102,10 @@ async function recover(
     status: async () => {
       const reachableVoters = remainingCounts.shift();
       if (reachableVoters === undefined) throw new RaftError("NO_RESPONSE", "no node responds");
-      return { voters: 3, reachableVoters, nodes: [], reports: allReports };
+      const rows = unreachableIds.map((id) =>
+        nodeStatus(id, { role: "unreachable", address: null }),
+      );
+      return clusterStatus(rows, { leader: null, voters: 3, reachableVoters, reports: allReports });
     },
   };
   const messages: string[] = [];
@@ -195,6 +201,14 @@ describe("raft recover", () => {
       confirmed([1, 1]),
       0,
       LOCAL_NODE,
+    ],
+    [
+      "suggests starting the other unreachable nodes, but not the one that it recovers",
+      null,
+      [],
+      { ...confirmed([1, 1]), unreachableIds: [1, 2] },
+      0,
+      /Start node 2 again/,
     ],
     [
       "recovers the cluster despite a reachable majority if that majority belongs to an obsolete cluster",
