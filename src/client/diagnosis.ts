@@ -34,14 +34,21 @@ export interface LocalKnowledge {
 export function diagnoseStatus(
   status: ClusterStatus,
   context: MessageContext,
-  { diagnoses, suspended, removed }: LocalKnowledge = { diagnoses: [] },
+  { diagnoses, suspended, removed = null }: LocalKnowledge = { diagnoses: [] },
 ): readonly Diagnosis[] {
-  const diagnostics = diagnoseCluster(status, suspended).map((diagnostic) =>
-    diagnostic.type === "non-member" && diagnostic.ids.join() === String(removed)
-      ? { ...diagnostic, wasRemoved: true }
-      : diagnostic,
+  const diagnostics = diagnoseCluster(status, suspended).flatMap((diagnostic) =>
+    markRemoved(diagnostic, removed),
   );
   return rankDiagnostics([...diagnostics.map((each) => toDiagnosis(each, context)), ...diagnoses]);
+}
+
+/** Separates a node that may not know of its removal yet from the nodes that wait to be added. */
+function markRemoved(diagnostic: Diagnostic, removed: NodeId | null): readonly Diagnostic[] {
+  if (diagnostic.type !== "non-member" || removed === null || !diagnostic.ids.includes(removed))
+    return [diagnostic];
+  const ids = diagnostic.ids.filter((id) => id !== removed);
+  const others = ids.length === 0 ? [] : [{ ...diagnostic, ids }];
+  return [{ ...diagnostic, ids: [removed], wasRemoved: true }, ...others];
 }
 
 /** Returns the first of the ranked problems, or null if it cannot make a request fail. */

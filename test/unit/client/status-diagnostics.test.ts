@@ -1,9 +1,11 @@
 /** Tests the problems that `diagnoseCluster` finds in the status of a cluster. */
 
 import { describe, expect, it } from "vitest";
+import { diagnoseStatus } from "../../../src/client/diagnosis.ts";
 import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { peerNameOfRow } from "../../../src/client/status-rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
+import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { localTime, nodeStatus, clusterStatus } from "../../support/cli/sample-data.ts";
 
 const voters = [nodeStatus(1, {}), nodeStatus(2, { role: "leader" }), nodeStatus(3, {})];
@@ -153,6 +155,17 @@ describe("diagnoseCluster", () => {
     const groups = [1, 5].map((id) => ({ initialVoters: [id], nodeIds: [id] }));
     expect(diagnose({ disagreement: groups })).toEqual([
       { type: "initial members mismatch", groups },
+    ]);
+  });
+});
+
+describe("diagnoseStatus", () => {
+  it("does not suggest adding a node that was just removed, even if another one waits", () => {
+    const status = clusterStatus([...voters, nonMemberRow(4), nonMemberRow(5)]);
+    const local = { diagnoses: [], removed: 4 };
+    expect(diagnoseStatus(status, commandMessageContext("raft"), local)).toMatchObject([
+      { message: expect.stringMatching(/^node 4 was removed/) },
+      { message: expect.stringMatching(/members add 5$/) },
     ]);
   });
 });
