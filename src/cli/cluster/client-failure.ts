@@ -3,7 +3,6 @@
  * that `raft status` would print first.
  */
 
-import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import {
@@ -18,6 +17,7 @@ import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { asSentences, lines, shellQuote } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
+import { wordsFor } from "../../diagnostics/remedies.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CLUSTER_VARIABLE, formatVariable, inheritedClusterId } from "../../lookup/variables.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
@@ -99,8 +99,11 @@ function diagnoseSilentNodes(
     const message = formatUnsupportedData(action, reason, executable);
     diagnoses.push({ type: "unsupported data", message });
   }
+  // Several directories can have the data of nodes with the same ID.
+  const wordsOf = (group: readonly LocalNode[]) =>
+    wordsFor([...new Set(group.map(({ id }) => id))]);
   const subject = (group: readonly LocalNode[]): string =>
-    `${formatNodes([...new Set(group.map(({ id }) => id))])} ${group.length === 1 ? "is" : "are"}`;
+    `${wordsOf(group).nodes} ${wordsOf(group).is}`;
   const running = nodes.filter(({ lock }) => lock !== null);
   if (running.length > 0) {
     const message = `${subject(running)} running on this machine, but no response has arrived\nLook for the reason in the output of node ${running[0]!.id}.`;
@@ -117,7 +120,7 @@ function diagnoseSilentNodes(
     `${subject(stopped)} on this machine, but not running`,
     first.dataDir !== null && `The data of node ${first.id} is in ${shellQuote(first.dataDir)}.`,
     formatOtherClusters(details, "add --cluster NAME"),
-    `Start ${stopped.length === 1 ? "it" : "them"} again, with the command that you used before.`,
+    `Start ${wordsOf(stopped).them} again, with the command that you used before.`,
   );
   return [...diagnoses, { type: "local node stopped", message }];
 }
