@@ -1,6 +1,6 @@
 /**
- * Diagnoses the problems of a cluster from its status. `raft status` prints these diagnostics below
- * its table. Performs no I/O.
+ * Diagnoses the problems of a cluster from its status. `diagnoseStatus` ranks and formats these
+ * diagnostics. Performs no I/O.
  */
 
 import { groupBy } from "../base/lists.ts";

@@ -379,7 +379,7 @@ export class Peers {
     return { connection, known, lastContactMs, stopped };
   }
 
-  /** Returns the user, host, address and data directory by which messages identify a node. */
+  /** Returns the user, host and address by which messages identify a node. */
   nameOf(id: NodeId): PeerName {
     if (id === this.#deps.options.id) {
       const { userHost } = this.#deps;

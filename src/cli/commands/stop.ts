@@ -338,7 +338,7 @@ export function computeQuorumImpact(
   };
 }
 
-/** Formats the warning that stopping `ids` has cost the cluster its quorum, with the commands that
+/** Formats the warning that stopping `ids` has cost the cluster its quorum, with the advice to
  *  start the missing voters again. */
 function formatQuorumLost(
   before: ClusterStatus,

@@ -1,5 +1,5 @@
-/** Formats the errors of the client library for the command line. The library's messages name no
- *  commands, so this file adds them according to each error's code and details. */
+/** Formats the errors of the client library for the command line. This file adds the commands
+ *  that fit each error's code and details. */
 
 import { RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";

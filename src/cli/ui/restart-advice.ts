@@ -5,7 +5,7 @@ import { capitalize } from "../../base/text.ts";
 import { PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import type { Health, LiveUpdate, MessageLines } from "../../ui/portable/api.ts";
 
-/** Returns the health with advice that names the page's button instead of a command. */
+/** Returns the health with the page's button in place of the advice to start a node. */
 export function withRestartAdvice(
   update: Pick<LiveUpdate, "health" | "nodes" | "localNodes">,
 ): Health {
