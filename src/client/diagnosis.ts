@@ -13,12 +13,24 @@ import {
   mayFailRequests,
   rankDiagnostics,
 } from "../diagnostics/ranking.ts";
+import { majorityOf } from "../raft/membership.ts";
 import { diagnoseCluster } from "./status-diagnostics.ts";
+import { isDependable } from "./status-quorum.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "./timeouts.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** The maximum number of other clusters that a message names. A classroom can have dozens. */
 const MAX_LISTED_CLUSTERS = 3;
+
+/**
+ * The outages that precede an unreachable member. A stopped store is not among them, because its
+ * remedy can lose entries, and that member may still be able to serve it.
+ */
+const SERVICE_OUTAGES: ReadonlySet<Diagnosis["type"]> = new Set([
+  "service down",
+  "store unavailable",
+  "store full",
+]);
 
 /** The facts that a command adds, because no node can report them. */
 export interface LocalKnowledge {
@@ -39,7 +51,17 @@ export function diagnoseStatus(
   const diagnostics = diagnoseCluster(status, suspended).flatMap((diagnostic) =>
     markRemoved(diagnostic, removed),
   );
-  return rankDiagnostics([...diagnostics.map((each) => toDiagnosis(each, context)), ...diagnoses]);
+  const all = [...diagnostics.map((each) => toDiagnosis(each, context)), ...diagnoses];
+  const ranked = rankDiagnostics(all);
+  // While the other voters commit entries, a missing member is only a risk, and it does not explain
+  // why the store fails its clients.
+  const next = ranked.find(({ type }) => type !== "unreachable");
+  const canCommit =
+    status.leader !== null &&
+    status.nodes.filter((row) => row.member === "voter" && isDependable(row)).length >=
+      majorityOf(status.voters);
+  if (!canCommit || next === undefined || !SERVICE_OUTAGES.has(next.type)) return ranked;
+  return [next, ...ranked.filter((other) => other !== next)];
 }
 
 /** Separates a node that may not know of its removal yet from the nodes that wait to be added. */

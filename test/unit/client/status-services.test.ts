@@ -1,8 +1,11 @@
 /** Tests what `raft status` and `/readyz` conclude from the reports of the nodes' services. */
 
 import { describe, expect, it } from "vitest";
+import { diagnoseStatus } from "../../../src/client/diagnosis.ts";
 import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
+import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
+import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/http/readiness.ts";
 import type { NodeReport, ServiceReport, TlsReport } from "../../../src/protocol/status-report.ts";
 import { UNUSED_STORE } from "../../../src/protocol/store-log.ts";
@@ -129,6 +132,19 @@ describe("the status of a cluster with services", () => {
     const status = merge(reportsOf(first, others));
     expect(status.healthy).toBe(false);
     expect(diagnoseCluster(status)).toMatchObject(diagnostics);
+  });
+
+  it.each<[string, number, Fields]>([
+    ["store full", 2, FULL],
+    ["service down", 2, DOWN],
+    ["unreachable", 2, STOPPED],
+    ["unreachable", 1, DOWN],
+  ])("ranks %s first if %i of 3 nodes run and their store fails", (type, count, fields) => {
+    const reports = reportsOf(fields, fields)
+      .slice(0, count)
+      .map((report) => ({ ...report, peers: report.peers.filter(({ id }) => id <= count) }));
+    const context = commandMessageContext("raft", new CommandSuggestions("raft", ""));
+    expect(diagnoseStatus(merge(reports), context)[0]?.type).toBe(type);
   });
 
   it("ignores the services of a non-member", () => {
