@@ -40,7 +40,7 @@ describe.skipIf(process.platform === "win32")("the terminal of a node", () => {
     await Promise.all([2, 3].map((id) => fixture.up(id).ready()));
     await expectOneScreen(
       runInTerminal(fixture, ["up", "--id", "1"]),
-      /node 1 deleted entry (\d+), which was never committed \(Raft §5\.3\) The leader's entry \1 of term \d+ overwrites this node's entry of term \d+\./,
+      /node 1 deleted entry (\d+), which conflicted with the leader \(Raft §5\.3\) The leader's entry \1 of term \d+ overwrites this node's entry of term \d+\./,
       /ready:/,
     );
   });

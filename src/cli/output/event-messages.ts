@@ -536,9 +536,11 @@ function describeMembers({
 
 function describeTruncation(event: EventOf<"truncated">, self: NodeId): LogMessage {
   const { type: _, ...fields } = event;
-  const { firstIndex, lastIndex, localEntryTerm, leaderEntryTerm } = fields;
+  const { firstIndex, localEntryTerm, leaderEntryTerm } = fields;
+  // The message does not say "never committed". A node that still has these entries can become the
+  // leader and commit them (Figure 8).
   const message = lines(
-    `node ${self} deleted ${formatRange(event)}, which ${firstIndex === lastIndex ? "was" : "were"} never committed (Raft §5.3)`,
+    `node ${self} deleted ${formatRange(event)}, which conflicted with the leader (Raft §5.3)`,
     `The leader's entry ${firstIndex} of term ${leaderEntryTerm} overwrites this node's entry of term ${localEntryTerm}.`,
   );
   return record("log.overwritten", message, fields);
