@@ -172,11 +172,14 @@ function nodeWarnings(
   known: readonly Diagnostic[] = [],
 ): readonly Diagnostic[] {
   const isCorruptLogKnown = known.some(({ type }) => type === "corrupt log");
+  // A member's diagnostic names the nodes, whereas a warning about its key knows only an address.
+  const isOtherKeyKnown = known.some((each) => each.type === "unreachable" && "otherKey" in each);
   const all = reports
     .flatMap(({ id, warnings, health }) =>
       warnings
         // Until they are repaired, corrupt entries are reported as a corrupt log.
         .filter(({ type }) => type !== "corrupt entries" || !isCorruptLogKnown || !health?.corrupt)
+        .filter(({ type }) => type !== "key mismatch" || !isOtherKeyKnown)
         .map((each) => ({ id, ...each })),
     )
     .filter(({ type }) => !known.some((diagnostic) => diagnostic.type === type));

@@ -157,7 +157,7 @@ describe("raft key rotate", () => {
     writeFileSync(keyFile(3), oldKey);
     up(3);
     const expected =
-      /^(?![^]*(?:shut down|stopped| up --id))[^]*is running, but it has key \w{8}, and node \d has key \w{8}\.\s+Copy the key file from node [12], whose side has a leader, to node 3,/;
+      /^(?![^]*(?:shut down|stopped| up --id))[^]*running, but (?:it has|they have) key \w{8}, and node \d has key \w{8}\.\s+Copy the key file from (?:node [12]|nodes 1 and 2), whose side has a leader, to node 3,/;
     await expectStatus(6, expected);
     await expectStatus(4, expected, 3);
   });
