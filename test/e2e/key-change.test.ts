@@ -190,6 +190,8 @@ describe("raft key rotate", () => {
 
     await fixture.mustRun(["members", "remove", "3"], on(1));
     await fixture.mustRun(["key", "rotate", "--finish"], on(1));
+    // The check must fail at once, although a node takes a moment to load its key file.
+    expect((await fixture.run(["status", "--check"], on(1))).code).toBe(6);
     await expectRefusal(["--finish"], /contains no previous key/);
     await expectStatus(6, /^(?![^]*previous key)[^]*on node 2, where anyone without a key can/);
     copyTo(2);

@@ -128,6 +128,7 @@ export async function finishRotation(
       EXIT.rejected,
     );
   replaceKeyFile(path, withoutPreviousKey(stored));
+  await waitForFirstDrop(args, context);
   await terminal.writeOutput(`${path}\n`);
   const isService = path === serviceKeyPath(machine, key.cluster);
   terminal.printMessage(
@@ -154,6 +155,28 @@ export async function finishRotation(
       ),
     );
   return EXIT.success;
+}
+
+/**
+ * Waits a few seconds for a member to load the finished key file. Until one has, the status cannot
+ * tell that the rotation was finished, and `--check` passes although the previous key still works.
+ */
+async function waitForFirstDrop(args: ArgumentReader, context: CommandContext): Promise<void> {
+  const { clock, signal } = context;
+  const deadlineMs = clock.monotonicMs() + LOAD_TIMEOUT_MS;
+  try {
+    await withClient(args, context, async (commandClient) => {
+      while (clock.monotonicMs() < deadlineMs && !signal.aborted) {
+        const { nodes } = listMemberKeys(await fetchStatus(commandClient));
+        if (nodes.some(({ previous }) => previous === null)) break;
+        await sleep(clock, RETRY_DELAY_MS, signal);
+      }
+      return EXIT.success;
+    });
+  } catch (error) {
+    // The file has been written, so the remaining steps must be printed in any case.
+    if (!(error instanceof CommandError)) throw error;
+  }
 }
 
 /**
