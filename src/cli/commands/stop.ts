@@ -7,13 +7,11 @@ import { MAX_MEMBERS } from "../../base/limits.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import { diagnoseCluster } from "../../client/status-diagnostics.ts";
 import { peerNameOfRow } from "../../client/status-rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, asParagraph, labeled, onHost } from "../../diagnostics/format.ts";
-import { mergeDiagnostics } from "../../diagnostics/merge.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -358,20 +356,18 @@ function formatQuorumLost(
   const stoppedVoters = before.nodes.filter(
     ({ id, member }) => ids.includes(id) && member === "voter",
   );
-  const diagnostics: Diagnostic[] = [
-    { type: "unreachable", peers: stoppedVoters.map(peerNameOfRow), ...stoppedState },
-  ];
-  for (const diagnostic of diagnoseCluster(before)) {
-    if (diagnostic.type !== "unreachable") continue;
-    const peers = diagnostic.peers.filter(({ id }) => !ids.includes(id));
-    if (peers.length > 0) diagnostics.push({ ...diagnostic, peers });
-  }
+  // The cluster had a quorum with these nodes, so the advice needs to name no others.
+  const diagnostic: Diagnostic = {
+    type: "unreachable",
+    peers: stoppedVoters.map(peerNameOfRow),
+    ...stoppedState,
+  };
   // A user who stops every voter with one command expects the cluster to stop.
   const isShutdown = stoppedVoters.length > 1 && stoppedVoters.length === before.voters;
   const text = [
     isShutdown ? "the whole cluster is now stopped" : "the cluster has lost its quorum",
     "No acknowledged entries are lost, but nothing can be appended until enough voters are running again.",
-    ...formatDiagnosticParagraphs(mergeDiagnostics(diagnostics), before, suggestions),
+    ...formatDiagnosticParagraphs([diagnostic], before, suggestions),
   ].join("\n");
   return labeled(isShutdown ? "note" : "warning", text);
 }
