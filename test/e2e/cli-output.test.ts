@@ -1,10 +1,10 @@
 /**
- * Compares the output of `raft up`, `raft status` and `raft send` on real processes with the
- * expected text. Times, durations, addresses and names are replaced with placeholders first.
+ * Compares the output of `raft up` and `raft send` on real processes with the expected text. Times,
+ * durations, addresses and names are replaced with placeholders first. screens.test.ts has the
+ * status and failed commands.
  */
 import { describe, expect, it } from "vitest";
 import { PARTITION_CAVEAT } from "../../src/diagnostics/format.ts";
-import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   startCluster,
   type RunningProcess,
@@ -35,20 +35,6 @@ async function expectLines(
       next,
     );
   }
-}
-
-const HEADER = "ID ROLE TERM LAST COMMIT LAG CONTACT RTT FSYNC VERSION ADDRESS HOST";
-
-/**
- * Runs `raft status` until its output matches `verdict`, and returns the normalized lines. Asserts
- * that no table row is wider than 110 columns.
- */
-async function waitForStatus(fixture: ProcessFixture, verdict: RegExp): Promise<string[]> {
-  const text = await fixture.runUntil(["status"], verdict);
-  const lines = text.trimEnd().split("\n");
-  for (const line of lines.slice(0, lines.indexOf("")))
-    expect(line.length).toBeLessThanOrEqual(110);
-  return lines.map((line) => normalizeOutput(line, fixture));
 }
 
 describe("the output of raft up", () => {
@@ -138,100 +124,22 @@ describe("the output of raft up", () => {
       PARTITION_CAVEAT,
       /^Start nodes \d and \d again/,
     ]);
-    const sendArgs = ["send", "nowhere", "--timeout", "2s"];
-    const notAppended = normalizeOutput(
-      await expectFailure(fixture, sendArgs, 4, /not appended/),
-      fixture,
-    );
-    expect(notAppended).toMatch(
-      /^error: the entry was not appended: no leader is reachable from this machine\n It is safe to retry\.\n/,
-    );
-    expect(notAppended).toMatch(/^ Nodes \d and \d /m);
   });
 });
 
-describe("the output of raft status", () => {
-  it("shows whether the cluster is unreachable, not bootstrapped, healthy, degraded or leaderless", async () => {
+describe("raft status --check", () => {
+  it("tells by its exit code whether the cluster is unreachable, waiting, healthy or degraded", async () => {
     const fixture = createFixture();
-    const unreachable = await expectFailure(
-      fixture,
-      ["status"],
-      3,
-      /start one in another terminal:\n {6}\S+ up --local 3/,
-    );
-    expect(normalizeOutput(unreachable, fixture)).toMatch(
-      /^error: cannot reach cluster "raft": no node responded within T\n It is safe to retry\.\n/,
-    );
-
+    const expectCode = (code: number) => fixture.runUntil(["status", "--check"], code);
+    await expectCode(3);
     for (const id of [1, 2]) fixture.up(id);
-    const bootstrapping = await waitForStatus(fixture, /Waiting for node 3/);
-    const waiting = /^\d waiting - - - - (-|T) (-|T) (-|T) \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/;
-    expect(bootstrapping).toEqual([
-      HEADER,
-      expect.stringMatching(waiting),
-      expect.stringMatching(waiting),
-      "3 undiscovered - - - - - - - - - -",
-      "",
-      'not bootstrapped: cluster "raft" is waiting for its initial members',
-      "Authentication: none.",
-      "",
-      "Waiting for node 3 to start.",
-      expect.stringMatching(/^Start it on another machine .* --id 3\. .* --peers /),
-    ]);
-    const check = async () => (await fixture.run(["status", "--check"])).code;
-    expect(await check()).toBe(4);
-
+    await expectCode(4);
     fixture.up(3);
-    await fixture.ready();
-    const healthy = await waitForStatus(fixture, /healthy:/);
-    const [leader, failingId = 0, survivingId = 0] = await fixture.roles();
-    expect(healthy[0]).toBe(HEADER);
-    expect(healthy[leader]).toMatch(
-      /^\d leader \d+ \d+ \d+ - - - T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
-    );
-    for (const id of [failingId, survivingId])
-      expect(healthy[id]).toMatch(
-        /^\d follower \d+ \d+ \d+ \d+ T (T|-) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
-      );
-    const leaderLine = expect.stringMatching(
-      `^Leader: node ${leader}, elected (T|\\d+ s) ago. Authentication: none.$`,
-    );
-    expect(healthy.slice(5)).toEqual([
-      'healthy: cluster "raft" has 3 of 3 voters available and can tolerate 1 failure',
-      leaderLine,
-    ]);
-    expect(await check()).toBe(0);
-
-    const unreachableAdvice = (nodes: string) => [
-      "",
-      expect.stringMatching(RegExp(`^${nodes} ha(s|ve) not responded since HH:MM:SS.$`, "i")),
-      expect.stringMatching(`^Start ${nodes} again on HOST, with the command that you used before`),
-      "If that fails, see './raft help troubleshooting a-node-does-not-respond'.",
-    ];
-    await fixture.node(failingId).kill();
-    const degraded = await waitForStatus(fixture, /degraded:/);
-    expect(degraded[failingId]).toMatch(
-      /^\d unreachable \d+ \d+ \d+ \d+ T - - - A\.B\.C\.D:P HOST$/,
-    );
-    expect(degraded.slice(5)).toEqual([
-      'degraded: cluster "raft" has 2 of 3 voters available and cannot tolerate a failure',
-      leaderLine,
-      ...unreachableAdvice(`node ${failingId}`),
-    ]);
-    expect(await check()).toBe(6);
-
-    await fixture.node(leader).kill();
-    const leaderless = await waitForStatus(fixture, /no leader:.*1 of 3/);
-    expect(leaderless[survivingId]).toMatch(
-      /^\d (pre-candidate|candidate|follower) \d+ \d+ \d+ - (-|T) (-|T) T \d+\.\d+\.\d+ A\.B\.C\.D:P HOST$/,
-    );
-    expect(leaderless.slice(5)).toEqual([
-      'no leader: cluster "raft" has 1 of 3 voters available from here, but needs 2',
-      "The reachable nodes cannot accept writes, but no acknowledged entry is lost.",
-      PARTITION_CAVEAT,
-      ...unreachableAdvice(`nodes ${[leader, failingId].toSorted((a, b) => a - b).join(" and ")}`),
-    ]);
-    expect(await check()).toBe(4);
+    await expectCode(0);
+    await fixture.node(3).kill();
+    await expectCode(6);
+    await fixture.node(2).kill();
+    await expectCode(4);
   });
 });
 
