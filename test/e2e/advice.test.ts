@@ -97,7 +97,7 @@ describe("the advice that client commands print", () => {
     expect((await fixture.run(["stop", "all"])).stderr).toBe("Stopped nodes 1 and 2.\n");
   });
 
-  it("suggests a command that separates two clusters with the same name and the same key", async () => {
+  it("says how to separate two clusters with the same name and the same key", async () => {
     const fixture = createFixture();
     const [shared, privateKey] = [
       await createKeyFile(fixture, "shared"),
@@ -109,10 +109,8 @@ describe("the advice that client commands print", () => {
     await fixture.node(2).stop();
     await fixture.up(2, ...dataDirFlag, ...shared).waitForLine(/two clusters are named/);
 
-    const [, command = ""] =
-      /raft (key new.*)/.exec(await fixture.mustRun(["clusters", ...shared])) ?? [];
-    expect(command).toMatch(/--key-file/);
-    const separate = ["--key-file", (await fixture.mustRun(command.split(" "))).trim()];
+    expect(await fixture.mustRun(["clusters", ...shared])).toContain("two-clusters-have-the-same");
+    const separate = await createKeyFile(fixture, "separate");
     await fixture.node(2).stop();
     await fixture.up(2, ...dataDirFlag, ...separate).ready();
     for (const flags of [shared, separate]) await fixture.mustRun(["send", "x", ...flags]);
@@ -121,14 +119,13 @@ describe("the advice that client commands print", () => {
   it("names the members that must still start before a new cluster can be bootstrapped", async () => {
     const fixture = createFixture();
     await fixture.up(1).waitForLine(/waiting for nodes 2 and 3/);
-    await expectAdvice(fixture, /Waiting for nodes 2 and 3 to start\.\n.*\n.*\n +\S+ up --id 2 /);
+    await expectAdvice(fixture, /Waiting for nodes 2 and 3 to start\./);
   });
 
   it("shows each node's --size option if the nodes of a new cluster disagree on the size", async () => {
     const fixture = createFixture();
     const nodes = [fixture.up(1), fixture.up(2, "--size", "5")];
-    const advice =
-      /disagree on its initial members\.?\n +Node 1 uses --size 3\.\n +Node 2 uses --size 5\./;
+    const advice = /Node 1 uses --size 3\. Node 2 uses --size 5\./;
     for (const node of nodes) await node.waitForLine(/disagree on its initial members/);
     await expectAdvice(fixture, advice, ...TIME_TO_CONNECT);
   });

@@ -165,7 +165,7 @@ describe("the raft executable", () => {
       fixture,
       ["status"],
       3,
-      /runs a newer version of raft[^]*use the same executable as it does/,
+      /runs a newer version of raft[^]*Use the same executable as it does/,
     );
   });
 

@@ -162,7 +162,7 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     fs.chownSync(data, OTHER_UID, OTHER_GID);
     const lock = join(fixture.dataDirOf(1), "lock");
     fs.symlinkSync(lock, join(data, "link"));
-    expect(() => openRealDisk(data, false).open("link", false)).toThrow(/ELOOP/);
+    expect(() => openRealDisk(data, false).open("link", false)).toThrow(/a symbolic link/);
     if (process.platform !== "linux") return;
     expect([lock, join(data, "link")].map(lockOwnerPid)).toEqual([fixture.node(1).pid, null]);
   });

@@ -76,18 +76,16 @@ describe("a client command on a machine with several clusters", () => {
 });
 
 describe("local node management (raft stop, wipe and status)", () => {
-  it("gives each command that restarts a local cluster once, also for an added member", async () => {
+  it("kills a local cluster and an added member, which the earlier commands start again", async () => {
     const fixture = createFixture();
     await fixture.start(["up", "--local", "2"]).ready();
     fixture.up(3);
     await fixture.runUntil(["members", "add", "3"], 0);
     await fixture.runUntil(["status", "--check"], 0);
     const { stderr } = await fixture.run(["stop", "all", "--kill"]);
-    expect(stderr.match(/Node \d was killed at/g)).toHaveLength(3);
-    const commands = stderr.match(/(?<=raft )up .*/g) ?? [];
-    const flag = `--cluster ${fixture.cluster}`;
-    expect(commands).toEqual([`up --local 2 ${flag}`, `up --id 3 ${flag}`]);
-    for (const command of commands) fixture.start(command.split(" "));
+    expect(stderr).toMatch(/Start nodes 1, 2 and 3 again .*with the command that you used before/);
+    fixture.start(["up", "--local", "2"]);
+    fixture.restart(3);
     await fixture.runUntil(["status", "--check"], 0);
   });
 
@@ -173,8 +171,7 @@ describe("local node management (raft stop, wipe and status)", () => {
     const last = new Date(Date.now() + 2 * 86_400_000);
     utimesSync(join(fixture.dataDirOf(1), "0000000001.log"), last, last);
     const day = `[Ll]ast used:? ${last.getDate()} ${last.toLocaleString("en", { month: "short" })} `;
-    for (const command of [["status"], ["wipe", "1"]])
-      expect((await fixture.run(command)).stderr).toMatch(new RegExp(day));
+    expect((await fixture.run(["wipe", "1"])).stderr).toMatch(new RegExp(day));
     await fixture.restart(1).waitForLine(new RegExp(`${day}\\d\\d:\\d\\d\\)`));
   });
 });
@@ -189,7 +186,7 @@ describe("raft up -d (start in the background)", () => {
     await fixture.mustRun(["leader", "--wait", "--timeout", "10s"]);
     const log = () => readFileSync(`${fixture.dataDirOf(1)}.log`, "utf8");
     const before = log();
-    expect(before).toContain(' "/my lab/raft" key new');
+    expect(before).toContain(' "/my lab/raft" stop 1');
     expect(before).toMatch(/To stop this node:\n.* stop 1\b/);
     await expectFailure(
       fixture,

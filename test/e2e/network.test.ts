@@ -98,8 +98,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     for (const node of nodes) await node.waitForLine(/no response from node 3/);
     const { stdout } = await machine.run(["status"]);
     const output = [...nodes.flatMap(({ lines }) => lines), stdout].join("\n");
-    expect(output).toContain(`${executable} up --id 3`);
-    expect(output).toContain(`--peers ${machine.address}`);
+    expect(output).toContain(`its own is ${machine.address})`);
     expect(output).not.toContain("172.17.0.1");
   });
 

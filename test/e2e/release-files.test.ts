@@ -88,7 +88,7 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       expect(await host.mustRun("raft key show")).toContain("found at /etc/raft/raft/raft.key");
       expect(await host.mustRun("sudo raft key new")).toContain("640 FILE /etc/raft/raft/raft.key");
       expect(await host.mustRun("stat -c '%G %a' /etc/raft/raft/raft.key")).toBe("raft 640\n");
-      expect((await host.run("sudo raft status")).output).toContain("enable --now raft-raft-1");
+      expect((await host.run("sudo raft status")).output).toContain("help getting-started");
       await host.mustRun(
         "sudo sed -Ei 's/^#(RAFT_(HTTP|ETCD)=)/\\1/; $a RAFT_SIZE=1' /etc/default/raft",
       );

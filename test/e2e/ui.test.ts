@@ -188,7 +188,7 @@ describe("raft ui", () => {
     const { health, nodes } = await ui.untilHealth("unreachable");
     expect(health.summary).toMatch(/^cannot reach cluster "raft": no node responded/);
     expect(health.problems.flat()).toContainEqual({
-      text: expect.stringContaining("--peers HOST"),
+      text: expect.stringContaining("up --local 3"),
       isCommand: true,
     });
     expect(nodes).toEqual([]);
@@ -276,10 +276,8 @@ describe("raft up --ui", () => {
       const { health } = await separate.untilHealth("degraded");
       const status = await fixture.mustRun(["status"]);
       expect(linesOf(health)).toEqual(normalize(status.slice(status.search(/^degraded: /m))));
-      // With `up --id`, the node would also listen on the network.
-      const [, ...restart] = message.split("\n").at(-1)!.trim().split(" ");
-      expect(restart).toEqual(["up", "--local", "3", "--cluster", fixture.cluster]);
-      fixture.start(restart);
+      expect(message).toContain("with the command that you used before");
+      fixture.start(["up", "--local", "3"]);
     }
     await ui.untilHealth("healthy");
     await ui.process.stop();
@@ -339,7 +337,10 @@ describe("raft up --ui", () => {
     expect(update.servingNode).toBe(1);
     expect(update.commands.ui).toMatch(new RegExp(`raft ui --cluster ${fixture.cluster}$`));
     const result = await ui.stopLeader(update, false);
-    expect(result).toMatchObject({ outcome: "done", message: expect.stringMatching(/up --id 1/) });
+    expect(result).toMatchObject({
+      outcome: "done",
+      message: expect.stringMatching(/Start node 1 again/),
+    });
     expect((await ui.process.exited).code).toBe(0);
     await ui.process.waitForLine(/ui\.stopped.*raft ui --cluster /);
   });

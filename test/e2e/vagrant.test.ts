@@ -19,7 +19,7 @@ describe.skipIf(noLanReason !== null)("machines whose first address is 10.0.2.15
       machine.addNatInterface();
       machine.dropMulticast();
       const node = machine.up(machine.id, "--peers", peers);
-      if (machine.id === 1) await node.waitForLine(/ up --id 4 .*--size 4$/);
+      if (machine.id === 1) await node.waitForLine(/waiting for nodes 2, 3 and 4 to start/);
     }
     await machines[3]!.runUntil(["status"], /4 of 4 voters/);
   });
