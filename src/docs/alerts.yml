@@ -106,7 +106,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has not been able to repair its log."
-          description: Run 'raft status' to see what is corrupt and what to do.
+          description: Run 'raft status -v' to see what is corrupt and what to do.
 
       - alert: RaftDatagramsDropped
         expr: rate(raft_datagrams_dropped_total{reason!="duplicate"}[5m]) > 1
@@ -126,7 +126,7 @@ groups:
           severity: warning
         annotations:
           summary: The key-value store keeps the log from being trimmed.
-          description: It needs a newer snapshot. Run 'raft status' for the remedy.
+          description: It needs a newer snapshot. Run 'raft status -v' for the remedy.
 
       # No service works without a leader, which RaftNoLeader reports.
       - alert: RaftServiceDown
@@ -136,7 +136,7 @@ groups:
           severity: critical
         annotations:
           summary: The {{ $labels.service }} service of {{ $labels.instance }} is down.
-          description: Run 'raft status' to see why, and what to do.
+          description: Run 'raft status -v' to see why, and what to do.
 
       - alert: RaftServiceRestarting
         expr: increase(raft_service_restarts_total[15m]) > 3
@@ -155,7 +155,7 @@ groups:
           summary: >-
             A certificate in --tls-{{ $labels.file }} of {{ $labels.instance }} expires within 30
             days, or has expired.
-          description: Run 'raft status' to see which one, and replace it in that file.
+          description: Run 'raft status -v' to see which one, and replace it in that file.
 
       - alert: RaftKeyRotationUneven
         expr: >
@@ -166,7 +166,7 @@ groups:
           severity: warning
         annotations:
           summary: A step of a key rotation has reached only some nodes.
-          description: A node may still accept the previous key. Run 'raft status' for the remedy.
+          description: A node may still accept the previous key. 'raft status -v' has the remedy.
 
       - alert: RaftKeyFileRejected
         expr: raft_key_file_rejected == 1
@@ -175,7 +175,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} ignores its key file, and may fail at its next start."
-          description: Run 'raft status' to see why, and what to do.
+          description: Run 'raft status -v' to see why, and what to do.
 
       - alert: RaftClockWrong
         expr: abs(raft_clock_timestamp_seconds - timestamp(raft_clock_timestamp_seconds)) > 300
@@ -184,7 +184,7 @@ groups:
           severity: warning
         annotations:
           summary: The clock of {{ $labels.instance }} differs from the clock of Prometheus.
-          description: Run 'raft status' to compare the clocks, and correct the wrong one.
+          description: Run 'raft status -v' to compare the clocks, and correct the wrong one.
 
       - alert: RaftStoreFillingUp
         expr: max by (job) (raft_store_size_bytes / raft_store_quota_bytes) >= 0.8
