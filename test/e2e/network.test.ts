@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { executable, until } from "../support/e2e/cluster-fixture.ts";
+import { until } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
 
