@@ -97,9 +97,11 @@ export const wipeCommand: RaftCommand = {
     const directories = nodes.map(({ directory }) => directory);
     await checkNoRemoteHolder(directories, "wipe the data");
     if (!args.isEnabled("yes")) {
-      const rejoining = describeRejoining(nodes, context.executable);
-      const saving = saveOld === null ? [] : describeSaving(saveOld, context);
-      for (const line of [...nodes.flatMap(describeNode), ...rejoining, ...saving])
+      const saving =
+        saveOld === null
+          ? []
+          : [`The data is first copied to ${absolutePath(context.machine, saveOld)}.`];
+      for (const line of [...nodes.flatMap(describeNode), ...describeEffect(nodes), ...saving])
         context.terminal.printMessage(line);
       if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
       // A node may have started while the prompt was waiting.
@@ -203,34 +205,16 @@ function describeNode(node: LocalNode): readonly string[] {
   return lines;
 }
 
-/** Explains how the cluster members among `nodes` can rejoin after the wipe. */
-function describeRejoining(nodes: readonly LocalNode[], executable: string): readonly string[] {
-  // Explain how to rejoin only if the node's cluster has not been replaced by a restored or
-  // recovered cluster, of which the node would not be a member.
-  const members = nodes.filter(({ directory }) => {
+/** Says what the wipe means for the cluster. This machine cannot know what the others have kept. */
+function describeEffect(nodes: readonly LocalNode[]): readonly string[] {
+  // A node has no cluster to lose if a restored or recovered cluster has replaced its own.
+  const hasMember = nodes.some(({ directory }) => {
     const identity = readLocalIdentity(directory);
     return identity?.member === true && awaitedSuccessorOf(identity.successors) === undefined;
   });
-  const [first] = members;
-  if (first === undefined) return [];
-  const text =
-    members.length === 1
-      ? `Node ${first.id} is a cluster member. After the wipe, it cannot vote until you add it to the cluster again, which requires a quorum of the other voters. To add it again, start the node, and run this on the machine of any other member:`
-      : `If the cluster has no members besides ${formatNodes(members.map(({ id }) => id))}, this deletes the whole cluster. If other voters still form a quorum, you can start the wiped nodes, and add them again on the machine of such a voter:`;
-  const commands = members.map(
-    ({ id, cluster }) => `${executable} members replace ${id}${clusterFlag(cluster)}`,
-  );
-  return [advice(text, ...commands)];
-}
-
-/** Describes the effect of `--save-old`, which is mostly used after a restore or recovery. */
-function describeSaving(
-  saveOld: string,
-  { machine, executable }: CommandContext,
-): readonly string[] {
+  if (!hasMember) return [];
   return [
-    `To join a restored or recovered cluster, the node needs '${executable} members add' on the machine of a member, instead of a replacement.`,
-    `The data is first copied to ${absolutePath(machine, saveOld)}.`,
+    "If no other member still has its data, this deletes the whole cluster. Otherwise, a wiped node cannot vote until a quorum of the others adds it again.",
   ];
 }
 

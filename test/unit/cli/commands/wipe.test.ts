@@ -34,7 +34,7 @@ describe("raft wipe", () => {
       expect([code, dataExists]).toEqual([0, false]);
       expect(messages).toContain("Delete this data? [y/N] ");
       expect(messages.join("\n")).toContain(
-        "run this on the machine of any other member:\n    ./raft members replace 7 --cluster g4",
+        "If no other member still has its data, this deletes the whole cluster. Otherwise,",
       );
     },
   );
@@ -57,9 +57,7 @@ describe("raft wipe", () => {
     const machine = fakeHost({ environment: { XDG_STATE_HOME: root } });
     const context = fakeCommandContext(machine, ["wipe", "all"], messages, "no");
     await runCommand(wipeCommand, { _: ["all"], cluster: "g4" }, context);
-    expect(messages.filter((message) => message.includes("members replace"))).toEqual([
-      expect.stringContaining("besides nodes 1, 2 and 3, this deletes the whole cluster"),
-    ]);
+    expect(messages.filter((message) => message.includes("the whole cluster"))).toHaveLength(1);
   });
 
   it("lists the possible wipe commands if the arguments match several nodes", () => {
