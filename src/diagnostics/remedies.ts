@@ -58,15 +58,16 @@ export function restartAdvice(peers: readonly PeerName[], stopped: boolean): str
 }
 
 /**
- * Returns a clause that tells the user to restart nodes without their data. It gives `wipe` no
- * arguments, because they depend on how each node was installed.
+ * Returns a clause that tells the user to restart nodes without their data. It gives `wipe` the
+ * ID of a single node, but no options, because they depend on how each node was installed.
  */
 export function formatWipeClause(
   peers: readonly PeerName[],
   { executable }: CommandSuggestions,
 ): string {
   const { nodes, their, them } = wordsFor(peers);
-  return `stop ${nodes}${onHosts(peers)}, permanently delete ${their} data with '${executable} wipe', and start ${them} again`;
+  const id = peers.length === 1 ? ` ${peers[0]!.id}` : "";
+  return `stop ${nodes}${onHosts(peers)}, permanently delete ${their} data with '${executable} wipe${id}', and start ${them} again`;
 }
 
 /** Explains how to replace a member whose data cannot be repaired. */
