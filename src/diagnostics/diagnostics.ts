@@ -90,6 +90,7 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "peer blocked",
   "timing mismatch",
   "cluster name mismatch",
+  "wrong id",
   "older cluster",
   "two clusters",
   "bootstrap conflict",

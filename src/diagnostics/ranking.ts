@@ -33,6 +33,7 @@ const RANKING = [
   "two clusters",
   "successor missing",
   "superseded",
+  "wrong id",
   "older cluster",
   "bootstrap conflict",
   "initial members mismatch",

@@ -2,7 +2,7 @@
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { NodeId } from "../base/types.ts";
+import type { NodeId, NodeIdentity } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { RejectionCode } from "../protocol/responses.ts";
@@ -30,6 +30,11 @@ export interface NodeOptions {
   readonly key: ClusterKey;
   /** Returns the state of the key file that this process watches. Must not access the file. */
   readonly keyFile?: () => KeyFileState;
+  /**
+   * Returns the other members of this cluster whose data is on this machine. It may read their
+   * directories, so the node calls it only while it lacks the cluster's data.
+   */
+  readonly localMembers?: () => readonly LocalMember[];
   /** Addresses to contact in addition to discovery, as HOST, HOST:PORT or ID=HOST:PORT. */
   readonly peers: readonly string[];
   /** The directory for the log, the term, the vote and the identity. It is created if necessary. */
@@ -75,6 +80,12 @@ export interface NodeOptions {
   readonly beforeStop?: () => Promise<void>;
   /** The services that run beside this node. Only the nodes of tests and simulations have none. */
   readonly services?: NodeServices;
+}
+
+/** A member whose data directory is on this machine. */
+export interface LocalMember extends Pick<NodeIdentity, "id" | "incarnation"> {
+  /** True if a process holds the lock of the directory. */
+  readonly isLocked: boolean;
 }
 
 /** The last known state of a node's key file. */

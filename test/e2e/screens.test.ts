@@ -250,7 +250,9 @@ describe.skipIf(noLanReason !== null).concurrent("a mistake", () => {
     await room.showStatus(1, /no leader|not bootstrapped/);
     await room.show(1, "raft send hello", SHORT_ROWS);
     room.tell("Node 3 is stopped, wiped and started again.");
-    await wipeAndRestart(room, [3]);
+    await room.signal([3], "SIGINT");
+    await room.answer(3, "raft wipe 3", "y");
+    room.up([3]);
     await room.expectHealthy();
   });
 
@@ -316,10 +318,15 @@ describe.skipIf(noLanReason !== null).concurrent("a mistake", () => {
     room.up([2], "", 3);
     room.up([3], "", 2);
     await room.showNode(2);
-    await room.showStatus(1, /no leader/);
-    room.tell("Both nodes are restarted with their own IDs.");
-    await room.signal([2, 3], "SIGINT");
-    room.up([2, 3]);
+    await room.showStatus(1, /no leader.*lab-03 has the data of node 3/);
+    room.tell("The node on lab-03 is restarted with --id 3, and lab-02 then prints this.");
+    room.clear(2);
+    await room.signal([3], "SIGINT");
+    room.up([3]);
+    await room.waitForNode(2, /is already running/);
+    await room.showNode(2);
+    room.tell("The node on lab-02 is started with --id 2.");
+    room.up([2]);
     await room.expectHealthy();
   });
 

@@ -65,7 +65,7 @@ import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
 import { withVariables } from "../up/option-variables.ts";
-import { checkOtherData } from "../up/other-data.ts";
+import { checkOtherData, watchLocalMembers } from "../up/other-data.ts";
 import { logPageEnd, Services, withPageAddress } from "../up/services.ts";
 import { requireSameBuild } from "../up/service-command.ts";
 import { printUnit } from "../up/service-setup.ts";
@@ -263,8 +263,9 @@ async function runNode(
   };
   const beforeStop = (): Promise<void> => services.stop();
   const keys = new KeyWatcher(options.key, settings.keyPath, context);
+  const localMembers = watchLocalMembers(options, context.machine);
   const node = await startNodeOrThrow(
-    { ...options, onEvent, beforeStop, services, keyFile: () => keys.state() },
+    { ...options, onEvent, beforeStop, services, localMembers, keyFile: () => keys.state() },
     context,
   );
   if (options.isInLocalCluster === true && !isChild) log(loopbackNotice(options));

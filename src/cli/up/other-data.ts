@@ -7,6 +7,7 @@ import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { variableOf } from "../../lookup/variables.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
+import type { LocalMember } from "../../node/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
@@ -16,6 +17,7 @@ import {
   type LocalNode,
   readInitialVoters,
   readLocalIdentity,
+  readLockState,
   tryInspect,
 } from "../host/local-nodes.ts";
 import type { Logger } from "../output/logger.ts";
@@ -79,6 +81,22 @@ export async function checkOtherData(
     ...formatNodeList(stopped),
   );
   log({ event: "storage.other_data_found", message, fields: { dataDir: stopped[0].directory } });
+}
+
+/** Returns the node option `localMembers`. It searches for directories only once, at the start. */
+export function watchLocalMembers(
+  node: NodeSettings,
+  machine: HostEnvironment,
+): () => readonly LocalMember[] {
+  const others = (isEmpty(node) ? findLocalNodes(machine) : []).filter(
+    ({ id, cluster }) => cluster === node.key.cluster && id !== node.id,
+  );
+  return () =>
+    others.flatMap(({ id, directory }) => {
+      const identity = readLocalIdentity(directory);
+      if (identity?.member !== true) return [];
+      return { id, incarnation: identity.incarnation, isLocked: readLockState(directory) !== null };
+    });
 }
 
 /** Reports whether a node has no data yet, or has never been part of a bootstrapped cluster. */

@@ -19,6 +19,7 @@ export type MembershipDiagnostic =
   | DuplicateIdDiagnostic
   | IdInUseDiagnostic
   | NonMemberDiagnostic
+  | WrongIdDiagnostic
   | DataMismatchDiagnostic
   | DataCopiedDiagnostic;
 
@@ -87,6 +88,14 @@ export interface NonMemberDiagnostic {
   readonly members: readonly NodeId[];
   /** True if they have been members, in which case the message does not suggest adding them. */
   readonly wasRemoved?: boolean;
+}
+
+/** Reports an empty node whose machine has the data of a member that is not running. */
+export interface WrongIdDiagnostic {
+  readonly type: "wrong id";
+  readonly id: NodeId;
+  /** The ID of the member whose data is on the node's machine. */
+  readonly storedId: NodeId;
 }
 
 /**
@@ -169,6 +178,12 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       ),
     );
   },
+
+  "wrong id": ({ id, storedId }, { machine }) =>
+    lines(
+      `node ${id} has no data, but ${machine} has the data of node ${storedId}, which is not running`,
+      `Wipe nothing. Stop node ${id} on ${machine}, and start it with --id ${storedId}.`,
+    ),
 
   "data mismatch": ({ ids, createdAtMs }, { cluster, suggestions }) =>
     lines(formatMemberExists(ids, cluster, createdAtMs), memberExistsAdvice(ids, suggestions)),

@@ -20,7 +20,7 @@ import type { NodeHello } from "../../protocol/hello.ts";
 import type { Member } from "../../raft/types.ts";
 import { whichIsSuccessor } from "../../protocol/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
-import { formatTimings } from "../types.ts";
+import { formatTimings, type LocalMember } from "../types.ts";
 import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap-state.ts";
 import { awaitedSuccessorOf } from "./successors.ts";
@@ -121,6 +121,28 @@ export function diagnoseBootstrap(
     diagnostics.push({ type: "undiscovered", ids: waitingFor, localHost });
   const isCauseKnown = fromPeers.length > 0 || mismatches.length > 0;
   return isCauseKnown ? diagnostics : [...diagnostics, ...diagnoseLookups(waitingFor, discovery)];
+}
+
+/**
+ * Diagnoses an empty node that was probably started with another machine's ID. Returns null unless
+ * the only data of the cluster on this machine is that of one stopped member. On a machine that
+ * runs several nodes, a stopped member says nothing about the ID that the user meant.
+ */
+export function diagnoseWrongId(
+  { id, hellos }: Pick<BootstrapState, "id" | "hellos">,
+  cluster: ObservedCluster | null,
+  localMembers: readonly LocalMember[],
+): Diagnostic | null {
+  const members =
+    cluster?.members ??
+    hellos.filter(hasLog).flatMap(({ bootstrapRecord }) => bootstrapRecord?.initialMembers ?? []);
+  const [stored, ...others] = localMembers.filter((local) =>
+    members.some(({ incarnation }) => incarnation === local.incarnation),
+  );
+  if (stored === undefined || others.length > 0 || stored.isLocked) return null;
+  // A shared home directory may not show the lock of a member that runs on another machine.
+  if (hellos.some(({ incarnation }) => incarnation === stored.incarnation)) return null;
+  return { type: "wrong id", id, storedId: stored.id };
 }
 
 /** Says at which addresses the host names in `--peers` have led to none of the missing nodes. */

@@ -35,6 +35,7 @@ import type { NodeOptions } from "../types.ts";
 import {
   diagnoseBootstrap,
   diagnoseTimings,
+  diagnoseWrongId,
   type ObservedCluster,
 } from "./bootstrap-diagnostics.ts";
 import type { InitialMember } from "./bootstrap-record.ts";
@@ -64,7 +65,7 @@ type MembershipNotice = Configuration & Pick<NodeHello, "clusterId" | "createdAt
 
 /** The dependencies of `Bootstrapper`. */
 export interface BootstrapperDependencies {
-  readonly options: Pick<NodeOptions, "key" | "timings" | "loopbackOnly">;
+  readonly options: Pick<NodeOptions, "key" | "timings" | "loopbackOnly" | "localMembers">;
   readonly self: NodeIdentity;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "helloChanged">;
@@ -354,15 +355,23 @@ export class Bootstrapper {
     const discovered = discovery.discovered.filter(
       (node) => hasKeyTag(options.key, node.beacon.keyTag) || !this.#wasConnected(node),
     );
+    const cluster = this.#observedCluster(discovery);
     const problems = diagnoseBootstrap(bootstrapState, {
       discovery: { ...discovery, discovered },
       key: options.key,
       localHost: hosts.every(isLoopback) && !options.loopbackOnly ? null : hosts.join(","),
-      cluster: this.#observedCluster(discovery),
+      cluster,
       unconnected: discovered.filter(
         (node) => node.beacon.clusterId === directory.clusterId && !this.#wasConnected(node),
       ),
     });
+    const lacksData =
+      bootstrapState.record === null &&
+      problems.some(({ type }) => type === "older cluster" || type === "data mismatch");
+    const localMembers = lacksData ? (options.localMembers?.() ?? []) : [];
+    const wrongId = lacksData ? diagnoseWrongId(bootstrapState, cluster, localMembers) : null;
+    // The remedies for lost data would discard the data of a member, so they are omitted.
+    if (wrongId !== null) return [wrongId];
     const diagnostics = [...timings, ...problems];
     const removal = this.#removalDiagnostic;
     // Omit the advice to replace this member if another diagnostic already explains the situation,

@@ -148,6 +148,18 @@ export class Classroom {
     this.#record(at, await this.#complete(at, line), maxRows);
   }
 
+  /** Runs a command that asks for confirmation, types the answer, and shows the screen. */
+  async answer(at: number, line: string, answer: string): Promise<void> {
+    const terminal = this.#open(at, line);
+    await until(
+      () => `a question in:\n${terminal.rows.join("\n")}`,
+      () => terminal.text.includes("[y/N]"),
+    );
+    terminal.child.terminal!.write(`${answer}\n`);
+    await terminal.closed;
+    this.#record(at, terminal, SCREEN_ROWS);
+  }
+
   /**
    * Shows `raft status` once it matches a pattern and has stopped changing, because a student is
    * slower than the nodes are to notice a change.

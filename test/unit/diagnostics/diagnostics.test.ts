@@ -339,6 +339,7 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "non-member", ids: [4], members: [1, 2, 3] },
   { type: "non-member", ids: [4, 5], members: [1, 2, 3] },
   { type: "non-member", ids: [4], members: [1, 2, 3], wasRemoved: true },
+  { type: "wrong id", id: 1, storedId: 2 },
   { type: "data mismatch", ids: [1], createdAtMs: localTime(14, 5) },
   { type: "data mismatch", ids: [4, 5], createdAtMs: null },
   { type: "data copied", id: 1, lost: [] },

@@ -6,6 +6,7 @@ import type { Diagnostic } from "../../../../src/diagnostics/diagnostics.ts";
 import {
   nameOf,
   diagnosePeers,
+  diagnoseWrongId,
   type ObservedCluster,
 } from "../../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
@@ -137,6 +138,24 @@ describe("BootstrapState", () => {
     expect(node4.canJoin(recordOf("1a", "2b", "3a"))).toBe(false);
     node4.join(RECORD);
     expect([node4.phase, node4.canJoin(RECORD)]).toEqual(["member", false]);
+  });
+});
+
+describe("diagnoseWrongId", () => {
+  const local = (id: NodeId, isLocked = false) => ({ id, incarnation: `${id}a`, isLocked });
+  const node3 = { id: 3, hellos: [memberHello(1)] };
+
+  it("names the stopped member whose data is on the machine of an empty node", () => {
+    expect(diagnoseWrongId(node3, null, [local(2)])).toMatchObject({ id: 3, storedId: 2 });
+  });
+
+  it.each([
+    ["the member is starting", [local(2, true)]],
+    ["the member is connected, although its lock is not visible", [local(1)]],
+    ["the machine has several members", [local(2), local(1, true)]],
+    ["the data is from another cluster", [{ ...local(2), incarnation: "2b" }]],
+  ])("reports nothing if %s", (_, localMembers) => {
+    expect(diagnoseWrongId(node3, null, localMembers)).toBeNull();
   });
 });
 
