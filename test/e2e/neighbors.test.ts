@@ -89,7 +89,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
       mine,
       ["send", "x", "--timeout", "5s"],
       3,
-      "that name runs at 10.77.0.2",
+      "is running, but it was ignored",
     );
     const env = { RAFT_CLUSTER_ID: /RAFT_CLUSTER_ID=(\S+)/.exec(message)![1]! };
     await mine.mustRun(["send", "by ID"], { env });
