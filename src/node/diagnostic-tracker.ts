@@ -68,7 +68,8 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
 
 /** A problem that exists now, and the state of its reporting. */
 interface ActiveDiagnostic {
-  readonly diagnostic: Diagnostic;
+  /** The problem as of the latest check. */
+  diagnostic: Diagnostic;
   readonly sinceMs: MonotonicMs;
   /** The time of the latest report, or null if there has been none. */
   reportedMs: MonotonicMs | null;
@@ -135,6 +136,7 @@ export class DiagnosticTracker {
     for (const [key, diagnostic] of ranked) {
       const { type } = diagnostic;
       const active = this.#active.get(key)!;
+      active.diagnostic = diagnostic;
       const lastedMs = nowMs - active.sinceMs;
       const delayMs = DELAYED_TYPES.has(type) ? LONG_REPORT_DELAY_MS : REPORT_DELAY_MS;
       // The types after "no quorum" also occur in a working cluster, so they are no symptoms.
