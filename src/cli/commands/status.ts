@@ -42,7 +42,7 @@ export const statusCommand: RaftCommand = {
   },
   json: {
     shape:
-      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, storeLog: {snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}, lastBackup: {timeMs, ageMs, inherited}, problems: [{type, message}]}",
+      "{cluster, auth, leader, term, healthy, voters, reachableVoters, failureTolerance, bootstrapped, nodes: [{id, member, role, stopped, term, lastIndex, commitIndex, lag, lastContactMs, rttMs, fsyncMs, longestPauseMs, electionTimeoutMs, electionTimeoutReason, clockOffsetMs, address, host, uptimeS, version, firstIndex, diskFull, stalledMs, corrupt, scrubbedMs}], services: [{node, kind, address, state, problem, warnings, access, restarts, certificates}], keys: [{id, current, previous, file}], store: {dataBytes, quotaBytes, keys, leases, nearlyFull, full}, storeLog: {snapshotIndex, snapshotBytes, snapshotTimeMs, retainedBytes, incomplete}, lastBackup: {timeMs, ageMs, inherited}, problems}",
     fields: [
       ["failureTolerance", "Number of voters that can fail without loss of quorum"],
       ["stopped", "True if the node is unreachable because it was shut down gracefully"],
@@ -88,7 +88,7 @@ export const statusCommand: RaftCommand = {
         "The last complete run of `raft backup`, by the cluster's clock; null if there has been none. ageMs is negative if that clock has gone back",
       ],
       ["inherited", "True if that backup was made before the cluster was restored or recovered"],
-      ["problems", "All problems, starting with the one to repair first"],
+      ["problems", "All problems, each as {type, message}, starting with the one to repair first"],
       ["any field", "Null if its value is unknown"],
     ],
   },
