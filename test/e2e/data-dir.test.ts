@@ -53,7 +53,7 @@ describe("a node with a custom --data-dir", () => {
     const stopped = await expectFailure(fixture, other, 8, /^/);
     expect(normalizeOutput(stopped, fixture)).toBe(
       "error: cannot use the data directory HERE/d2: it belongs to node 2\n " +
-        "Only the node with --id 2 --cluster raft can use it. Any other node needs a directory of its own.",
+        "Only the node with --id 2 can use it. Any other node needs a directory of its own.",
     );
   });
 

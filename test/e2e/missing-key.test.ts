@@ -148,7 +148,8 @@ describe("raft restore on a machine without the cluster's key file", () => {
     const { lost, backup, restore } = await backUpAndStopCluster();
     rmSync(join(backup, "manifest.json"));
     const fresh = createMachine(lost);
-    const start = suggestedArgs("up", await fresh.mustRun([...restore, "--ignore-incomplete"]));
+    const steps = await fresh.mustRun([...restore, "--ignore-incomplete"]);
+    const start = ["up", .../^ +(--id .*)$/m.exec(steps)![1]!.split(" ")];
     expect(start).toEqual(["up", "--id", "1", "--cluster", "raft"]);
     await expectFailure(fresh, start, 8, KEY_MISSING);
 

@@ -44,7 +44,7 @@ describe("a node that is not a member", () => {
     await add();
     await fixture.mustRun(["members", "remove", "2"]);
     await expectRefusal("was removed from");
-    expect(await fixture.mustRun(["status"])).toContain("Node 2 was removed");
+    await fixture.runUntil(["status"], /Node 2 was removed/);
     await add();
 
     await fixture.mustRun(["members", "remove", "2"]);

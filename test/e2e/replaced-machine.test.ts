@@ -17,7 +17,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node was replaced", () =>
     const { code, stderr } = await old.run(["up", "--id", "3"]);
     expect(stderr).toMatch(/node 3 of cluster "\S+" was replaced, and now runs on /);
     expect(code).toBe(8);
-    await old.mustRun([.../raft (wipe .*)$/m.exec(stderr)![1]!.split(" "), "--yes"]);
+    await old.mustRun([.../raft (wipe [^']*)'/.exec(stderr)![1]!.split(" "), "--yes"]);
     await first.runUntil(["status", "--check"], 0);
 
     const stop = await first.run(["stop", "3"]);

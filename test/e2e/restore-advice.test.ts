@@ -48,10 +48,11 @@ describe("an old member, after raft recover has rebuilt the cluster from a corru
     await fixture.restart(3).ready();
 
     await fixture.restart(1).waitForLine(/may have the only intact copy of older ones/);
-    const status = await fixture.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy/);
-    const [, save = ""] = /raft (log --offline \S+ --json) > \S+\n[^]* wipe 1/.exec(status) ?? [];
+    await fixture.runUntil(["status"], /Node 1 reports: .*\n.* only intact copy.*\n.*was-replaced/);
     await fixture.node(1).stop();
-    expect(parseLog(await fixture.mustRun(save.split(" ")))[0]?.entry).toBe("precious");
+    await fixture.mustRun(["wipe", "1", "--save-old", "old-node-1", "--yes"]);
+    const saved = await fixture.mustRun(["log", "--offline", "old-node-1", "--json"]);
+    expect(parseLog(saved)[0]?.entry).toBe("precious");
   });
 });
 

@@ -132,9 +132,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     const node = up("--etcd", address, "--etcd-insecure");
     await waitForText(node, /anyone who can reach port[^]*has loaded the store/);
     await until("the status warns", async () =>
-      /warning: anyone .* etcd port of node 1 .* --etcd-insecure/.test(
-        await fixture.mustRun(["status"]),
-      ),
+      /Anyone .* etcd port of node 1 .* --etcd-insecure/.test(await fixture.mustRun(["status"])),
     );
     expect(await fixture.mustRun(["status", "--json"])).toContain('"access":"insecure"');
     const plain = [...PUT, `http://127.0.0.1:${port}/v3/kv/put`];
