@@ -51,6 +51,6 @@ describe("a node that is not a member", () => {
     await expect.poll(() => request(etcd, "/health"), POLL).toContain("removed");
     await fixture.node(1).stop();
     await expectFailure(fixture, ["send", "x", "--timeout", "3s"], 4, /no member[^]*2 was removed/);
-    expect((await fixture.run(["status"])).stdout).toContain("2 was removed");
+    expect((await fixture.run(["status", "-v"])).stdout).toContain("2 was removed");
   });
 });

@@ -31,6 +31,14 @@ describe("DiagnosticTracker", () => {
     expect(reportTimes(1_900, () => NON_MEMBER)).toEqual([2, 602, 1_202, 1_802]);
   });
 
+  it("keeps the latest details of a problem for the status report", () => {
+    const tracker = new DiagnosticTracker();
+    const superseded = { type: "superseded", id: 1, clusterId: "a", successor: "b" } as const;
+    tracker.update([{ ...superseded, entries: null }], 0);
+    tracker.update([{ ...superseded, entries: 0 }], 2_000);
+    expect(tracker.reported).toEqual([{ ...superseded, entries: 0 }]);
+  });
+
   it("explains a problem once, and a symptom only if it outlasts its cause", () => {
     const tracker = new DiagnosticTracker();
     const reports = (nowMs: number, ...diagnostics: Diagnostic[]) =>
