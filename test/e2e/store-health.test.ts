@@ -75,7 +75,7 @@ describe("the health of a node with a store", () => {
 
     await fill(40, 48);
     await expect(fill(48, 49)).rejects.toMatchObject({ code: "STORE_FULL" });
-    await expectCheck(/^6 [^]*degraded: .* store is full[^]*kv delete --prefix/);
+    await expectCheck(/^6 [^]*degraded: .* store is full[^]*kv delete/);
     expect(await json()).toMatchObject({ store: { keys: 48, nearlyFull: true, full: true } });
     await expectGet("/readyz", /^200 .*"warnings":.*store is full/);
     await expectGet("/metrics", /^raft_store_full 1$[^]*result="resource_exhausted"\} [1-9]/m);

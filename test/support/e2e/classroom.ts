@@ -250,14 +250,15 @@ function nameOf({ id }: LanHost): string {
 function withoutChance(screens: string): string {
   return screens
     .replaceAll(/^.* {2}connected to node .*\n/gm, "")
-    .replaceAll(/^ID +ROLE.*/gm, "")
+    .replaceAll(/^ID +ROLE.*|^node \d \| |^\d+(?= {2}[a-z]+ [\d{])/gm, "")
     .replaceAll(/^( *\d +)(pre-)?candidate/gm, "$1follower")
     .replaceAll(/^( *\d +[a-z-]+)( +(-|\d[\d.a-z]*)(?= )){4,}/gm, "$1")
     .replaceAll(/\s+/g, " ")
     .replaceAll(/\b(\d\d?) [A-Z][a-z]{2} (?=\d\d:)|\b\d\d:\d\d(:\d\d)?(\.\d+)?\b/g, "CLOCK")
     .replaceAll(/\b\d+(\.\d+)? ?(ms|s)\b/g, "TIME")
     .replaceAll(/\b[\da-f]{8}([\da-f]{8}-[\d-]+)?\b/g, "ID")
-    .replaceAll(/\b(node) \d is the leader|\d+ entries/g, "$1 N")
+    .replaceAll(/\b(node) \d is the leader|\d+ entr(y|ies)/g, "$1 N")
+    .replaceAll(/(?<=node at |raft\.key from )10\.77\.0\.\d/g, "ADDRESS")
     .replaceAll(/\b(term|PID|revision|kill -9) \d+/g, "$1 N")
     .replaceAll(/(?<=stored on nodes )\d(, \d)* and \d/g, "N")
     .replaceAll(/ \(elected by nodes [^)]*\)/g, "")
