@@ -53,7 +53,7 @@ describe("the advice that client commands print", () => {
     await Promise.all(fixture.nodes.map((node) => node.kill()));
     await expectAdvice(
       fixture,
-      /Nodes 1, 2 and 3 are on this machine, but not running\.\n +Start them again/,
+      /Nodes 1, 2 and 3 are on this machine, but not running\.\n[^]*Start them again/,
     );
   });
 

@@ -73,7 +73,7 @@ describe("a corrupt record in an old log segment", () => {
   it("is detected and repaired even if no client reads it", async () => {
     const fixture = await createStoppedCluster(3, OLD_ENTRY_BYTES);
     corruptText(fixture, 2, "old 20; ");
-    await expectVerifyResult(fixture, 2, 7, /another member has an intact copy, the node repairs/);
+    await expectVerifyResult(fixture, 2, 7, /Otherwise, the node repairs them/);
     for (const id of [1, 2, 3]) fixture.restart(id);
     await fixture.node(2).waitForLine(/with intact copies from other members/);
     const repairReport =

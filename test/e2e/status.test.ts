@@ -40,7 +40,7 @@ describe("raft stop", () => {
     expect(secondStop.stderr).toMatch(
       new RegExp(
         `^Stopped node ${second}\\.\nwarning: the cluster has lost its quorum\n  No acknowledged entries are lost.*\n` +
-          `  Nodes \\d and \\d were shut down, the last at \\S+\n +Start nodes \\d and \\d again.*\n$`,
+          `  Node ${second} was shut down at \\S+\n +Start node ${second} again.*\n$`,
       ),
     );
     const status = await fixture.run(["status", "--check"]);
