@@ -1,6 +1,14 @@
 /** Tests nodes whose disk is full, small or read-only. */
 import { spawnSync } from "node:child_process";
-import { appendFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
@@ -34,6 +42,17 @@ function createSmallDisk(mebibytes: number, option = "nr_inodes=0") {
   mustRun("mount", [...options, "raft-test", disk]);
   onTestFinished(() => void spawnSync("umount", ["-l", disk]));
   return { fixture, disk, dataDirFlag: ["--data-dir", join(disk, "1")] };
+}
+
+/** Waits for the empty file that the node writes in advance, and needs for a start or a trim. */
+async function waitForSpareSegment(disk: string): Promise<void> {
+  await until("a spare segment", () => {
+    const newest = readdirSync(join(disk, "1"))
+      .filter((name) => name.endsWith(".log"))
+      .toSorted()
+      .at(-1)!;
+    return readFileSync(join(disk, "1", newest)).every((byte) => byte === 0);
+  });
 }
 
 /** Appends to a file on `disk` until the disk is full. */
@@ -92,6 +111,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     const [port] = await freePorts(1);
     const { server } = await startEtcdCluster(fixture, 1, ...dataDirFlag, "--http", String(port));
     await fixture.mustRun(["kv", "put", "a", "kept"]);
+    await waitForSpareSegment(disk);
     for (const end of ["stop", "kill"] as const) {
       await fixture.node(1)[end]();
       fillDisk(disk);
@@ -241,6 +261,11 @@ describe.skipIf(!canMount)("a store on a full disk", () => {
     await fixture.mustRun(["retention", "1MB"]);
     const client = await fixture.client({ timeoutMs: 30_000 });
     for (let key = 0; key < 14; key++) await client.kv.put(`${key}`, "x".repeat(1_000_000));
+    await until(
+      "the policy has trimmed what it can",
+      async () => (await client.retention()).firstIndex > 1,
+    );
+    await waitForSpareSegment(disk);
     fillDisk(disk);
     await until(
       "the node has noticed",
