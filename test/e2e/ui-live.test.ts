@@ -151,8 +151,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
 
   it("transfers leadership, kills the leader and replays the election both ways", async () => {
     const fixture = await startCluster(3, ...STABLE);
-    const permissions = ["clipboard-read", "clipboard-write"];
-    const { page } = await openPage(fixture, [], { permissions });
+    const { page } = await openPage(fixture);
     const [first, chosen = 0] = await fixture.roles();
     await waitForRole(page, first, "leader");
     await waitForVerdict(page, "Healthy");
@@ -184,9 +183,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRole(page, chosen, "killed");
     await waitForRole(page, next.id, "leader");
     await waitForVerdict(page, "Degraded");
-    await page.getByRole("button", { name: new RegExp(`^Copy: .* up --id ${chosen}`) }).click();
-    await page.getByRole("button", { name: /^Copied/ }).waitFor();
-    expect(await page.evaluate("navigator.clipboard.readText()")).toContain(`up --id ${chosen}`);
+    await waitForRegion(page, "Problems and remedies", `Start node ${chosen} again`);
     expect(await stopButton.boundingBox()).toEqual(placeBefore);
     expect(await region(page, "Logs").boundingBox()).toMatchObject({ width });
     await expectPresentable(page);
@@ -248,13 +245,21 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await demo.stop("SIGINT")).toBe(130);
   });
 
+  it("copies a suggested command", async () => {
+    const permissions = ["clipboard-read", "clipboard-write"];
+    const { page } = await openPage(createFixture(), ["--timeout", "1s"], { permissions });
+    await page.getByRole("button", { name: /^Copy: .* up --local 3/ }).click();
+    await page.getByRole("button", { name: /^Copied/ }).waitFor();
+    expect(await page.evaluate("navigator.clipboard.readText()")).toContain("up --local 3");
+  });
+
   it("follows a cluster that bootstraps, loses its quorum, disappears and returns", async () => {
     const fixture = createFixture();
     const flags = ["--size", "2", ...STABLE];
     fixture.up(1, ...flags);
     const { page } = await openPage(fixture, ["--timeout", "1s"]);
     await waitForVerdict(page, "Not bootstrapped");
-    await waitForRegion(page, "Problems and remedies", "up --id 2");
+    await waitForRegion(page, "Problems and remedies", "--id 2");
     await expectPresentable(page);
     fixture.up(2, ...flags);
     await waitForVerdict(page, "Healthy");

@@ -273,6 +273,8 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     ] as const) {
       await page.setViewportSize(viewport);
       await page.keyboard.press(key);
+      // Until the page is scrolled, the controls of a phone cover a part of the logs.
+      await page.evaluate("scrollTo(0, document.documentElement.scrollHeight)");
       for (const theme of ["dark", "light"]) {
         await page.keyboard.press("d");
         expect(await themeOf(page)).toBe(theme);
