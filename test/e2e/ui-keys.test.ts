@@ -248,7 +248,7 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     await waitForKey(page, /Outcome unknown.*safe to try again/);
 
     await fixture.node(2).kill();
-    await waitForRegion(page, "Keys", /The keys cannot be read.*raft up/);
+    await waitForRegion(page, "Keys", /The keys cannot be read.*Start node 2 again/);
     await button(page, "Save", true).waitFor();
     await expectPresentable(page);
 
