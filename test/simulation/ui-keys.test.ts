@@ -121,7 +121,7 @@ describe("the reads of the Keys view", () => {
     const seen = await read(KEY_A);
     for (const service of services.values()) service.simClient.kill();
     const failure = JSON.stringify(await read({}));
-    expect(failure).toMatch(/"failed".*no node has served the key-value store.*raft status/);
+    expect(failure).toMatch(/"failed".*no node has served the key-value store.*may be loading/);
     expect(failure).not.toContain("Nothing was changed");
     expect(JSON.stringify(await write(seen, "1"))).toMatch(/"failed".*Nothing was changed/);
   });
