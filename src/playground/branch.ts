@@ -55,6 +55,7 @@ export function sentMessageOf(
     id < moment.events &&
     from === arrow.from &&
     to === arrow.to &&
+    arrow.message.type !== "foreign" &&
     isSameMessage(message, arrow.message);
   const sent = messages.findLast(isShown);
   if (sent === undefined) return null;

@@ -38,7 +38,10 @@ export function buildReplay(recording: Recording): Replay {
 }
 
 /** Returns a function that finds the label of an entry anywhere in a recording. */
-export function indexLabels({ labels, events }: Recording): Replay["labelOf"] {
+export function indexLabels({
+  labels,
+  events,
+}: Pick<Recording, "labels" | "events">): Replay["labelOf"] {
   const byTerm = new Map<Term, Map<number, EntryLabel>>();
   const add = (label: EntryLabel): void => {
     byTerm.set(label.term, (byTerm.get(label.term) ?? new Map()).set(label.index, label));

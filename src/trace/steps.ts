@@ -13,6 +13,13 @@ export interface Replay {
   readonly labelOf: (index: LogIndex, term: Term) => EntryLabel | undefined;
 }
 
+/** A replay that needs no recording, as plain JSON. `raft test` embeds one in its page. */
+export interface FinishedReplay {
+  readonly title: string;
+  readonly steps: readonly Step[];
+  readonly labels: readonly EntryLabel[];
+}
+
 /** One thing that happened, and the state of the cluster after it. */
 export interface Step {
   /** An ID that stays the same if the replay is built again from a longer recording. */
@@ -118,11 +125,18 @@ export interface Arrow {
   readonly to: NodeId;
   /** At most 12 characters, such as "vote?", "yes" or "entry 3". */
   readonly label: string;
-  readonly message: TracedMessage;
+  readonly message: TracedMessage | ForeignMessage;
   /** Whether the message is in flight, has arrived, or was dropped by the network. */
   readonly phase: "sent" | "received" | "dropped";
   /** True for a pre-vote and its reply, which bind no node and must not look like a vote. */
   readonly isPreVote?: boolean;
+}
+
+/** A message of a program that `raft test` runs, with the names and values of its fields. */
+export interface ForeignMessage {
+  readonly type: "foreign";
+  readonly name: string;
+  readonly fields: readonly (readonly [name: string, value: string])[];
 }
 
 /** A part of the timeline in which the cluster has one leader, or none. */

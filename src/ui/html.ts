@@ -1,8 +1,13 @@
 /** Assembles the page as one HTML document that refers to no other file. */
 
 import { createHash } from "node:crypto";
-import type { Run } from "../playground/run.ts";
-import { PAGE_SIGNATURE, RUN_ELEMENT_ID, WORKER_ELEMENT_ID } from "./portable/api.ts";
+import {
+  PAGE_SIGNATURE,
+  RUN_ELEMENT_ID,
+  type StaticContent,
+  STORY_ELEMENT_ID,
+  WORKER_ELEMENT_ID,
+} from "./portable/api.ts";
 import { SCRIPT, STYLE, WORKER } from "./browser-code.ts";
 import type { Bundle } from "./bundle.ts";
 
@@ -27,9 +32,9 @@ export const CONTENT_SECURITY_POLICY = [
 /**
  * Returns the HTML of the page.
  *
- * @param run - The run with which the playground starts, or null for the page of a running cluster.
+ * @param content - What the page shows, or null for the page of a running cluster.
  */
-export function renderPage(run: Run | null): string {
+export function renderPage(content: StaticContent | null): string {
   return [
     "<!doctype html>",
     '<html lang="en">',
@@ -44,7 +49,7 @@ export function renderPage(run: Run | null): string {
     "<body>",
     "<noscript>This page needs JavaScript.</noscript>",
     '<div id="app"></div>',
-    ...(run === null ? [] : playgroundElements(run)),
+    ...(content === null ? [] : contentElements(content)),
     ...licenseComments(SCRIPT),
     `<script type="module">${SCRIPT.code}</script>`,
     "</body>",
@@ -54,9 +59,10 @@ export function renderPage(run: Run | null): string {
   ].join("\n");
 }
 
-function playgroundElements(run: Run): string[] {
+function contentElements(content: StaticContent): string[] {
+  if ("story" in content) return [jsonElement(STORY_ELEMENT_ID, content.story)];
   return [
-    jsonElement(RUN_ELEMENT_ID, run),
+    jsonElement(RUN_ELEMENT_ID, content.run),
     ...licenseComments(WORKER),
     jsonElement(WORKER_ELEMENT_ID, WORKER.code),
   ];

@@ -13,9 +13,8 @@ import { bearerToken } from "../service/access.ts";
 import { DescriptorGuard } from "../service/descriptors.ts";
 import { listen } from "../service/listen.ts";
 import type { Finding } from "../service/service.ts";
-import type { Run } from "../playground/run.ts";
 import { parseAction } from "./actions.ts";
-import type { Action, ActionResult, LiveUpdate } from "./portable/api.ts";
+import type { StaticContent, Action, ActionResult, LiveUpdate } from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
 import { checkSender } from "./sender-check.ts";
 import { parseKeysRequest } from "./keys.ts";
@@ -56,8 +55,8 @@ export interface LiveSource {
   keys(request: KeysRequest, generation: number): Promise<KeysResponse>;
 }
 
-/** What the page shows: a running cluster, or the playground with its first run. */
-export type PageContent = { readonly live: LiveSource } | { readonly run: Run };
+/** What the page shows: a running cluster, or content that is embedded in the page. */
+export type PageContent = { readonly live: LiveSource } | StaticContent;
 
 /** The user's choices about where the page can be reached. */
 export interface PageAddress {
@@ -157,8 +156,8 @@ function createRouter(
     c.text("Not found. The page is at /, so a reverse proxy must remove its path prefix.", 404),
   );
   router.onError((error, c) => c.text(`Internal error: ${error.message}`, 500));
-  if ("run" in content) {
-    const page = renderPage(content.run);
+  if (!("live" in content)) {
+    const page = renderPage(content);
     return router.get("/", (c) =>
       isToken(c.req.query("token")) ? c.html(page) : c.text(TOKEN_REQUIRED, 401),
     );

@@ -60,7 +60,8 @@ describe("the playground's file", () => {
   });
 
   it("has a worker, unlike the page of a running cluster", () => {
-    const hasWorker = (run: Run | null) => renderPage(run).includes(`id="${WORKER_ELEMENT_ID}"`);
+    const hasWorker = (run: Run | null) =>
+      renderPage(run && { run }).includes(`id="${WORKER_ELEMENT_ID}"`);
     expect([SHORT_RUN, null].map(hasWorker)).toEqual([true, false]);
   });
 });

@@ -14,14 +14,12 @@ import type { Violation } from "../../playground/safety.ts";
 import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
 import { type DetailedOutcome, simulate } from "../../sim/simulate.ts";
 import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
-import { PAGE_SIGNATURE } from "../../ui/portable/api.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, pickFlags, SIMULATE } from "../args/options.ts";
+import { pickFlags, SIMULATE } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
-import { parseFraction, parseOrigin } from "../args/values.ts";
+import { parseFraction } from "../args/values.ts";
 import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
 import { UsageError } from "../exit-codes.ts";
-import { checkOutputFile, hasOtherContents, writeOutputFile } from "../host/user-file.ts";
 import {
   formatChallenge,
   formatLoss,
@@ -30,7 +28,7 @@ import {
   formatSteps,
 } from "../output/scenario-text.ts";
 import { SimulationLines } from "../output/simulation-lines.ts";
-import type { PageOptions } from "../ui/serve-page.ts";
+import { pageFlags, readPageOutput, showPage } from "../ui/page-output.ts";
 
 /** The options that describe a run with random faults. A scenario decides all of them itself. */
 const RANDOM_RUN_FLAGS = [
@@ -73,18 +71,8 @@ export const simulateCommand: RaftCommand = {
     },
   },
   args: {
-    ...pickFlags("scenario", "replay", ...RANDOM_RUN_FLAGS, "trace", "html"),
-    ui: customFlag("ui", "Serve the playground and open it in a browser, until Ctrl-C"),
-    port: customFlag(
-      "port",
-      "With --ui, the TCP port on which to serve the playground",
-      "a free port, which changes with every start",
-    ),
-    "proxy-origin": customFlag(
-      "proxy-origin",
-      "With --ui, the origin of a reverse proxy that may serve the page, such as https://lab.example",
-    ),
-    "no-open": customFlag("no-open", "With --ui, print the address but do not open a browser"),
+    ...pickFlags("scenario", "replay", ...RANDOM_RUN_FLAGS, "trace"),
+    ...pageFlags("the playground"),
     ...pickFlags("json", "verbose"),
   },
   json: {
@@ -147,29 +135,15 @@ export const simulateCommand: RaftCommand = {
     const scenario = readScenario(args);
     const link = readLink(args);
     const options = readSimulateOptions(args, context.clock.wallMs());
-    const htmlPath = args.text("html");
-    const page = readPageOptions(args);
+    const page = readPageOutput(args, "the playground");
     const output = {
       json: args.isEnabled("json"),
       trace: args.isEnabled("trace"),
-      hasPage: htmlPath !== null || page !== null,
+      hasPage: page.htmlPath !== null || page.server !== null,
     };
-    if (htmlPath === "")
-      args.problems.push("option --html requires a file, but its value is empty");
-    args.throwIfInvalid();
-    if (htmlPath !== null) checkHtmlPath(htmlPath);
 
     const { run, exitCode } = await printRun(args, link ?? scenario ?? options, output, context);
-    if (htmlPath !== null) {
-      const { renderPage } = await import("../../ui/html.ts");
-      writeOutputFile("the HTML file", htmlPath, renderPage(run));
-      if (!output.json)
-        context.terminal.printMessage(`Wrote the playground to ${htmlPath}. Open it in a browser.`);
-    }
-    if (page !== null && !context.signal.aborted) {
-      const { servePlayground } = await import("../ui/serve-page.ts");
-      await servePlayground(run, page, context);
-    }
+    await showPage({ run }, page, context);
     return exitCode;
   },
 };
@@ -196,20 +170,6 @@ async function printRun(
     output.json || output.trace || RANDOM_RUN_FLAGS.some((name) => args.isSpecified(name));
   if (output.hasPage && !wantsRun) return { run: initialRunOf(SCENARIO_NAMES[0]!), exitCode: 0 };
   return runWithRandomFaults(choice, args.isSpecified("seed"), output, context);
-}
-
-/**
- * Checks that the page can be written to `path` without destroying another kind of file.
- *
- * @throws {UsageError} If it cannot.
- */
-function checkHtmlPath(path: string): void {
-  checkOutputFile("the HTML file", path);
-  if (!hasOtherContents(path, PAGE_SIGNATURE)) return;
-  throw new UsageError(
-    `cannot write the HTML file: ${path} exists and is not a page that raft wrote\nChoose another name, or delete that file first.`,
-    false,
-  );
 }
 
 /** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
@@ -264,22 +224,6 @@ function reportConflicts(
   args.problems.push(
     `cannot use --${option} together with ${formatList(flags, "or")}, because ${subject} has its own nodes, entries and faults`,
   );
-}
-
-/** Reads the options of `--ui`. Returns null without that option. */
-function readPageOptions(args: ArgumentReader): PageOptions | null {
-  const port = args.readInteger("port", "a port", 0, 65_535);
-  if (!args.isEnabled("ui")) {
-    for (const name of ["port", "proxy-origin", "no-open"] as const)
-      if (args.isSpecified(name)) args.problems.push(`option --${name} requires --ui`);
-    return null;
-  }
-  if (args.isEnabled("json"))
-    args.problems.push(
-      "cannot use --ui together with --json\nTo get both the JSON and the playground, use --html FILE.",
-    );
-  const proxyOrigin = args.read("proxy-origin", parseOrigin, null);
-  return { port, proxyOrigin, opensBrowser: !args.isEnabled("no-open") };
 }
 
 function parseScenarioName(text: string): Parsed<ScenarioName> {

@@ -1,9 +1,9 @@
-/** Serves the page until the user presses Ctrl-C, for `raft ui` and `raft simulate --ui`. */
+/** Serves the page until the user presses Ctrl-C, for `raft ui` and the option `--ui`. */
 
 import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../os/host.ts";
-import type { Run } from "../../playground/run.ts";
+import type { StaticContent } from "../../ui/portable/api.ts";
 import { openPageServer, type PageAddress, type PageServer } from "../../ui/server.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
@@ -19,19 +19,21 @@ export interface PageOptions extends PageAddress {
 }
 
 /**
- * Serves the playground, prints its address and opens the browser. Resolves after
+ * Serves a page that needs no cluster, prints its address and opens the browser. Resolves after
  * Ctrl-C, so the calling command must set `handlesShutdown`.
  *
+ * @param subject - What the page shows, such as "the playground".
  * @throws {ListenError} If the server cannot listen on the port.
  */
-export async function servePlayground(
-  run: Run,
+export async function serveStaticPage(
+  content: StaticContent,
+  subject: string,
   options: PageOptions,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const server = openPageServer(options, { run }, context.clock);
+  const server = openPageServer(options, content, context.clock);
   const interrupted = context.signal.aborted ? Promise.resolve() : once(context.signal, "abort");
-  await presentPage(server, "the playground", options, context, interrupted);
+  await presentPage(server, subject, options, context, interrupted);
   await server.close();
   return 0;
 }

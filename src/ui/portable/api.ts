@@ -9,12 +9,19 @@
 import type { NodeId, Term } from "../../base/types.ts";
 import type { Flip, FlippedRun, Outcome, Run } from "../../playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
+import type { FinishedReplay } from "../../trace/steps.ts";
 
 /**
  * The ID of the `<script type="application/json">` element in which the playground has its first
  * `Run`. The page of a running cluster has no such element, and polls the server instead.
  */
 export const RUN_ELEMENT_ID = "first-run";
+
+/** The ID of the element in which the page of `raft test` has its `FinishedReplay`. */
+export const STORY_ELEMENT_ID = "story";
+
+/** The content of a page that needs no server: the playground, or a story of `raft test`. */
+export type StaticContent = { readonly run: Run } | { readonly story: FinishedReplay };
 
 /** The ID of the element in which the playground has the code of its worker, as a JSON string. */
 export const WORKER_ELEMENT_ID = "worker-code";

@@ -7,7 +7,7 @@ import { WORKER_ELEMENT_ID, type WorkerReply } from "../../../src/ui/portable/ap
 /** Returns a playground whose worker always sends `reply`. With null, it never responds. */
 export function renderWithReply(reply: WorkerReply | null): string {
   const code = reply === null ? "" : `onmessage = () => postMessage(${JSON.stringify(reply)});`;
-  return renderPage({ scenario: "election", seed: 1, rulesOff: [], actions: [] }).replace(
+  return renderPage({ run: { scenario: "election", seed: 1, rulesOff: [], actions: [] } }).replace(
     new RegExp(`(?<=id="${WORKER_ELEMENT_ID}">)[^<]*`),
     () => JSON.stringify(code).replaceAll("<", "\\u003c"),
   );

@@ -88,10 +88,12 @@ function nodeFields({ state, down }: NodeView): Field[] {
 
 function describeMessage(envelope: Arrow | SentMessage): SubjectDescription {
   const { from, to, message } = envelope;
+  const status = `from node ${from} to node ${to}, ${PHASES["phase" in envelope ? envelope.phase : "sent"]}`;
+  if (message.type === "foreign") return { title: message.name, status, fields: message.fields };
   const pairs = [...formatMessage(message).matchAll(/(\w+)=(\S+)/g)];
   return {
     title: MESSAGE_NAMES[message.type],
-    status: `from node ${from} to node ${to}, ${PHASES["phase" in envelope ? envelope.phase : "sent"]}`,
+    status,
     fields: pairs.map(([, name, value]) => [name!, value!]),
   };
 }

@@ -58,6 +58,8 @@ export function Controls({ replay, playback, firstNumber, children }: ControlsPr
   const numbers = [position, last].map((at) => formatNumber(at + firstNumber));
   const positionText = `Step ${numbers.join(" of ")}`;
   const seconds = (steps[position]!.timeMs - steps[0]!.timeMs) / 1000;
+  // A story of `raft test` has an order, but no time.
+  const hasTime = steps[last]!.timeMs > 0;
   return (
     <div class="controls">
       <div class="transport" role="group" aria-label="Playback">
@@ -84,7 +86,7 @@ export function Controls({ replay, playback, firstNumber, children }: ControlsPr
       </div>
       <Timeline replay={replay} position={position} positionText={positionText} onSeek={seek} />
       <p class="position" style={{ "--digits": String(numbers[1]!.length) }}>
-        <b>{positionText}</b> <span class="muted">{seconds.toFixed(3)} s</span>
+        <b>{positionText}</b> {hasTime && <span class="muted">{seconds.toFixed(3)} s</span>}
       </p>
     </div>
   );
