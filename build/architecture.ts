@@ -41,8 +41,20 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   ui: ["sim", "playground", "service", "client", ...FOUNDATION],
   sim: ["playground", "node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
   testing: ["sim", "kv", "node", "client", ...FOUNDATION],
+  tester: ["trace", "raft", "os", "base"],
   cli: [
-    ...["http", "supervisor", "sim", "bench", "docs", "node", "client", "lookup", "diagnostics"],
+    ...[
+      "tester",
+      "http",
+      "supervisor",
+      "sim",
+      "bench",
+      "docs",
+      "node",
+      "client",
+      "lookup",
+      "diagnostics",
+    ],
     ...[
       "playground",
       "library",

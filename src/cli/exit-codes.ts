@@ -5,7 +5,26 @@ import type { StartErrorCode } from "../node/start-error.ts";
 
 /** The exit codes; see {@link EXIT_MEANINGS}. Commands that run another program pass on its exit
  *  code, and use 124 to 127 for their own failures, as timeout(1) does. */
-export type ExitCode = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 124 | 125 | 126 | 127 | 130;
+export type ExitCode =
+  | 0
+  | 1
+  | 2
+  | 3
+  | 4
+  | 5
+  | 6
+  | 7
+  | 8
+  | 9
+  | 10
+  | 11
+  | 12
+  | 13
+  | 124
+  | 125
+  | 126
+  | 127
+  | 130;
 
 /** The meaning of each exit code, as the help shows it. */
 export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
@@ -20,10 +39,13 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   8: "The request was rejected; retrying will not help",
   9: "The key does not exist (kv)",
   10: "The condition does not hold; nothing was changed (kv)",
+  11: "The program has violated a safety property, or makes no progress (test)",
+  12: "The program has departed from Figure 2 of the paper, without damage so far (test)",
+  13: "The program has failed, or does not follow the protocol (test)",
   124: "Another client holds the lock (lock --no-wait)",
   125: "The lock was lost, or raft itself failed (lock)",
-  126: "COMMAND cannot be executed (lock)",
-  127: "COMMAND was not found (lock)",
+  126: "COMMAND cannot be executed (lock, test)",
+  127: "COMMAND was not found (lock, test)",
   130: "Interrupted by Ctrl-C",
 };
 
@@ -40,6 +62,9 @@ export const EXIT = {
   rejected: 8,
   keyNotFound: 9,
   conditionFailed: 10,
+  violation: 11,
+  departure: 12,
+  programFailed: 13,
   lockHeld: 124,
   lockFailed: 125,
   cannotExecute: 126,

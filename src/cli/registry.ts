@@ -119,6 +119,10 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
       summary: "Run a deterministic simulation with injected faults",
       load: async () => (await import("./commands/simulate.ts")).simulateCommand,
     },
+    test: {
+      summary: "Search for bugs in a Raft that you have written",
+      load: async () => (await import("./commands/test.ts")).testCommand,
+    },
     completion: {
       summary: "Print a shell completion script",
       load: async () =>

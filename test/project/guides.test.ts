@@ -139,6 +139,7 @@ describe("the pointers to guides in messages and help texts", () => {
       "src/cli/args/suggestions.ts: metrics",
       "src/cli/args/suggestions.ts: state-machines",
       "src/cli/commands/simulate.ts: playground",
+      "src/cli/commands/test.ts: own-raft",
       "src/cli/commands/up.ts: logging",
       "src/cli/help/usage.ts: getting-started",
       "src/client/diagnosis.ts: getting-started",

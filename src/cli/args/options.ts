@@ -380,6 +380,12 @@ export const FLAGS = {
   ),
   trace: booleanFlag("Print every message when it is delivered or dropped"),
   html: valueFlag("FILE", "Write the playground to one HTML file that works offline", "none"),
+  // Options of `raft test`.
+  skeleton: valueFlag(
+    "LANGUAGE",
+    "Print a program with empty handlers, in python or javascript",
+    "none",
+  ),
   // Options of `raft bench`.
   outstanding: valueFlag(
     "N",

@@ -37,6 +37,11 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/lab.md", { with: { type: "text" } }),
   },
   {
+    name: "own-raft",
+    description: "Write your own Raft, and find its bugs with raft test",
+    load: () => import("../../docs/own-raft.md", { with: { type: "text" } }),
+  },
+  {
     name: "ui",
     description: "Watch a cluster in the browser, and step through an election",
     load: () => import("../../docs/ui.md", { with: { type: "text" } }),

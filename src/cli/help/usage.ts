@@ -62,8 +62,7 @@ export function formatMainHelp(
     ...formatSection(`Guides (${executable} help <guide> [section])`, wrap(topics.join(", "), 2)),
     ...formatExamples(executable, FIRST_STEPS.slice(0, MAX_SHORT_EXAMPLES)),
     "",
-    `Run '${executable} <command> --help' for the basics, '${executable} help <command>' for details.`,
-    `Run '${executable} help --all' for the whole manual, with all variables and exit codes.`,
+    `More: '${executable} <command> --help', '${executable} help <command>' and '${executable} help --all'.`,
   ].join("\n");
 }
 

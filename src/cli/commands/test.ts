@@ -1,0 +1,274 @@
+/** `raft test` searches for bugs in a Raft that the user has written. src/tester does the work. */
+
+import { formatList } from "../../base/lists.ts";
+import type { Parsed } from "../../base/parse.ts";
+import { formatNumber, messageOf, printableJson, quoted } from "../../base/text.ts";
+import { advice, formatCount, labeled, shellQuote } from "../../diagnostics/format.ts";
+import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
+import { Processes } from "../../tester/processes.ts";
+import { replayOf } from "../../tester/replay.ts";
+import { MAX_SEED, search, type SearchResult, type Tried } from "../../tester/search.ts";
+import { formatStory, type Story, tellStory } from "../../tester/story.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { customFlag, FLAGS } from "../args/options.ts";
+import type { CommandContext, RaftCommand } from "../command.ts";
+import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
+import { terminalColumns } from "../output/terminal.ts";
+import { pageFlags, readPageOutput, showPage } from "../ui/page-output.ts";
+
+const DEFAULT_SECONDS = 20;
+const MAX_SECONDS = 86_400;
+/** The shortest time between two updates of the progress line. */
+const PROGRESS_INTERVAL_MS = 100;
+
+const SKELETONS = {
+  python: () => import("../../tester/skeletons/python.txt", { with: { type: "text" } }),
+  javascript: () => import("../../tester/skeletons/javascript.txt", { with: { type: "text" } }),
+};
+
+const EXIT_BY_KIND: Readonly<Record<Story["kind"], ExitCode>> = {
+  violation: EXIT.violation,
+  departure: EXIT.departure,
+  error: EXIT.programFailed,
+};
+
+/** The declaration of `raft test`. */
+export const testCommand: RaftCommand = {
+  name: "test",
+  positionals: {
+    usage: "-- COMMAND... | --skeleton LANGUAGE",
+    min: 0,
+    max: Infinity,
+    dashAdvice: 'If it is an option of your program, put "--" before the command.',
+  },
+  args: {
+    skeleton: FLAGS.skeleton,
+    seconds: customFlag(
+      "seconds",
+      "Time after which the search ends if it has found nothing",
+      String(DEFAULT_SECONDS),
+    ),
+    seed: customFlag(
+      "seed",
+      "Seed of the first run; the seed of a finding repeats it exactly",
+      "derived from the current time",
+    ),
+    ...pageFlags("the story"),
+    json: FLAGS.json,
+    verbose: customFlag("verbose", "Show the JSON input and answer of every step in the story"),
+  },
+  json: {
+    shape:
+      "{result, name, conclusion, seed, steps: [{node, prelude, sentence, blame, input, answer, stderr}], tried: {runs, steps, elections, crashes, commits}}",
+    fields: [
+      ["result", '"nothing found", "violation", "departure" or "error"'],
+      [
+        "name",
+        "The violated property, the rule of Figure 2 or the kind of error; null if nothing was found",
+      ],
+      ["seed", "The seed that repeats the finding, or else the seed of the first run"],
+      ["prelude", "A remark about the nodes that are down or the steps that are left out, or null"],
+      ["blame", "What the node does wrong in this step; null for all steps but the guilty one"],
+      ["answer", "The node's answer; null if it gave no valid one"],
+    ],
+  },
+  overview: [
+    "Runs your own implementation of Raft, in any language, as three and as five nodes, with timeouts, lost messages and crashes. If a run goes wrong, it tells the story of that run and marks the guilty step. Your program reads and writes lines of JSON. Start with `raft help own-raft`.",
+  ],
+  commonOptions: ["skeleton", "seconds", "seed", "ui", "html", "verbose"],
+  examples: [
+    ["test --skeleton python > my_raft.py", "Start with the input loop and empty handlers"],
+    ["test -- python3 my_raft.py", "Search for a bug"],
+    ["test --seed 4711 -- python3 my_raft.py", "Repeat a finding"],
+    ["test --ui -- node my_raft.js", "Step through the story in a browser"],
+  ],
+  exitCodes: [8, 11, 12, 13, 126, 127, 130],
+  handlesShutdown: true,
+  async run(args, context) {
+    if (args.isSpecified("skeleton")) return printSkeleton(args, context);
+    const command = args.positionals;
+    const seconds = readSearchSeconds(args);
+    const seed =
+      args.readInteger("seed", "the seed", 0, MAX_SEED) ??
+      Math.floor(context.clock.wallMs()) % 1_000_000;
+    if (command.length === 0 || command[0] === "")
+      args.problems.push(
+        `missing the command that starts your program\n${advice("For example:", `${context.executable} test -- python3 my_raft.py`)}`,
+      );
+    const output = readPageOutput(args, "the story");
+
+    const { tried, found } = await runSearch(command, seed, seconds, context);
+    const story = found && tellStory(found.run);
+    const commandLine = command.map(shellQuote).join(" ");
+    let text: string;
+    if (args.isEnabled("json")) text = printableJson(toJson(story, found?.seed ?? seed, tried));
+    else if (story === null) text = formatNothingFound(tried, seconds, seed, context);
+    else {
+      const repeat = `${context.executable} test --seed ${found!.seed} -- ${commandLine}`;
+      text = `${formatStory(story, args.isEnabled("verbose")).join("\n")}\n\n${advice("To repeat this run:", repeat)}`;
+    }
+    const columns = output.isQuiet ? Infinity : terminalColumns();
+    await context.terminal.writeOutput(`${wrapAtWords(text, columns)}\n`);
+    const misplaced = Object.keys(testCommand.args)
+      .map((name) => `--${name}`)
+      .find((option) => command.includes(option));
+    if (misplaced !== undefined)
+      context.terminal.printMessage(
+        labeled(
+          "note",
+          `${misplaced} went to your program. The options of raft test come before "--".`,
+        ),
+      );
+    if (story === null) {
+      if (output.htmlPath !== null || output.server !== null)
+        context.terminal.printMessage("There is no story to show in a browser.");
+      return EXIT.success;
+    }
+    await showPage({ story: replayOf(story, commandLine) }, output, context);
+    return EXIT_BY_KIND[story.kind];
+  },
+};
+
+/** Reads `--seconds`. */
+export function readSearchSeconds(args: ArgumentReader): number {
+  return args.readInteger("seconds", "the number of seconds", 1, MAX_SECONDS) ?? DEFAULT_SECONDS;
+}
+
+async function printSkeleton(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
+  const language = args.read("skeleton", parseLanguage, null);
+  const others = Object.keys(testCommand.args).filter((name) => name !== "skeleton");
+  if (args.positionals.length > 0 || others.some((name) => args.isSpecified(name as "seed")))
+    throw new UsageError(
+      "--skeleton only prints a file, so it takes no command and no other option",
+    );
+  args.throwIfInvalid();
+  await context.terminal.writeOutput((await SKELETONS[language!]()).default);
+  return EXIT.success;
+}
+
+function parseLanguage(text: string): Parsed<keyof typeof SKELETONS> {
+  if (Object.hasOwn(SKELETONS, text)) return { ok: true, value: text as keyof typeof SKELETONS };
+  return { ok: false, rule: `expected ${formatList(Object.keys(SKELETONS), "or")}` };
+}
+
+/**
+ * Searches with a progress line, and ends all processes of the program.
+ *
+ * @throws {CommandError} If the program cannot be started or is too slow, or after Ctrl-C.
+ */
+async function runSearch(
+  command: readonly string[],
+  seed: number,
+  seconds: number,
+  context: CommandContext,
+): Promise<SearchResult> {
+  const { terminal, clock, signal } = context;
+  const processes = new Processes(command, clock, signal);
+  let runs = 0;
+  try {
+    terminal.showProgress("Starting the program");
+    await processes.measureStart().catch((error: unknown) => {
+      throw signal.aborted ? error : explainStartFailure(command[0]!, error, context);
+    });
+    const startedMs = clock.monotonicMs();
+    let shownAtMs = -Infinity;
+    const onProgress = (tried: Tried, hasFinding: boolean): void => {
+      const elapsedMs = clock.monotonicMs() - startedMs;
+      ({ runs } = tried);
+      if (hasFinding)
+        return terminal.showProgress(
+          `Run ${formatNumber(runs)} goes wrong. Looking for the shortest story`,
+        );
+      if (elapsedMs - shownAtMs < PROGRESS_INTERVAL_MS) return;
+      shownAtMs = elapsedMs;
+      terminal.showProgress(
+        `Searching: ${Math.floor(elapsedMs / 1_000)} of ${seconds} s, ${formatRuns(runs)}`,
+      );
+    };
+    const result = await search(processes, clock, {
+      seed,
+      durationMs: seconds * 1_000,
+      onProgress,
+    });
+    if (result.tried.runs > 0) return result;
+    throw new CommandError(
+      `the program is too slow: its first run has not ended within ${formatCount(seconds, "second")}\nIt must not sleep or wait, because the tester fires its timers.`,
+      EXIT.programFailed,
+    );
+  } catch (error) {
+    if (signal.aborted)
+      throw new CommandError(`interrupted after ${formatRuns(runs)}`, EXIT.interrupted);
+    throw error;
+  } finally {
+    terminal.showProgress("");
+    processes.close();
+  }
+}
+
+function explainStartFailure(
+  file: string,
+  error: unknown,
+  { executable }: CommandContext,
+): CommandError {
+  const code = error instanceof Error && "code" in error ? error.code : null;
+  const remedy = advice(
+    "Give the whole command that starts your program, such as:",
+    `${executable} test -- python3 my_raft.py`,
+  );
+  if (code === "ENOENT")
+    return new CommandError(
+      `cannot start ${quoted(file)}: there is no such command\n${remedy}`,
+      EXIT.commandNotFound,
+    );
+  const reason =
+    code === "EACCES" || code === "ENOEXEC"
+      ? `it is not an executable file\n${remedy}`
+      : messageOf(error);
+  return new CommandError(`cannot start ${quoted(file)}: ${reason}`, EXIT.cannotExecute);
+}
+
+function formatNothingFound(
+  tried: Tried,
+  seconds: number,
+  seed: number,
+  { executable }: CommandContext,
+): string {
+  const [steps, elections, crashes, commits] = [
+    tried.steps,
+    tried.elections,
+    tried.crashes,
+    tried.commits,
+  ].map(formatNumber);
+  return [
+    `Found nothing in ${formatRuns(tried.runs)} of three and five nodes (${seconds} s, from seed ${seed}).`,
+    `They had ${steps} steps, ${elections} elections, ${crashes} crashes and ${commits} committed entries.`,
+    advice(
+      "A search cannot prove that there is no bug. To see what it does not check:",
+      `${executable} help own-raft what-is-not-checked`,
+    ),
+  ].join("\n");
+}
+
+function formatRuns(count: number): string {
+  return `${formatNumber(count)} ${count === 1 ? "run" : "runs"}`;
+}
+
+function toJson(story: Story | null, seed: number, tried: Tried): object {
+  const steps = story?.steps.map(({ step, prelude, sentence, blame }) => ({
+    node: step.node,
+    prelude,
+    sentence,
+    blame,
+    input: step.input,
+    answer: step.hasFailed ? null : step.after,
+    stderr: step.stderr,
+  }));
+  return {
+    result: story?.kind ?? "nothing found",
+    name: story?.name ?? null,
+    conclusion: story?.conclusion ?? null,
+    seed,
+    steps: steps ?? [],
+    tried,
+  };
+}

@@ -1,0 +1,67 @@
+/**
+ * Runs the search of `raft test` on known mistakes, and on correct programs. tester-stories.txt has
+ * the story of every mistake, so that a reviewer reads what a student would read.
+ */
+
+import { describe, expect, it } from "vitest";
+import { formatStory, tellStory } from "../../src/tester/story.ts";
+import { CoreAdapter } from "../support/tester/core-adapter.ts";
+import { type NodeFactory, searchInProcess } from "../support/tester/in-process.ts";
+import {
+  MISTAKES,
+  type Switch,
+  SwitchableRaft,
+  VARIATIONS,
+} from "../support/tester/switchable-raft.ts";
+
+const withSwitches =
+  (...switches: Switch[]): NodeFactory =>
+  (start) =>
+    new SwitchableRaft(start, switches);
+
+/** Returns the story of a search, or "" if it has found nothing. */
+async function storyOf(createNode: NodeFactory, maxRuns: number, seed?: number): Promise<string> {
+  const { found } = await searchInProcess(createNode, maxRuns, seed);
+  return found === null ? "" : formatStory(tellStory(found.run), false).join("\n");
+}
+
+describe("the search of raft test", () => {
+  it("finds every mistake within 600 runs, and marks one step", async () => {
+    let text = "";
+    for (const mistake of MISTAKES) {
+      // This mistake shows only if a message can end before the leader's log does.
+      const variations: Switch[] =
+        mistake === "commits beyond the message" ? ["empty heartbeats"] : [];
+      const story = await storyOf(withSwitches(mistake, ...variations), 600);
+      expect(story.match(/^ +\^ /gm), mistake).toHaveLength(1);
+      text += `=== A node that ${mistake}\n${story}\n\n`;
+    }
+    await expect(text).toMatchFileSnapshot("tester-stories.txt");
+  });
+
+  it("blames a loss of safety on the mistake that can cause it, if there are two", async () => {
+    const program = withSwitches("resets the timer for every candidate", "does not compare logs");
+    expect(await storyOf(program, 600)).toMatch(
+      /\^ It votes for a candidate whose log[^]*Leader Completeness/,
+    );
+  });
+
+  it("repeats a story from the seed of its finding", async () => {
+    const program = withSwitches("compares only the lengths of logs");
+    const { found } = await searchInProcess(program, 600, 500);
+    expect(found!.seed).toBeGreaterThan(500);
+    expect(await storyOf(program, 1, found!.seed)).toBe(await storyOf(program, 600, 500));
+  });
+
+  it("raises no alarm in 2,000 runs of our own core", async () => {
+    expect(await storyOf((start) => new CoreAdapter(start), 2_000)).toBe("");
+  });
+
+  it.each(VARIATIONS)("raises no alarm for a legal variation: %s", async (variation) => {
+    expect(await storyOf(withSwitches(variation), 150)).toBe("");
+  });
+
+  it("raises no alarm for all legal variations together", async () => {
+    expect(await storyOf(withSwitches(...VARIATIONS), 300)).toBe("");
+  });
+});
