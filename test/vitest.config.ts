@@ -40,6 +40,7 @@ export const GATE_FILES = [
   "test/e2e/limited-certificates{,-model}.test.ts",
   "test/e2e/lock.test.ts",
   "test/e2e/members.test.ts",
+  "test/e2e/own-raft.test.ts",
   "test/e2e/retention.test.ts",
   "test/e2e/store-health.test.ts",
   "test/e2e/store-stopped.test.ts",

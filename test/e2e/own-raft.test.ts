@@ -1,0 +1,142 @@
+/** Tests `raft test` as a student uses it, with programs in JavaScript and Python. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { describe, expect, it } from "vitest";
+import {
+  BrowserFixture,
+  expectPresentable,
+  lacksBrowser,
+} from "../support/browser/browser-fixture.ts";
+import { sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import {
+  type Edits,
+  inCommand,
+  missingPython,
+  testPlain,
+} from "../support/tester/edited-program.ts";
+import { PLAIN, writeProgram } from "../support/tester/solutions.ts";
+
+const FORGETS_VOTE: Edits = [['            self.voted_for = disk["votedFor"]\n', ""]];
+
+describe("raft test --skeleton", () => {
+  it.for([
+    ["javascript", "node", "my_raft.js"],
+    ["javascript", "node", "my_raft.mjs"],
+    ["python", "python3", "my_raft.py"],
+  ] as const)(
+    "prints %s whose first run with %s %s says what to write",
+    async ([language, interpreter, name], { skip }) => {
+      if (language === "python" && missingPython !== null) skip();
+      const fixture = createFixture();
+      const file = join(fixture.directory, name);
+      writeFileSync(file, await fixture.mustRun(["test", "--skeleton", language]));
+      const { code, stdout } = await fixture.run(["test", "--", interpreter, file]);
+      expect(stdout).toMatch(
+        /^1 {2}Node 1 times out, and does nothing\.\n +\^ .* Write this handler first: /m,
+      );
+      expect(code).toBe(11);
+    },
+  );
+});
+
+describe("raft test without a usable program", () => {
+  it.each([
+    [[], 2, "missing the command that starts your program"],
+    [["--skeleton", "cobol"], 2, "expected python or javascript"],
+    [["--", "no-such-program"], 127, 'cannot start "no-such-program": there is no such command'],
+    [["--", "/etc/passwd"], 126, "it is not an executable file"],
+  ])("fails for the arguments %j", async (args, code, text) => {
+    expect(await createFixture().run(["test", ...args])).toMatchObject({
+      code,
+      stderr: expect.stringContaining(text),
+    });
+  });
+});
+
+describe.skipIf(missingPython !== null)("raft test", () => {
+  it("says what it has tried if it finds nothing, and never calls a program correct", async () => {
+    const { code, stdout } = await testPlain([], "--seconds", "3");
+    expect(stdout).toMatch(
+      /^Found nothing in \d+ runs? of three and five nodes \(3 s, from seed 2\)\.\nThey had [\d,]+ steps, /,
+    );
+    expect(stdout).not.toMatch(/correct|pass/i);
+    expect(code).toBe(0);
+  });
+
+  it("tells the story of a violation, which the printed command repeats", async () => {
+    const { fixture, code, stdout } = await testPlain(FORGETS_VOTE);
+    expect(stdout).toMatch(
+      /crashes and restarts\.\n +\^ It no longer knows that it voted for node \d in term 1 \(§5\.2\)\./,
+    );
+    expect(stdout).toMatch(
+      /^Election Safety is violated: nodes \d and \d have both won term 1\.$/m,
+    );
+    expect(code).toBe(11);
+    const [, ...args] = stdout.trimEnd().split("\n").at(-1)!.trim().split(" ");
+    expect((await fixture.run(args)).stdout).toBe(stdout);
+  });
+
+  it("reports a departure as JSON, with standard error beside its step", async () => {
+    const edits: Edits = [
+      [
+        "            self.voted_for = sender\n            self.reset_timer()\n",
+        '            self.voted_for = sender\n            print("voting for", sender)\n',
+      ],
+    ];
+    const { code, stdout } = await testPlain(edits, "--json");
+    expect(JSON.parse(stdout)).toMatchObject({
+      result: "departure",
+      name: "election timer",
+      seed: 2,
+      steps: [
+        { node: 1, input: { type: "timeout" }, blame: null, stderr: "" },
+        {
+          node: 2,
+          blame: expect.stringContaining("does not reset"),
+          stderr: "voting for 1\n",
+          answer: { resetTimer: false },
+        },
+      ],
+    });
+    expect(code).toBe(12);
+  });
+});
+
+describe.skipIf(missingPython !== null || lacksBrowser("the page of raft test"))(
+  "the page of raft test",
+  () => {
+    const browser = new BrowserFixture();
+
+    it("shows the guilty step, its message and the conclusion in both themes", async () => {
+      const file = join(createFixture().directory, "story.html");
+      expect((await testPlain(FORGETS_VOTE, "--html", file)).code).toBe(11);
+      const page = await browser.open(pathToFileURL(file).href);
+      await stepUntil(page, /grants node/);
+      await page.keyboard.press("m");
+      await page.getByRole("heading", { name: /^RequestVote from node/ }).waitFor();
+      await stepUntil(page, /crashes and restarts/);
+      await page.getByText(/It no longer knows that it voted/).waitFor();
+      await expectPresentable(page);
+      await page.keyboard.press("End");
+      await page.getByText(/^The cause is in step/).waitFor();
+      expect(await sentenceOf(page)).toMatch(/^Election Safety is violated/);
+    });
+
+    it("is served with --ui until Ctrl-C", async () => {
+      const fixture = createFixture();
+      const command = writeProgram(
+        fixture.directory,
+        PLAIN,
+        inCommand('raise Exception("</script>")'),
+      );
+      const running = fixture.start(["test", "--ui", "--no-open", "--", ...command]);
+      const url = (await running.waitForLine(/^http:\S+$/))[0];
+      const page = await browser.open(url);
+      await stepUntil(page, /and fails/);
+      await page.getByText(/Exception: <\/script>/).waitFor();
+    });
+  },
+);
