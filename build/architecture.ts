@@ -10,60 +10,64 @@ import { readdirSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
-const FOUNDATION = ["protocol", "trace", "raft", "os", "base"];
-const NETWORK = ["discovery", "transport"];
+const FOUNDATION = ["protocol/", "trace/", "raft/", "os/", "base/"];
+const NETWORK = ["discovery/", "transport/"];
 
-/** The other folders of src that each folder may import. `src/README.md` draws these layers. */
+/**
+ * The other layers that each layer may import. A layer is a folder of src, without the layers that
+ * it contains. `src/README.md` draws them.
+ */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  base: [],
-  os: ["base"],
-  raft: ["base"],
-  trace: ["raft", "base"],
-  playground: ["trace", "base"],
-  protocol: ["trace", "raft", "base"],
-  state: ["protocol", "raft", "base"],
-  storage: ["state", ...FOUNDATION],
-  transport: FOUNDATION,
-  discovery: ["transport", ...FOUNDATION],
-  bench: FOUNDATION,
-  service: ["transport", ...FOUNDATION],
+  "base/": [],
+  "os/": ["base/"],
+  "raft/": ["base/"],
+  "trace/": ["raft/", "base/"],
+  "playground/": ["trace/", "base/"],
+  "protocol/": ["trace/", "raft/", "base/"],
+  "state/": ["protocol/", "raft/", "base/"],
+  "storage/": ["state/", ...FOUNDATION],
+  "transport/": FOUNDATION,
+  "discovery/": ["transport/", ...FOUNDATION],
+  "bench/": FOUNDATION,
+  "service/": ["transport/", ...FOUNDATION],
+  "docs/": [],
   // The examples import the package by its name, as a user's program does.
-  examples: [],
-  kv: ["service", "protocol", "os", "base"],
-  diagnostics: ["storage", ...NETWORK, ...FOUNDATION],
-  node: ["diagnostics", "storage", "state", ...NETWORK, ...FOUNDATION],
-  lookup: ["storage", "transport", ...FOUNDATION],
-  client: ["lookup", "diagnostics", ...NETWORK, ...FOUNDATION],
-  supervisor: ["client", ...FOUNDATION],
-  recovery: ["kv", "node", "client", "storage", "state", ...FOUNDATION],
-  library: ["service", "node", "client", "lookup", "transport", ...FOUNDATION],
-  http: ["service", "node", "client", "diagnostics", "transport", ...FOUNDATION],
-  ui: ["sim", "playground", "service", "client", ...FOUNDATION],
-  sim: ["playground", "node", "client", "storage", "state", ...NETWORK, ...FOUNDATION],
-  testing: ["sim", "kv", "node", "client", ...FOUNDATION],
-  tester: ["trace", "raft", "os", "base"],
-  cli: [
+  "examples/": [],
+  "kv/": ["service/", "protocol/", "os/", "base/"],
+  "diagnostics/": ["storage/", ...NETWORK, ...FOUNDATION],
+  "node/": ["diagnostics/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
+  "lookup/": ["storage/", "transport/", ...FOUNDATION],
+  "client/": ["lookup/", "diagnostics/", ...NETWORK, ...FOUNDATION],
+  "supervisor/": ["client/", ...FOUNDATION],
+  "recovery/": ["kv/", "node/", "client/", "storage/", "state/", ...FOUNDATION],
+  "library/": ["service/", "node/", "client/", "lookup/", "transport/", ...FOUNDATION],
+  "http/": ["service/", "node/", "client/", "diagnostics/", "transport/", ...FOUNDATION],
+  "ui/": ["sim/", "playground/", "service/", "client/", ...FOUNDATION],
+  "sim/": ["playground/", "node/", "client/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
+  "testing/": ["sim/", "kv/", "node/", "client/", ...FOUNDATION],
+  "tester/": ["trace/", "raft/", "os/", "base/"],
+  "cli/": [
     ...[
-      "tester",
-      "http",
-      "supervisor",
-      "sim",
-      "bench",
-      "docs",
-      "node",
-      "client",
-      "lookup",
-      "diagnostics",
+      "tester/",
+      "http/",
+      "supervisor/",
+      "sim/",
+      "bench/",
+      "docs/",
+      "node/",
+      "client/",
+      "lookup/",
+      "diagnostics/",
     ],
     ...[
-      "playground",
-      "library",
-      "kv",
-      "ui",
-      "recovery",
-      "service",
-      "storage",
-      "state",
+      "playground/",
+      "library/",
+      "kv/",
+      "ui/",
+      "recovery/",
+      "service/",
+      "storage/",
+      "state/",
       ...NETWORK,
       ...FOUNDATION,
     ],
@@ -175,7 +179,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
 
 const RESTRICTIONS: readonly Restriction[] = [
   ...SIDE_EFFECTS,
-  ...layersOf("", ALLOWED_IMPORTS),
+  ...Object.keys(ALLOWED_IMPORTS).map(restrictLayer),
   ...layersOf("kv/", ALLOWED_KV_IMPORTS),
   ...layersOf("kv/etcd/", ALLOWED_ETCD_IMPORTS),
   {
@@ -209,6 +213,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "Pure code must not use the runtime.",
     within: PURE,
+    except: ["os/"],
     paths: ["os/"],
     modules: { regex: "^(node|bun):" },
   },
@@ -221,14 +226,13 @@ const RESTRICTIONS: readonly Restriction[] = [
     // msgpackr's decoder is pure, and only sees bytes that src/base has already validated.
     message: "src/base may import no package but msgpackr's decoder.",
     within: ["base/"],
+    except: ["os/"],
     modules: packagesExcept("msgpackr/unpack"),
   },
   {
     message: "The web page may import only code that runs in a browser.",
     within: BROWSER,
-    paths: [...entriesIn(""), ...entriesIn("ui/")].filter(
-      (path) => ![...BROWSER, "ui/", "playground/", "trace/", "base/", "raft/"].includes(path),
-    ),
+    paths: [...pathsOutside([...BROWSER, "playground/", "trace/", "base/", "raft/"]), "os/"],
     modules: packagesExcept("preact", "preact/hooks"),
   },
   {
@@ -269,6 +273,9 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
 ];
 
+const unlisted = pathsOutside(Object.keys(ALLOWED_IMPORTS)).filter((path) => path.endsWith("/"));
+if (unlisted.length > 0) throw new Error(`add src/${unlisted[0]} to ALLOWED_IMPORTS`);
+
 const exemptFiles = RESTRICTIONS.flatMap(({ except = [] }) => except).filter(
   (path) => !path.endsWith("/"),
 );
@@ -293,7 +300,8 @@ function overrideFor(path: string) {
     ({ within, except = [] }) => (within ? isIn(within) : !isIn(["examples/"])) && !isIn(except),
   );
   const toPattern = (target: string) =>
-    relative(dirname(`/src/${glob}`), `/src/${target}`) + (target.endsWith("/") ? "/**" : "");
+    relative(dirname(`/src/${glob}`), `/src/${target}`).replace(/^(?!\.)/, "./") +
+    (target.endsWith("/") ? "/**" : "");
   const patterns = restrictions.flatMap(({ message, paths, modules, allowTypeImports = false }) => [
     ...(paths ? [{ message, group: paths.map(toPattern), allowTypeImports }] : []),
     ...(modules ? [{ message, ...modules, allowTypeImports }] : []),
@@ -307,13 +315,40 @@ function overrideFor(path: string) {
   const rules = {
     "no-restricted-imports": ["error", { patterns }],
     "no-restricted-properties": ["error", ...properties],
-    ...(isIn(PURE) && {
-      "no-restricted-globals": ["error", ...RUNTIME_GLOBALS],
-      "oxc/no-async-await": "error",
-      "node/no-top-level-await": "error",
-    }),
+    ...(isIn(PURE) &&
+      !isIn(["os/"]) && {
+        "no-restricted-globals": ["error", ...RUNTIME_GLOBALS],
+        "oxc/no-async-await": "error",
+        "node/no-top-level-await": "error",
+      }),
   };
   return { files: [`**/src/${glob}`], rules };
+}
+
+/** Forbids a layer to import the layers that `ALLOWED_IMPORTS` omits for it. */
+function restrictLayer(layer: string): Restriction {
+  const layers = Object.keys(ALLOWED_IMPORTS);
+  const nestedIn = (outer: string) =>
+    layers.filter((inner) => inner !== outer && inner.startsWith(outer));
+  const allowed = [layer, ...ALLOWED_IMPORTS[layer]!];
+  const pathsOf = (folder: string) =>
+    nestedIn(folder).some((inner) => allowed.includes(inner))
+      ? entriesIn(folder).filter((path) => !layers.includes(path))
+      : [folder];
+  return {
+    message: `src/${layer} may import only the layers that build/architecture.ts lists for it.`,
+    within: [layer],
+    except: nestedIn(layer),
+    paths: layers.filter((other) => !allowed.includes(other)).flatMap(pathsOf),
+  };
+}
+
+/** Returns the files and the largest folders in `folder` that contain none of `allowed`. */
+function pathsOutside(allowed: readonly string[], folder = ""): string[] {
+  return entriesIn(folder).flatMap((path) => {
+    if (allowed.includes(path)) return [];
+    return allowed.some((inner) => inner.startsWith(path)) ? pathsOutside(allowed, path) : [path];
+  });
 }
 
 /** Forbids each subfolder of `parent` to import the other subfolders that `allowed` omits. */
