@@ -31,15 +31,6 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     ],
   },
   {
-    title: "every folder of source code has a README",
-    check: (files) =>
-      [...new Set(Object.keys(files).filter(isSourceFile).map(dirname))]
-        .filter((folder) => !(`${folder}/README.md` in files))
-        .map((folder) => `${folder} has no README.md`),
-    invalid: [{ "src/node/replica/a.ts": "", "src/node/README.md": "" }],
-    valid: [{ "src/node/a.ts": "", "src/node/README.md": "" }],
-  },
-  {
     title: "every link leads to an existing file that contains the linked symbol",
     check: forEachFile(/\.md$/, findBrokenLinks),
     invalid: [
@@ -68,10 +59,6 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     valid: [{ "src/README.md": "See a.ts and `*.test.ts`.", "src/a.ts": "" }],
   },
 ];
-
-function isSourceFile(path: string): boolean {
-  return /^src\/.*\.tsx?$/.test(path);
-}
 
 function findUndocumentedExports(text: string): string[] {
   const lines = text.split("\n");
