@@ -10,7 +10,7 @@ import { readdirSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
-const FOUNDATION = ["protocol/", "trace/", "raft/", "os/", "base/"];
+const FOUNDATION = ["protocol/", "trace/", "raft/", "base/os/", "base/"];
 const NETWORK = ["discovery/", "transport/"];
 
 /**
@@ -19,7 +19,7 @@ const NETWORK = ["discovery/", "transport/"];
  */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "base/": [],
-  "os/": ["base/"],
+  "base/os/": ["base/"],
   "raft/": ["base/"],
   "trace/": ["raft/", "base/"],
   "playground/": ["trace/", "base/"],
@@ -33,7 +33,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "docs/": [],
   // The examples import the package by its name, as a user's program does.
   "examples/": [],
-  "kv/": ["service/", "protocol/", "os/", "base/"],
+  "kv/": ["service/", "protocol/", "base/os/", "base/"],
   "diagnostics/": ["storage/", ...NETWORK, ...FOUNDATION],
   "node/": ["diagnostics/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
   "lookup/": ["storage/", "transport/", ...FOUNDATION],
@@ -45,7 +45,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "ui/": ["sim/", "playground/", "service/", "client/", ...FOUNDATION],
   "sim/": ["playground/", "node/", "client/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
   "testing/": ["sim/", "kv/", "node/", "client/", ...FOUNDATION],
-  "tester/": ["trace/", "raft/", "os/", "base/"],
+  "tester/": ["trace/", "raft/", "base/os/", "base/"],
   "cli/": [
     ...[
       "tester/",
@@ -145,25 +145,25 @@ const SIDE_EFFECTS: readonly Restriction[] = [
     properties: ["Bun.serve", "Bun.listen", "Bun.connect"],
   },
   {
-    message: "Only src/os may access files.",
-    except: ["os/"],
+    message: "Only src/base/os may access files.",
+    except: ["base/os/"],
     modules: { regex: "^(node:)?fs(/promises)?$" },
     properties: ["Bun.file", "Bun.write"],
   },
   {
-    message: "Only src/os and the directory lock may call native code or SQLite.",
-    except: ["os/", "storage/directory/lock.ts"],
+    message: "Only src/base/os and the directory lock may call native code or SQLite.",
+    except: ["base/os/", "storage/directory/lock.ts"],
     modules: { regex: "^bun:(ffi|sqlite)$" },
   },
   {
     message: "Take a Clock as a parameter.",
     // The web page runs in a browser, so the simulator never runs it.
-    except: ["os/clock.ts", "ui/page/"],
+    except: ["base/os/clock.ts", "ui/page/"],
     properties: ["Date.now", "performance.now", "process.hrtime", "Bun.nanoseconds"],
   },
   {
     message: "Take a Random or an Entropy as a parameter.",
-    except: ["os/entropy.ts"],
+    except: ["base/os/entropy.ts"],
     modules: { regex: "^(node:)?crypto$", importNamePattern: "^(random|getRandomValues)" },
     properties: [
       ...["Math.random", ".getRandomValues", ".randomBytes", ".randomInt"],
@@ -213,8 +213,8 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "Pure code must not use the runtime.",
     within: PURE,
-    except: ["os/"],
-    paths: ["os/"],
+    except: ["base/os/"],
+    paths: ["base/os/"],
     modules: { regex: "^(node|bun):" },
   },
   {
@@ -226,13 +226,13 @@ const RESTRICTIONS: readonly Restriction[] = [
     // msgpackr's decoder is pure, and only sees bytes that src/base has already validated.
     message: "src/base may import no package but msgpackr's decoder.",
     within: ["base/"],
-    except: ["os/"],
+    except: ["base/os/"],
     modules: packagesExcept("msgpackr/unpack"),
   },
   {
     message: "The web page may import only code that runs in a browser.",
     within: BROWSER,
-    paths: [...pathsOutside([...BROWSER, "playground/", "trace/", "base/", "raft/"]), "os/"],
+    paths: [...pathsOutside([...BROWSER, "playground/", "trace/", "base/", "raft/"]), "base/os/"],
     modules: packagesExcept("preact", "preact/hooks"),
   },
   {
@@ -266,7 +266,7 @@ const RESTRICTIONS: readonly Restriction[] = [
       "bench/",
       "service/",
       "supervisor/",
-      "os/posix/",
+      "base/os/posix/",
       "kv/etcd/transport/",
     ],
     properties: ["Map.groupBy", "Object.groupBy", ".withResolvers", "Array.fromAsync"],
@@ -316,7 +316,7 @@ function overrideFor(path: string) {
     "no-restricted-imports": ["error", { patterns }],
     "no-restricted-properties": ["error", ...properties],
     ...(isIn(PURE) &&
-      !isIn(["os/"]) && {
+      !isIn(["base/os/"]) && {
         "no-restricted-globals": ["error", ...RUNTIME_GLOBALS],
         "oxc/no-async-await": "error",
         "node/no-top-level-await": "error",

@@ -16,7 +16,7 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } fr
 import { renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { executableNameOf, hostTarget, TARGETS } from "../src/os/npm.ts";
+import { executableNameOf, hostTarget, TARGETS } from "../src/base/os/npm.ts";
 import { signMacExecutable } from "./mac-signature.ts";
 import { checkStartupFiles } from "./startup-files.ts";
 

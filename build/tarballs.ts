@@ -14,8 +14,8 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import manifest from "../package.json";
 import { shellQuote } from "../src/base/text.ts";
-import { executableNameOf, hostTarget, platformPackageOf } from "../src/os/npm.ts";
-import { SERVER_PACKAGE, TARGETS } from "../src/os/npm.ts";
+import { executableNameOf, hostTarget, platformPackageOf } from "../src/base/os/npm.ts";
+import { SERVER_PACKAGE, TARGETS } from "../src/base/os/npm.ts";
 import { runBuildScript } from "../src/ui/bundle.ts";
 import { defaultOutputPath } from "./build.ts";
 

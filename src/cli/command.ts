@@ -4,9 +4,9 @@
 
 import { advice, shellQuote } from "../diagnostics/format.ts";
 import type { HostEnvironment } from "../lookup/paths.ts";
-import type { Clock } from "../os/clock.ts";
-import { DiskFailure } from "../os/disk.ts";
-import type { TerminationSignal } from "../os/signals.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { DiskFailure } from "../base/os/disk.ts";
+import type { TerminationSignal } from "../base/os/signals.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import type { ArgumentReader } from "./args/argument-reader.ts";
 import type { FlagDefinition } from "./args/options.ts";

@@ -11,17 +11,17 @@ import { withEnvFile } from "../lookup/env-file.ts";
 import { LookupError } from "../lookup/lookup-error.ts";
 import { currentHost, type HostEnvironment } from "../lookup/paths.ts";
 import { PROGRAM_VARIABLE } from "../lookup/variables.ts";
-import { systemClock } from "../os/clock.ts";
-import { DiskFailure, isDiskFull } from "../os/disk.ts";
-import { OFFLOAD_VARIABLE } from "../os/host.ts";
-import { createDuplicateDetector, hasLauncher } from "../os/launcher-signals.ts";
-import { checkParentBuild, LOOKUP_ARGUMENT, restoreProcessName } from "../os/same-build.ts";
+import { systemClock } from "../base/os/clock.ts";
+import { DiskFailure, isDiskFull } from "../base/os/disk.ts";
+import { OFFLOAD_VARIABLE } from "../base/os/host.ts";
+import { createDuplicateDetector, hasLauncher } from "../base/os/launcher-signals.ts";
+import { checkParentBuild, LOOKUP_ARGUMENT, restoreProcessName } from "../base/os/same-build.ts";
 import {
   exitBySignal,
   hasControllingTerminal,
   type TerminationSignal,
   onTerminationSignal,
-} from "../os/signals.ts";
+} from "../base/os/signals.ts";
 import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
@@ -99,7 +99,7 @@ process.on("unhandledRejection", (error) => process.exit(reportError(error, "raf
 
 restoreProcessName();
 // The launcher of the npm package cannot forward SIGKILL.
-if (hasLauncher()) (await import("../os/posix/process-tree.ts")).dieWithParent();
+if (hasLauncher()) (await import("../base/os/posix/process-tree.ts")).dieWithParent();
 const exitCode = await dispatch(context.argv);
 await terminal.flush();
 const finalExitCode = reportLostOutput(

@@ -11,7 +11,7 @@ import type { RetentionPolicy, LogIndex, MonotonicMs, NodeId, Term } from "../ba
 import { formatDiagnostic } from "../diagnostics/diagnostics.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import { formatMemberExists } from "../diagnostics/request-failures.ts";
-import { sleep } from "../os/clock.ts";
+import { sleep } from "../base/os/clock.ts";
 import type { LeaderHint, RejectionCode } from "../protocol/responses.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import { memberOf } from "../raft/membership.ts";

@@ -1,7 +1,7 @@
 /** Defines the call that appends a batch of entries, and the session to which the call belongs. */
 
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import { encodeRequest } from "../protocol/request-codec.ts";
 import type { AppendRequest } from "../protocol/requests.ts";
 import type { Rejection } from "../protocol/responses.ts";

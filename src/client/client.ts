@@ -4,7 +4,7 @@
  */
 
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
-import { sleep } from "../os/clock.ts";
+import { sleep } from "../base/os/clock.ts";
 import type { ReadRequest } from "../protocol/requests.ts";
 import { type StoreState } from "../protocol/store-log.ts";
 import type { RaftTimings } from "../raft/types.ts";

@@ -6,7 +6,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Request } from "../protocol/requests.ts";
 import type { Connection } from "../transport/types.ts";
 import type { Call } from "./call.ts";

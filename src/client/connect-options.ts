@@ -24,8 +24,8 @@ import {
   PEERS_VARIABLE,
   readVariable,
 } from "../lookup/variables.ts";
-import { DiskFailure } from "../os/disk.ts";
-import { userAtHost } from "../os/host.ts";
+import { DiskFailure } from "../base/os/disk.ts";
+import { userAtHost } from "../base/os/host.ts";
 import { RaftError } from "./errors.ts";
 import { type ClientOptions, CONNECT_OPTION_RULES, type ConnectOptions } from "./options.ts";
 import { checkOptions, RULES } from "./validation.ts";

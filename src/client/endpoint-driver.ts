@@ -1,7 +1,7 @@
 /** Runs a client's transport endpoint on the event loop. The endpoint itself sets no timers. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { afterPendingIo, type Clock } from "../os/clock.ts";
+import { afterPendingIo, type Clock } from "../base/os/clock.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 
 /**

@@ -11,7 +11,7 @@
 
 import { type Address, externalAddress, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../discovery/discovery.ts";
 import type { LeaderHint, Response } from "../protocol/responses.ts";

@@ -11,7 +11,7 @@
 
 import { MAX_TTL_MS } from "../base/limits.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { type Clock, sleep } from "../os/clock.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError } from "./errors.ts";
 import type { KvClient, KvEntry, KvLease, KvList } from "./kv/types.ts";
 import { RENEW_INTERVAL_FRACTION, TERMINATE_FRACTION } from "./lease-deadlines.ts";

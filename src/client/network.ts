@@ -10,7 +10,7 @@ import {
   type DiscoveryOptions,
   type DiscoveryEnvironment,
 } from "../discovery/discovery.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { Endpoint } from "../transport/endpoint.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import { isNode, type UdpSocket } from "../transport/types.ts";

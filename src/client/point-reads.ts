@@ -1,7 +1,7 @@
 /** Reads single entries. The reads of one event-loop iteration share a request, as appends do. */
 
 import type { LogIndex } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { MAX_POINT_READS_PER_REQUEST } from "../protocol/requests.ts";
 import { isRaftError } from "./errors.ts";
 

@@ -12,7 +12,7 @@
 
 import { createHash } from "node:crypto";
 import type { LogIndex } from "../base/types.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import { toHex } from "../transport/bytes.ts";
 
 /** The identity of an append: its session, and its position in that session. */

@@ -22,7 +22,7 @@ import { assert } from "../base/assert.ts";
 import { seededRandom } from "../base/random.ts";
 import { isError } from "../base/realm.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { readU32 } from "../protocol/bytes.ts";
 import { MAX_DATAGRAM_BYTES, type Frame } from "../protocol/frames.ts";
 import { isAdminRequest } from "../protocol/permissions.ts";
@@ -33,7 +33,7 @@ import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
 import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
 import { ClusterBinding } from "./binding.ts";
-import { CallTimer } from "../os/call-timer.ts";
+import { CallTimer } from "../base/os/call-timer.ts";
 import {
   type ResponseTo,
   Call,

@@ -7,7 +7,7 @@ import {
   MAX_PAYLOADS_BYTES,
 } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { MAX_REQUEST_WORK, workOf } from "../protocol/kv/work.ts";
 import { payloadBytes } from "../protocol/record.ts";
 import type { AppendKind } from "../protocol/requests.ts";

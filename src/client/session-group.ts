@@ -2,7 +2,7 @@
 
 import { assert } from "../base/assert.ts";
 import { formatEntryCount } from "../diagnostics/format.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import { RaftError } from "./errors.ts";
 import { notAppendedError } from "./failures.ts";
 import { GapFiller } from "./gap-filler.ts";

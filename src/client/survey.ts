@@ -7,7 +7,7 @@
  */
 
 import type { ClusterId } from "../base/types.ts";
-import { type Clock, sleep } from "../os/clock.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import { isAdminRequest } from "../protocol/permissions.ts";
 import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";

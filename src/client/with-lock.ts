@@ -11,7 +11,7 @@
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
-import { sleep, sleepAwareClock } from "../os/clock.ts";
+import { sleep, sleepAwareClock } from "../base/os/clock.ts";
 import { isClusterReplaced, isRaftError, RaftError, reworded } from "./errors.ts";
 import { LeaseDeadlines, TERMINATE_FRACTION } from "./lease-deadlines.ts";
 import type { AcquiredLock, AcquireResult, LockContender } from "./lock-contender.ts";

@@ -4,7 +4,7 @@
 
 import { messageOf } from "../base/text.ts";
 import type { NodeId } from "../base/types.ts";
-import { DiskFailure } from "../os/disk.ts";
+import { DiskFailure } from "../base/os/disk.ts";
 import type { IdentityProblem } from "../storage/directory/identity.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import { advice, shellQuote } from "./format.ts";

@@ -6,7 +6,7 @@
 import { type Address, splitUserHost } from "../base/hosts.ts";
 import { capitalize, shellQuote as quoteFor } from "../base/text.ts";
 import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
-import { formatHourAndMinute, formatTimeOfDay } from "../os/clock.ts";
+import { formatHourAndMinute, formatTimeOfDay } from "../base/os/clock.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 
 /** The details that identify a node in a message, as in "node 2 (ana@lab-08, 10.0.0.8)". */

@@ -1,8 +1,8 @@
 /** Explains which process has locked a data directory, after inspecting it on this machine. */
 
-import { formatHourAndMinute } from "../os/clock.ts";
-import { machineBootId } from "../os/host.ts";
-import { isSuspended } from "../os/process.ts";
+import { formatHourAndMinute } from "../base/os/clock.ts";
+import { machineBootId } from "../base/os/host.ts";
+import { isSuspended } from "../base/os/process.ts";
 import type { LockHolder } from "../storage/directory/lock-holder.ts";
 import { clusterFlag } from "./command-suggestions.ts";
 import type { DirectoryRequest, NodeOfCluster } from "./directory-errors.ts";

@@ -32,7 +32,7 @@ import {
   type ValueOf,
   variants,
 } from "../base/schema.ts";
-import { type Entropy, systemEntropy } from "../os/entropy.ts";
+import { type Entropy, systemEntropy } from "../base/os/entropy.ts";
 import { WIRE_VERSION } from "../transport/datagram.ts";
 
 /**

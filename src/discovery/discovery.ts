@@ -8,7 +8,7 @@
 
 import { type Address, formatAddress, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { type Entropy, randomId } from "../os/entropy.ts";
+import { type Entropy, randomId } from "../base/os/entropy.ts";
 import {
   type Beacon,
   decodeDiscovery,

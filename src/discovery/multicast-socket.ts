@@ -15,7 +15,7 @@
 import type { Socket } from "node:dgram";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { ipv4Interfaces } from "../os/host.ts";
+import { ipv4Interfaces } from "../base/os/host.ts";
 import { socketErrorCode, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
 
 /** The IPv4 multicast group to which queries and announcements are sent. */

@@ -2,7 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { lookup } from "node:dns/promises";
-import { BUILD_COMMIT, LOOKUP_ARGUMENT, ownExecutable } from "../os/same-build.ts";
+import { BUILD_COMMIT, LOOKUP_ARGUMENT, ownExecutable } from "../base/os/same-build.ts";
 import { isIpv4 } from "../base/hosts.ts";
 
 /**

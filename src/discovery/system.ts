@@ -1,6 +1,6 @@
 /** Connects discovery to this machine's network. The simulator supplies its own environment. */
 
-import { systemEntropy } from "../os/entropy.ts";
+import { systemEntropy } from "../base/os/entropy.ts";
 import type { DiscoveryEnvironment } from "./discovery.ts";
 import { openLan } from "./multicast-socket.ts";
 import { systemResolve } from "./resolver.ts";

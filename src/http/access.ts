@@ -4,7 +4,7 @@
  * or have a client certificate. A limited certificate allows only the monitoring paths.
  */
 
-import { isSameSecret } from "../os/secrets.ts";
+import { isSameSecret } from "../base/os/secrets.ts";
 import { bearerToken, checkLocalRequest, checkTlsRequest } from "../service/access.ts";
 import type { CertifiedClient } from "../service/tls/clients.ts";
 import { Problem } from "./problem.ts";

@@ -1,7 +1,7 @@
 /** Limits the number of calls to the cluster and to the node that HTTP requests can cause. */
 
 import { RaftError } from "../client/errors.ts";
-import { type Clock, sleep } from "../os/clock.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 
 /** Limits the number of concurrent calls to the cluster. Waiting calls run in arrival order. */
 export class Semaphore {

@@ -1,6 +1,6 @@
 /** Produces the response body of `GET /log?follow=1`, which streams entries as they commit. */
 
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { LogFeed } from "./log-feed.ts";
 import { STREAM_PAGE_LIMITS, type EncodedPage } from "./log-pages.ts";
 import { Problem, toProblem } from "./problem.ts";

@@ -6,9 +6,9 @@
 import { hostname } from "node:os";
 import { type Address, isLoopback } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
-import { sleep } from "../os/clock.ts";
-import { orNull } from "../os/disk.ts";
-import { localHosts } from "../os/host.ts";
+import { sleep } from "../base/os/clock.ts";
+import { orNull } from "../base/os/disk.ts";
+import { localHosts } from "../base/os/host.ts";
 import { DescriptorGuard } from "../service/descriptors.ts";
 import { findLostAddress } from "../service/endpoint.ts";
 import { listen } from "../service/listen.ts";

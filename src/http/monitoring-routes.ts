@@ -7,7 +7,7 @@
 
 import { isRaftError } from "../client/errors.ts";
 import { asParagraph } from "../diagnostics/format.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
 import {

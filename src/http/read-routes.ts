@@ -1,7 +1,7 @@
 /** Handles `GET /log` and `GET /log/INDEX`, which read entries from the log. */
 
 import { parseTimeout } from "../base/parse.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Semaphore } from "./concurrency.ts";
 import { createFollowStream } from "./follow-stream.ts";
 import type { LogFeed } from "./log-feed.ts";

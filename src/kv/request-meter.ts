@@ -1,7 +1,7 @@
 /** Counts and times the requests of the store's clients, for the Prometheus metrics. */
 
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../protocol/kv/errors.ts";
 import type { StoreRequestStats } from "../protocol/status-report.ts";
 

@@ -7,9 +7,9 @@
  *     (optional)     (one)                          (replaced if the store is loaded again)
  */
 
-import type { Clock } from "../os/clock.ts";
-import { systemEntropy } from "../os/entropy.ts";
-import { memoryLimitBytes } from "../os/memory.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { systemEntropy } from "../base/os/entropy.ts";
+import { memoryLimitBytes } from "../base/os/memory.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
 import {
   type Service,

@@ -11,8 +11,8 @@
 import { assert } from "../base/assert.ts";
 import { decode, encode } from "../base/schema.ts";
 import type { LogIndex } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Clock } from "../base/os/clock.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import { SIZE_LIMITS, type SizeLimits } from "../protocol/kv/limits.ts";
 import {
   FEED_ACK_BYTES,

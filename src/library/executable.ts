@@ -3,8 +3,8 @@
 import { join } from "node:path";
 import { version } from "../../package.json";
 import { StartError } from "../node/start-error.ts";
-import { executableNameOf, findPackage, hostTarget } from "../os/npm.ts";
-import { platformPackageOf, SERVER_PACKAGE, TARGETS } from "../os/npm.ts";
+import { executableNameOf, findPackage, hostTarget } from "../base/os/npm.ts";
+import { platformPackageOf, SERVER_PACKAGE, TARGETS } from "../base/os/npm.ts";
 
 /**
  * Returns the path of the executable.

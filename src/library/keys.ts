@@ -1,7 +1,7 @@
 /** Provides the library's public functions for creating, reading and writing cluster keys. */
 
 import { checkArgument, RULES } from "../client/validation.ts";
-import { systemEntropy } from "../os/entropy.ts";
+import { systemEntropy } from "../base/os/entropy.ts";
 import * as keyFiles from "../transport/key-file.ts";
 import * as keys from "../transport/key.ts";
 

@@ -8,9 +8,9 @@ import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { StartError } from "../node/start-error.ts";
-import { realPath } from "../os/file-system.ts";
-import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../os/launcher-signals.ts";
-import { NPX_COMMAND } from "../os/npm.ts";
+import { realPath } from "../base/os/file-system.ts";
+import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../base/os/launcher-signals.ts";
+import { NPX_COMMAND } from "../base/os/npm.ts";
 import { findExecutable, spawnError } from "./executable.ts";
 
 /** The exit code if the executable cannot run. Shells use it for a missing command. */

@@ -1,7 +1,7 @@
 /** Chooses the cluster and its key, from what the user specified and the files on this machine. */
 
-import { orNull } from "../os/disk.ts";
-import { checkAccess, isReadable } from "../os/file-system.ts";
+import { orNull } from "../base/os/disk.ts";
+import { checkAccess, isReadable } from "../base/os/file-system.ts";
 import { type ClusterKey, unauthenticatedKey } from "../transport/key.ts";
 import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";

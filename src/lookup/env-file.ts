@@ -2,9 +2,9 @@
 
 import { dirname } from "node:path";
 import { messageOf, quoted } from "../base/text.ts";
-import { isDirectory, readSmallFile, untrustedOwnerOf } from "../os/file-system.ts";
-import { fileSystemTypeOf, isExposed } from "../os/key-file-access.ts";
-import { OFFLOAD_VARIABLE } from "../os/host.ts";
+import { isDirectory, readSmallFile, untrustedOwnerOf } from "../base/os/file-system.ts";
+import { fileSystemTypeOf, isExposed } from "../base/os/key-file-access.ts";
+import { OFFLOAD_VARIABLE } from "../base/os/host.ts";
 import { LookupError } from "./lookup-error.ts";
 import { type HostEnvironment, platformPath, searchPaths } from "./paths.ts";
 import {

@@ -9,8 +9,8 @@ import {
   readSmallFile,
   realPath,
   untrustedOwnerOf,
-} from "../os/file-system.ts";
-import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../os/key-file-access.ts";
+} from "../base/os/file-system.ts";
+import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../base/os/key-file-access.ts";
 import { parseKeyFile } from "../transport/key-file.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import { LookupError } from "./lookup-error.ts";

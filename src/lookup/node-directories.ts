@@ -6,9 +6,9 @@ import { type Address, parseAddress } from "../base/hosts.ts";
 import { isClusterName, MAX_NODE_ID } from "../base/limits.ts";
 import { parseInteger } from "../base/parse.ts";
 import type { NodeId } from "../base/types.ts";
-import { orNull, toDiskError } from "../os/disk.ts";
-import { listDirectories, readSmallFile } from "../os/file-system.ts";
-import { machineBootId } from "../os/host.ts";
+import { orNull, toDiskError } from "../base/os/disk.ts";
+import { listDirectories, readSmallFile } from "../base/os/file-system.ts";
+import { machineBootId } from "../base/os/host.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
 import {
   decodeIdentityFile,

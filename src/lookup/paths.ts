@@ -2,8 +2,8 @@
 
 import { posix, win32 } from "node:path";
 import type { NodeId } from "../base/types.ts";
-import { orNull } from "../os/disk.ts";
-import { homeDirectoryOf } from "../os/host.ts";
+import { orNull } from "../base/os/disk.ts";
+import { homeDirectoryOf } from "../base/os/host.ts";
 
 /** The properties of the machine and the process that determine the default paths. */
 export interface HostEnvironment {

@@ -20,7 +20,7 @@ import {
   formatUnusable,
   errorReason,
 } from "../diagnostics/directory-errors.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import {
   type Disk,
   type DiskError,
@@ -28,8 +28,8 @@ import {
   type DiskSpace,
   isDiskFull,
   toDiskError,
-} from "../os/disk.ts";
-import { type Entropy, randomId } from "../os/entropy.ts";
+} from "../base/os/disk.ts";
+import { type Entropy, randomId } from "../base/os/entropy.ts";
 import { clusterIdOf, logIdOf } from "../protocol/cluster-id.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
 import type { SuccessorMember, Identity } from "../storage/directory/identity-file.ts";

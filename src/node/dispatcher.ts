@@ -6,7 +6,7 @@ import { isDiscoveryDatagram } from "../discovery/beacon.ts";
 import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
 import type { Discovery } from "../discovery/discovery.ts";
 import { HostRateLimiter } from "../discovery/rate-limiter.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import type { Endpoint } from "../transport/endpoint.ts";

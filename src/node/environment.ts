@@ -6,7 +6,7 @@
 import type { Address } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { DiscoveryEnvironment } from "../discovery/discovery.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
 import type { StorageEnvironment } from "./data-directory.ts";
 

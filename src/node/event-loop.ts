@@ -6,7 +6,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import type { Announcer } from "./announcer.ts";

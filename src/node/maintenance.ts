@@ -2,7 +2,7 @@
 
 import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
-import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
+import { MAINTENANCE_SLACK_MS } from "../base/os/clock.ts";
 import type { Core } from "../raft/core.ts";
 import type { Endpoint } from "../transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";

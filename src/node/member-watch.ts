@@ -6,7 +6,7 @@
 import type { LogIndex, MonotonicMs, NodeId, Term, NodeIdentity } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Core } from "../raft/core.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
 import type { CoreEvent } from "../raft/ready.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId, NodeIdentity } from "../base/types.ts";
-import { sleep, type Clock } from "../os/clock.ts";
+import { sleep, type Clock } from "../base/os/clock.ts";
 import { votersOf } from "../raft/membership.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import type { Endpoint } from "../transport/endpoint.ts";

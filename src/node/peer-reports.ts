@@ -1,7 +1,7 @@
 /** Builds the part of a node's status report that describes the other nodes. */
 
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { PeerReport } from "../protocol/status-report.ts";
 import type { CoreStatus } from "../raft/status.ts";
 import type { Member } from "../raft/types.ts";

@@ -5,9 +5,9 @@
 
 import { type Address, isLoopback, parseAddress } from "../base/hosts.ts";
 import { decodeDiscovery, encodeQuery } from "../discovery/beacon.ts";
-import { sleep, systemClock } from "../os/clock.ts";
-import { randomId, systemEntropy } from "../os/entropy.ts";
-import { localHosts, machineBootId } from "../os/host.ts";
+import { sleep, systemClock } from "../base/os/clock.ts";
+import { randomId, systemEntropy } from "../base/os/entropy.ts";
+import { localHosts, machineBootId } from "../base/os/host.ts";
 import { type LockHolder, readStoredHolder } from "../storage/directory/lock-holder.ts";
 import { openUdpSocket } from "../transport/udp-socket.ts";
 

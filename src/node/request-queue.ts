@@ -9,7 +9,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import type { Connection } from "../transport/types.ts";
 import { TimeSlice } from "./time-slice.ts";

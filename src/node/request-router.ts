@@ -7,7 +7,7 @@ import { assert } from "../base/assert.ts";
 import { splitUserHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Frame } from "../protocol/frames.ts";
 import { isAdminRequest, permissionOf } from "../protocol/permissions.ts";
 import { decodeRequest, encodeResponse, packedPage } from "../protocol/request-codec.ts";

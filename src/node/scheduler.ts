@@ -1,7 +1,7 @@
 /** Decides when the event loop runs its next iteration. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { afterPendingIo, type Clock } from "../os/clock.ts";
+import { afterPendingIo, type Clock } from "../base/os/clock.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";
 
 /**

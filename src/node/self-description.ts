@@ -23,7 +23,7 @@ import {
 } from "../diagnostics/service-health.ts";
 import { diagnoseCertificates, diagnoseClockSetback } from "../diagnostics/time-problems.ts";
 import type { Beacon } from "../discovery/beacon.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { NodeHello } from "../protocol/hello.ts";
 import {
   type KeyReport,

@@ -3,9 +3,9 @@
 import type { CallbackRunner } from "../base/types.ts";
 import { formatDirectoryLocked, formatOtherMachine } from "../diagnostics/lock-errors.ts";
 import { systemDiscovery } from "../discovery/system.ts";
-import { systemClock } from "../os/clock.ts";
-import { queryDiskSpace } from "../os/disk-space.ts";
-import { isNetworkDisk } from "../os/file-system.ts";
+import { systemClock } from "../base/os/clock.ts";
+import { queryDiskSpace } from "../base/os/disk-space.ts";
+import { isNetworkDisk } from "../base/os/file-system.ts";
 import {
   datagramSizeLimits,
   describeMissingNetwork,
@@ -14,8 +14,8 @@ import {
   cpuTimeMs,
   userAtHost,
   machineBootId,
-} from "../os/host.ts";
-import { hasFullSync, openRealDisk } from "../os/real-disk.ts";
+} from "../base/os/host.ts";
+import { hasFullSync, openRealDisk } from "../base/os/real-disk.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { unsupportedReasonOf } from "../storage/offline/real-directory.ts";
 import { LOG_LIMITS } from "../storage/types.ts";

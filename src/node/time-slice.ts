@@ -1,6 +1,6 @@
 /** Limits how long a node works for its clients before it handles heartbeats and timers again. */
 
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 
 /**
  * The time that one kind of work, such as serving requests, may take in one iteration of the event

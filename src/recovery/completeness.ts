@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../base/types.ts";
 import { UnusableEntryError } from "../kv/replica/errors.ts";
-import type { Disk } from "../os/disk.ts";
+import type { Disk } from "../base/os/disk.ts";
 import type { Revision } from "../protocol/kv/messages.ts";
 import { isStoreUsed } from "../protocol/store-log.ts";
 import { isIncomplete, isRestorable, type StoreInLog } from "../storage/offline/inspect.ts";

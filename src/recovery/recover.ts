@@ -4,7 +4,7 @@ import type { NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { ClusterStatus } from "../client/types.ts";
-import { randomId } from "../os/entropy.ts";
+import { randomId } from "../base/os/entropy.ts";
 import { findMissingCopies, inspectDiskStore } from "../storage/offline/inspect.ts";
 import { recover } from "../storage/offline/restore.ts";
 import {

@@ -1,7 +1,7 @@
 /** Checks the clock from which a restore or recovery derives the first new index. */
 
 import type { WallMs } from "../base/types.ts";
-import { type Disk, orNull } from "../os/disk.ts";
+import { type Disk, orNull } from "../base/os/disk.ts";
 import { gapEndFromClock } from "../protocol/successor.ts";
 import { OfflineLog } from "../storage/offline/offline-log.ts";
 import { LOG_LIMITS } from "../storage/types.ts";

@@ -3,9 +3,9 @@
 import type { NetworkInterfaceInfo } from "node:os";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { ClusterStatus } from "../client/types.ts";
-import type { Clock } from "../os/clock.ts";
-import type { Disk } from "../os/disk.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Clock } from "../base/os/clock.ts";
+import type { Disk } from "../base/os/disk.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { Identity } from "../storage/directory/identity-file.ts";
 import type { Inspection, StoreInLog } from "../storage/offline/inspect.ts";

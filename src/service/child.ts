@@ -3,8 +3,8 @@
 import { once } from "node:events";
 import { assert } from "../base/assert.ts";
 import type { ClusterId, Incarnation, NodeId } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
-import { dieWithParent } from "../os/posix/process-tree.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { dieWithParent } from "../base/os/posix/process-tree.ts";
 import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
 import { parseKeyFile } from "../transport/key-file.ts";
 import type { ClusterKey } from "../transport/key.ts";

@@ -1,8 +1,8 @@
 /** Keeps the connections of a port from using the file descriptors that its process needs. */
 
-import type { Clock } from "../os/clock.ts";
-import { descriptorLimit, probeDescriptors } from "../os/descriptors.ts";
-import { shutDownSilentSockets } from "../os/posix/silent-sockets.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { descriptorLimit, probeDescriptors } from "../base/os/descriptors.ts";
+import { shutDownSilentSockets } from "../base/os/posix/silent-sockets.ts";
 import type { Finding } from "./service.ts";
 
 /** The descriptors for a service's pipes, key files, UDP sockets and runtime. */

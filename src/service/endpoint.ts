@@ -1,7 +1,7 @@
 /** Determines the URLs and host names by which clients reach a service. */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
-import { isOnHostOnlyBridge } from "../os/host.ts";
+import { isOnHostOnlyBridge } from "../base/os/host.ts";
 import type { Finding } from "./service.ts";
 
 /** The address with which a port listens on all addresses of its machine. */

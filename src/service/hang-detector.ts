@@ -5,7 +5,7 @@
  * overloaded machine therefore does not count against the service.
  */
 
-import type { ProcessActivity } from "../os/process.ts";
+import type { ProcessActivity } from "../base/os/process.ts";
 
 /**
  * The interval between probes, which are the requests by which a node checks that a service's

@@ -1,6 +1,6 @@
 /** Keeps clients on the network from flooding a server's log. */
 
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 
 /** The minimum time between two reports of the same reason. */
 export const REPORT_INTERVAL_MS = 10_000;

@@ -4,7 +4,7 @@
  * (test/support/storage/fake-disk.ts).
  */
 
-import { type Disk, type DiskError, DiskFailure, type DiskFile } from "../os/disk.ts";
+import { type Disk, type DiskError, DiskFailure, type DiskFile } from "../base/os/disk.ts";
 
 /** The contents and the inode number of a file. Both stay the same if the file is renamed. */
 interface Inode {

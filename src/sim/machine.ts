@@ -9,7 +9,7 @@ import type { RaftNode } from "../node/node.ts";
 import type { TraceListener } from "../node/recorder/recorder.ts";
 import { startNodeIn } from "../node/start.ts";
 import type { NodeOptions, NodeServices } from "../node/types.ts";
-import type { Disk, DiskSpace } from "../os/disk.ts";
+import type { Disk, DiskSpace } from "../base/os/disk.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { SimDisk } from "./disk.ts";
 import type { SimNetwork } from "./network.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { CallbackRunner, MonotonicMs, WallMs } from "../base/types.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** The time that a correct wall clock shows at simulated time 0. */

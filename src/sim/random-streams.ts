@@ -4,7 +4,7 @@
  */
 
 import { type Random, seededRandom } from "../base/random.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 
 /**
  * Creates a random number stream. The same `seed` and `name` always produce the same numbers, so

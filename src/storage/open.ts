@@ -4,7 +4,7 @@
  */
 
 import type { BootstrapRecord, LogIndex, Term } from "../base/types.ts";
-import { DiskFailure, CorruptionError, UnsupportedFormatError } from "../os/disk.ts";
+import { DiskFailure, CorruptionError, UnsupportedFormatError } from "../base/os/disk.ts";
 import type { HardState } from "../raft/types.ts";
 import { initialStateOf } from "./directory/initial-state.ts";
 import { CorruptionMarker } from "./directory/corruption-marker.ts";

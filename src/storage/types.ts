@@ -1,7 +1,7 @@
 /** The options, limits and result types that the log shares with its callers. */
 
 import type { ClusterId, Incarnation, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
-import type { Disk, DiskError } from "../os/disk.ts";
+import type { Disk, DiskError } from "../base/os/disk.ts";
 import { MAX_SESSIONS } from "../state/session-table.ts";
 
 /** Consecutive records that were read from the log. */

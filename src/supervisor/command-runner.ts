@@ -11,19 +11,19 @@
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
-import { type Clock, sleep } from "../os/clock.ts";
-import { type Launch, prepareLaunch, toByteString } from "../os/posix/launch.ts";
-import { IS_LINUX } from "../os/posix/libc.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
+import { type Launch, prepareLaunch, toByteString } from "../base/os/posix/launch.ts";
+import { IS_LINUX } from "../base/os/posix/libc.ts";
 import {
   adoptOrphans,
   listChildren,
   listDescendants,
   reapChildren,
-} from "../os/posix/process-tree.ts";
-import { catchSignals, sendSignal } from "../os/posix/signals.ts";
-import { keepTerminalSettingsOnExit } from "../os/posix/spawn.ts";
-import { isSuspended } from "../os/process.ts";
-import { type OwnProgram, spawnSameBuild } from "../os/same-build.ts";
+} from "../base/os/posix/process-tree.ts";
+import { catchSignals, sendSignal } from "../base/os/posix/signals.ts";
+import { keepTerminalSettingsOnExit } from "../base/os/posix/spawn.ts";
+import { isSuspended } from "../base/os/process.ts";
+import { type OwnProgram, spawnSameBuild } from "../base/os/same-build.ts";
 import type {
   ProcessEvent,
   ReceivedSignal,

@@ -7,7 +7,7 @@ import { constants } from "node:os";
 import { RaftError, isClusterReplaced } from "../client/errors.ts";
 import type { AcquireResult, LockContender } from "../client/lock-contender.ts";
 import type { LockInfo } from "../client/lock-keys.ts";
-import { type Clock, sleep } from "../os/clock.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 import { isNameConflict, isTransient } from "./client-errors.ts";
 import type {
   LeaseEvent,

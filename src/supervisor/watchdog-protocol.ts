@@ -1,6 +1,6 @@
 /** The messages and constants that the watchdog process and its parent process share. */
 
-import type { Launch } from "../os/posix/launch.ts";
+import type { Launch } from "../base/os/posix/launch.ts";
 import type { RunResult } from "./types.ts";
 
 /** The hidden command-line argument that makes the raft executable run as a watchdog. */

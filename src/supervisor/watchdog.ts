@@ -9,22 +9,22 @@
 
 import { constants } from "node:os";
 import { LeaseDeadlines } from "../client/lease-deadlines.ts";
-import type { Clock } from "../os/clock.ts";
-import { sinceBootMs } from "../os/posix/boot-clock.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { sinceBootMs } from "../base/os/posix/boot-clock.ts";
 import {
   adoptOrphans,
   listChildren,
   listDescendants,
   reapChildren,
   setProcessName,
-} from "../os/posix/process-tree.ts";
+} from "../base/os/posix/process-tree.ts";
 import {
   catchSignals,
   ignoreSignals,
   isInOwnProcessGroup,
   sendSignal,
-} from "../os/posix/signals.ts";
-import { killWhenThisProcessDies, spawnCommand } from "../os/posix/spawn.ts";
+} from "../base/os/posix/signals.ts";
+import { killWhenThisProcessDies, spawnCommand } from "../base/os/posix/spawn.ts";
 import type { RunResult } from "./types.ts";
 import {
   KILL_INTERVAL_MS,

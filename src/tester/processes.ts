@@ -3,10 +3,10 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import type { NodeId } from "../base/types.ts";
-import { afterPendingIo, type Clock, sleep } from "../os/clock.ts";
-import { libcProblem } from "../os/posix/libc.ts";
-import { adoptOrphans, listChildren, listDescendants } from "../os/posix/process-tree.ts";
-import { processActivity } from "../os/process.ts";
+import { afterPendingIo, type Clock, sleep } from "../base/os/clock.ts";
+import { libcProblem } from "../base/os/posix/libc.ts";
+import { adoptOrphans, listChildren, listDescendants } from "../base/os/posix/process-tree.ts";
+import { processActivity } from "../base/os/process.ts";
 import { type Input, type ProgramError, strayOutput } from "./protocol.ts";
 
 /** The nodes of the program under test. */

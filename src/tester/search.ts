@@ -6,7 +6,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { type Random, seededRandom } from "../base/random.ts";
-import type { Clock } from "../os/clock.ts";
+import type { Clock } from "../base/os/clock.ts";
 import { injectFaults } from "./faults.ts";
 import type { TestedProgram } from "./processes.ts";
 import { checkProgress } from "./progress.ts";

@@ -7,8 +7,8 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
-import { MAINTENANCE_SLACK_MS } from "../os/clock.ts";
-import { randomId } from "../os/entropy.ts";
+import { MAINTENANCE_SLACK_MS } from "../base/os/clock.ts";
+import { randomId } from "../base/os/entropy.ts";
 import type { Frame, OutgoingFrame, WireFrame } from "../protocol/frames.ts";
 import { type PeerInfo, isSameHello } from "../protocol/hello.ts";
 import { acquireBuffer, freeMemory, releaseBuffer } from "./buffer-pool.ts";

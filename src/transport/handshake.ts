@@ -15,7 +15,7 @@ import { timingSafeEqual } from "node:crypto";
 import { type Address, formatAddress, isSameAddress } from "../base/hosts.ts";
 import { decode, encode } from "../base/schema.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import { peerInfoSchema, type PeerInfo } from "../protocol/hello.ts";
 import { toHex, readUint32 } from "./bytes.ts";
 import {

@@ -2,7 +2,7 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
-import type { Entropy } from "../os/entropy.ts";
+import type { Entropy } from "../base/os/entropy.ts";
 import type { Frame } from "../protocol/frames.ts";
 import type { PeerInfo, NodeHello } from "../protocol/hello.ts";
 import type { ClusterKey } from "./key.ts";

@@ -22,8 +22,8 @@
 import { type Socket, type SocketOptions, createSocket } from "node:dgram";
 import { type Address, isIpv4 } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import { systemClock } from "../os/clock.ts";
-import { setSegmentSize } from "../os/udp-offload.ts";
+import { systemClock } from "../base/os/clock.ts";
+import { setSegmentSize } from "../base/os/udp-offload.ts";
 import { freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import type { DatagramBatch, UdpSocket } from "./types.ts";
 

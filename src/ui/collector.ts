@@ -11,7 +11,7 @@ import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.ts";
 import { clusterStoreUsage, listServices } from "../client/status-services.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
-import { type Clock, sleep } from "../os/clock.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 import type { NodeReport } from "../protocol/status-report.ts";
 import type { ObserverEvent } from "../trace/events.ts";
 import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";

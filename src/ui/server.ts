@@ -6,9 +6,9 @@
 import { hostname } from "node:os";
 import { Hono } from "hono";
 import { bodyLimit } from "hono/body-limit";
-import { type Clock, sleep } from "../os/clock.ts";
-import { randomId, systemEntropy } from "../os/entropy.ts";
-import { isSameSecret } from "../os/secrets.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
+import { randomId, systemEntropy } from "../base/os/entropy.ts";
+import { isSameSecret } from "../base/os/secrets.ts";
 import { bearerToken } from "../service/access.ts";
 import { DescriptorGuard } from "../service/descriptors.ts";
 import { listen } from "../service/listen.ts";

@@ -6,8 +6,8 @@ import { EntryFormat, createRunId } from "../../src/bench/entry-format.ts";
 import { LoadGenerator } from "../../src/bench/load-generator.ts";
 import type { LoadStats, LoadTarget } from "../../src/bench/types.ts";
 import type { LogIndex } from "../../src/index.ts";
-import { systemClock } from "../../src/os/clock.ts";
-import { systemEntropy } from "../../src/os/entropy.ts";
+import { systemClock } from "../../src/base/os/clock.ts";
+import { systemEntropy } from "../../src/base/os/entropy.ts";
 
 const READ_TIMEOUT_MS = 30_000;
 /** The time after which a load from `start` ends if the caller never stops it. */

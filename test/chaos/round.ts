@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Random, seededRandom } from "../../src/base/random.ts";
 import { type NodeId, type RaftClient } from "../../src/index.ts";
-import { NETWORK_DATAGRAM_BYTES, OFFLOAD_VARIABLE } from "../../src/os/host.ts";
+import { NETWORK_DATAGRAM_BYTES, OFFLOAD_VARIABLE } from "../../src/base/os/host.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { setUp } from "../runner/retry.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";

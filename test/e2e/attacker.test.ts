@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, it } from "vitest";
 import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
-import { randomId, systemEntropy } from "../../src/os/entropy.ts";
+import { randomId, systemEntropy } from "../../src/base/os/entropy.ts";
 import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
 import { queryBeacon, AttackerSocket, flood, Relay } from "../support/e2e/attacker.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";

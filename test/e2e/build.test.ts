@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { signMacExecutable } from "../../build/mac-signature.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
-import { hostTarget } from "../../src/os/npm.ts";
+import { hostTarget } from "../../src/base/os/npm.ts";
 import { buildWithJit } from "../support/e2e/patched-build.ts";
 import { executable } from "../support/e2e/process-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";

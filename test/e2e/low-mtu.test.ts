@@ -1,6 +1,6 @@
 /** Tests `--mtu` on a LAN that silently drops large packets, as some tunnels do. */
 import { describe, expect, it } from "vitest";
-import { OFFLOAD_VARIABLE } from "../../src/os/host.ts";
+import { OFFLOAD_VARIABLE } from "../../src/base/os/host.ts";
 import { until } from "../support/e2e/cluster-fixture.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";

@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { afterEach, describe, expect, it } from "vitest";
 import { encodeBeacon, encodeQuery } from "../../src/discovery/beacon.ts";
-import { systemEntropy } from "../../src/os/entropy.ts";
+import { systemEntropy } from "../../src/base/os/entropy.ts";
 import type { Credentials } from "../../src/service/tls/credentials.ts";
 import { MESSAGE_TYPE, WIRE_VERSION } from "../../src/transport/datagram.ts";
 import { parseKeyFile } from "../../src/transport/key-file.ts";

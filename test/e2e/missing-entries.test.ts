@@ -1,7 +1,7 @@
 /** Tests the offline commands on the data of a follower that stopped while it was catching up. */
 
 import { describe, expect, it } from "vitest";
-import { openRealDisk } from "../../src/os/real-disk.ts";
+import { openRealDisk } from "../../src/base/os/real-disk.ts";
 import { encodeTrim } from "../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../src/protocol/record.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";

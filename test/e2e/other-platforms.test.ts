@@ -9,7 +9,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { hostTarget } from "../../src/os/npm.ts";
+import { hostTarget } from "../../src/base/os/npm.ts";
 import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { processStat } from "../../src/os/process.ts";
+import { processStat } from "../../src/base/os/process.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { until } from "../support/e2e/wait.ts";
 import {

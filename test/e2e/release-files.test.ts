@@ -4,7 +4,7 @@ import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { version } from "../../package.json";
-import { TARGETS } from "../../src/os/npm.ts";
+import { TARGETS } from "../../src/base/os/npm.ts";
 import { bootSystemd, noSystemdReason } from "../support/e2e/systemd-fixture.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";

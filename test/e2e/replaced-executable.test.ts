@@ -25,7 +25,7 @@ describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
 
   it("has its parent's name, and accepts only its parent's version, when run from source", () => {
     const script = `
-      import * as build from "${join(import.meta.dirname, "../../src/os/same-build.ts")}";
+      import * as build from "${join(import.meta.dirname, "../../src/base/os/same-build.ts")}";
       if (process.argv.at(-1) === "child") {
         build.restoreProcessName();
         const checks = ["2.0.0", "2.0.1"].map((v) => build.checkParentBuild(v, process.env, "it"));

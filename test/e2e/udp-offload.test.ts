@@ -1,6 +1,6 @@
 /** Tests large frames between machines whose MTU is 1,500 bytes, with and without offload. */
 import { describe, expect, it } from "vitest";
-import { OFFLOAD_VARIABLE } from "../../src/os/host.ts";
+import { OFFLOAD_VARIABLE } from "../../src/base/os/host.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { buildWithJit } from "../support/e2e/patched-build.ts";
 

@@ -15,10 +15,10 @@ const root = join(import.meta.dirname, "../..");
 const SIDE_EFFECTS = [
   ["src/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
   ["src/http/gateway.ts", 'import { createServer } from "node:http";'],
-  ["src/os/a.ts", 'import { readFileSync } from "node:fs";'],
-  ["src/os/a.ts", 'import { dlopen } from "bun:ffi";'],
-  ["src/os/clock.ts", "const nowMs = Date.now();"],
-  ["src/os/entropy.ts", 'import { randomBytes } from "node:crypto";'],
+  ["src/base/os/a.ts", 'import { readFileSync } from "node:fs";'],
+  ["src/base/os/a.ts", 'import { dlopen } from "bun:ffi";'],
+  ["src/base/os/clock.ts", "const nowMs = Date.now();"],
+  ["src/base/os/entropy.ts", 'import { randomBytes } from "node:crypto";'],
   ["src/cli/main.ts", "process.exit(1);"],
 ] as const;
 
@@ -35,13 +35,13 @@ const INVALID: readonly Files[] = [
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../../client/b.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../transport/b.ts";' },
   { "src/kv/etcd/transport/a.ts": 'import { b } from "../../store/b.ts";' },
-  { "src/kv/store/a.ts": 'import { b } from "../../os/b.ts";' },
+  { "src/kv/store/a.ts": 'import { b } from "../../base/os/b.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../../index.ts";' },
   { "src/http/a.ts": 'import { b } from "../index.ts";' },
   { "src/ui/a.ts": 'import { b } from "../cli/b.ts";' },
   { "src/ui/a.ts": 'import { b } from "../sim/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "../ui/worker/adapter/b.ts";' },
-  { "src/trace/a.ts": 'import { b } from "../os/b.ts";' },
+  { "src/trace/a.ts": 'import { b } from "../base/os/b.ts";' },
   { "src/trace/a.ts": 'import { h } from "preact";' },
   { "src/ui/page/a.tsx": 'import { b } from "../html.ts";' },
   { "src/ui/portable/a.ts": 'import { b } from "../collector.ts";' },
@@ -65,7 +65,7 @@ const INVALID: readonly Files[] = [
   { "src/raft/a.ts": "async function a() { await b; }" },
   { "src/raft/a.ts": "export const a = await b;" },
   { "src/client/a.ts": "const { now } = Date;" },
-  { "src/os/clock.ts": "process.exit(1);" },
+  { "src/base/os/clock.ts": "process.exit(1);" },
   ...SIDE_EFFECTS.map(([, code]) => ({ "src/client/a.ts": code })),
 ];
 

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { runToCompletion } from "../../src/base/steps.ts";
-import type { Disk } from "../../src/os/disk.ts";
+import type { Disk } from "../../src/base/os/disk.ts";
 import { findUnfinishedRun } from "../../src/recovery/completeness.ts";
 import { isRestorable } from "../../src/storage/offline/inspect.ts";
 import { readIndexGaps } from "../../src/storage/offline/manifest.ts";

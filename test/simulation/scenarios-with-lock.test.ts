@@ -6,7 +6,7 @@ import { isRaftError } from "../../src/client/errors.ts";
 import { toEntry } from "../../src/client/kv/conversions.ts";
 import type { LockCallback, WithLockOptions } from "../../src/client/with-lock.ts";
 import { type LockInfo, describeLocks } from "../../src/client/lock-keys.ts";
-import { sleep } from "../../src/os/clock.ts";
+import { sleep } from "../../src/base/os/clock.ts";
 import { SIZE_LIMITS } from "../../src/protocol/kv/limits.ts";
 import type { SimClient } from "../../src/sim/client.ts";
 import { between, pick } from "../../src/sim/random-streams.ts";

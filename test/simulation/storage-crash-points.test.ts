@@ -7,7 +7,7 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import type { Disk } from "../../src/os/disk.ts";
+import type { Disk } from "../../src/base/os/disk.ts";
 import { withCaseLabel } from "../support/case-label.ts";
 import { type FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
 import { openTestStore, SMALL_LIMITS } from "../support/storage/log-fixture.ts";

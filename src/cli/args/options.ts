@@ -23,7 +23,7 @@ import {
   DEFAULT_CLUSTER,
 } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
-import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../os/host.ts";
+import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../base/os/host.ts";
 import { SCENARIO_NAMES } from "../../playground/lessons.ts";
 import { RUN_LIMITS } from "../../playground/run.ts";
 

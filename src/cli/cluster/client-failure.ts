@@ -20,7 +20,7 @@ import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { wordsFor } from "../../diagnostics/remedies.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { CLUSTER_VARIABLE, formatVariable, inheritedClusterId } from "../../lookup/variables.ts";
-import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
+import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
 import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";

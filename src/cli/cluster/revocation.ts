@@ -8,7 +8,7 @@ import { ignoreRaftError } from "../../client/errors.ts";
 import { findUnconfirmedNodes, type UnconfirmedNode } from "../../client/status-revocations.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
-import { sleep } from "../../os/clock.ts";
+import { sleep } from "../../base/os/clock.ts";
 import {
   findRevocation,
   makeRoom,

@@ -3,10 +3,10 @@
 import { isLockName, LOCK_NAME_RULE } from "../../client/lock-keys.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { OFF } from "../../lookup/variables.ts";
-import { sinceBootMs } from "../../os/posix/boot-clock.ts";
-import { ExecutableLookupError } from "../../os/posix/launch.ts";
-import { createDuplicateDetector } from "../../os/launcher-signals.ts";
-import { libcProblem } from "../../os/posix/libc.ts";
+import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
+import { ExecutableLookupError } from "../../base/os/posix/launch.ts";
+import { createDuplicateDetector } from "../../base/os/launcher-signals.ts";
+import { libcProblem } from "../../base/os/posix/libc.ts";
 import { CommandRunner, type Program } from "../../supervisor/command-runner.ts";
 import { Supervisor } from "../../supervisor/supervisor.ts";
 import type { RunOptions, SupervisorOutcome } from "../../supervisor/types.ts";

@@ -8,10 +8,15 @@ import { formatCorruption, formatUnsupportedData } from "../../diagnostics/direc
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, labeled, lines, shortId, formatSize } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
-import { DiskFailure, isDiskFull, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
-import { randomId, systemEntropy } from "../../os/entropy.ts";
-import { makeDirectory, maybeRemoveDirectory } from "../../os/file-system.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
+import {
+  DiskFailure,
+  isDiskFull,
+  CorruptionError,
+  UnsupportedFormatError,
+} from "../../base/os/disk.ts";
+import { randomId, systemEntropy } from "../../base/os/entropy.ts";
+import { makeDirectory, maybeRemoveDirectory } from "../../base/os/file-system.ts";
+import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { isStoreUsed } from "../../protocol/store-log.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
 import { isIncomplete } from "../../storage/offline/inspect.ts";

@@ -13,7 +13,7 @@ import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
-import { systemEntropy } from "../../os/entropy.ts";
+import { systemEntropy } from "../../base/os/entropy.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { BENCH, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
 import { parseSeconds } from "../args/values.ts";

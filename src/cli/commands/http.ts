@@ -7,7 +7,7 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../../http/gateway.ts";
 import type { ParentNode, ParentStatus } from "../../http/parent-node.ts";
 import { Problem } from "../../http/problem.ts";
-import { localHosts } from "../../os/host.ts";
+import { localHosts } from "../../base/os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { endpointUrls } from "../../service/endpoint.ts";
 import { type ServiceStatus, servingAt, withFindings } from "../../service/service.ts";

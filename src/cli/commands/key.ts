@@ -18,8 +18,8 @@ import {
 } from "../../lookup/key-file.ts";
 import { candidateClusters, isDemoOrUnused } from "../../lookup/own-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
-import { DiskFailure } from "../../os/disk.ts";
-import { systemEntropy } from "../../os/entropy.ts";
+import { DiskFailure } from "../../base/os/disk.ts";
+import { systemEntropy } from "../../base/os/entropy.ts";
 import {
   allowGroupToRead,
   fileSize,
@@ -27,7 +27,7 @@ import {
   makeDirectory,
   untrustedOwnerOf,
   writeNewFile,
-} from "../../os/file-system.ts";
+} from "../../base/os/file-system.ts";
 import { formatKeyFile, parseKeyFile } from "../../transport/key-file.ts";
 import {
   toClientKey,

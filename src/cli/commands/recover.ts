@@ -21,9 +21,9 @@ import {
 } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
-import { systemEntropy } from "../../os/entropy.ts";
-import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../os/host.ts";
-import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
+import { systemEntropy } from "../../base/os/entropy.ts";
+import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../base/os/host.ts";
+import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
 import { successorStartIndex } from "../../protocol/successor.ts";
 import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../recovery/checks.ts";

@@ -18,11 +18,11 @@ import {
 import { installedClusters } from "../../lookup/key-file.ts";
 import { absolutePath, type HostEnvironment, serviceDataDirectory } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
-import { type Disk, orNull } from "../../os/disk.ts";
-import { randomId, systemEntropy } from "../../os/entropy.ts";
-import { isRegularFile, isSameFile } from "../../os/file-system.ts";
-import { connectedInterfaces, describeMissingNetwork } from "../../os/host.ts";
-import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
+import { type Disk, orNull } from "../../base/os/disk.ts";
+import { randomId, systemEntropy } from "../../base/os/entropy.ts";
+import { isRegularFile, isSameFile } from "../../base/os/file-system.ts";
+import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
+import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import { startsSuccessorCluster } from "../../protocol/record.ts";
 import { checkCompleteness, findUnfinishedRun } from "../../recovery/completeness.ts";

@@ -1,7 +1,7 @@
 /** `raft status` shows a table of the nodes, the health of the cluster, and how to fix problems. */
 
 import { labeled } from "../../diagnostics/format.ts";
-import { sleep, systemClock } from "../../os/clock.ts";
+import { sleep, systemClock } from "../../base/os/clock.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { fetchStatus } from "../cluster/fetch-status.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";

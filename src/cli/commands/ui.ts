@@ -3,7 +3,7 @@
  * process (see up/services.ts).
  */
 
-import { userAtHost } from "../../os/host.ts";
+import { userAtHost } from "../../base/os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { type Service, servingAt, withFindings } from "../../service/service.ts";
 import type { PageAddress } from "../../ui/server.ts";

@@ -16,7 +16,7 @@ import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts
 import { StartError } from "../../node/start-error.ts";
 import { startSystemNode } from "../../node/system.ts";
 import type { NodeOptions, NodeHandle } from "../../node/types.ts";
-import { sleep, systemClock } from "../../os/clock.ts";
+import { sleep, systemClock } from "../../base/os/clock.ts";
 import {
   checkAccess,
   checkFreeSpace,
@@ -25,8 +25,8 @@ import {
   makeDirectory,
   openAppend,
   readTail,
-} from "../../os/file-system.ts";
-import { DETACHED_VARIABLE } from "../../os/signals.ts";
+} from "../../base/os/file-system.ts";
+import { DETACHED_VARIABLE } from "../../base/os/signals.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { resolveListen } from "../up/listen-address.ts";
 import { parseNodeId } from "../args/values.ts";

@@ -1,7 +1,7 @@
 /** `raft version` prints the version, commit and platform of this executable. */
 
 import { FLAGS } from "../args/options.ts";
-import { BUILD_COMMIT } from "../../os/same-build.ts";
+import { BUILD_COMMIT } from "../../base/os/same-build.ts";
 import type { RaftCommand } from "../command.ts";
 
 declare const RAFT_COMPILER: "AOT" | "JIT" | undefined;

@@ -12,7 +12,7 @@ import { forgetCustomDirectory } from "../../lookup/custom-directories.ts";
 import { absolutePath } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
-import { checkAccess } from "../../os/file-system.ts";
+import { checkAccess } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../protocol/store-log.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
 import { customFlag, FLAGS } from "../args/options.ts";

@@ -1,7 +1,7 @@
 /** Formats the help texts from the declarations that the parser uses, so that the help cannot
  *  name a command or option that does not exist. Performs no I/O. */
 
-import { OFFLOAD_VARIABLE } from "../../os/host.ts";
+import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
 import { ENV_FILE_VARIABLE, variableOf } from "../../lookup/variables.ts";
 import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../args/options.ts";
 import type { JsonHelp, ListedCommand, Subcommand } from "../command.ts";

@@ -10,7 +10,12 @@ import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { FoundKey } from "../../lookup/key-file.ts";
 import { absolutePath, platformPath } from "../../lookup/paths.ts";
-import { fileIdentity, makeDirectory, removeFile, writeNewFile } from "../../os/file-system.ts";
+import {
+  fileIdentity,
+  makeDirectory,
+  removeFile,
+  writeNewFile,
+} from "../../base/os/file-system.ts";
 import { toKeyString } from "../../protocol/kv/keys.ts";
 import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
 import { type CredentialPaths, parseCertificates } from "../../service/tls/files.ts";

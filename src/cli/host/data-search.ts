@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
-import { isDirectory, isRegularFile, listDirectories } from "../../os/file-system.ts";
+import { isDirectory, isRegularFile, listDirectories } from "../../base/os/file-system.ts";
 import { inspect } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

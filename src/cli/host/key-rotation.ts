@@ -5,8 +5,8 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, lines } from "../../diagnostics/format.ts";
 import { findKey, serviceKeyPath } from "../../lookup/key-file.ts";
-import { sleep } from "../../os/clock.ts";
-import { rewriteKeyFile } from "../../os/key-file.ts";
+import { sleep } from "../../base/os/clock.ts";
+import { rewriteKeyFile } from "../../base/os/key-file.ts";
 import { formatKeyFile, parseKeyFile } from "../../transport/key-file.ts";
 import {
   type ClusterKey,

@@ -29,11 +29,11 @@ import {
   serviceDataDirectory,
 } from "../../lookup/paths.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
-import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../os/clock.ts";
-import { orNull, toDiskError } from "../../os/disk.ts";
-import { checkAccess, isReadable, isSameFile, listDirectories } from "../../os/file-system.ts";
-import { userAtHost, machineBootId } from "../../os/host.ts";
-import { openRealDisk } from "../../os/real-disk.ts";
+import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../base/os/clock.ts";
+import { orNull, toDiskError } from "../../base/os/disk.ts";
+import { checkAccess, isReadable, isSameFile, listDirectories } from "../../base/os/file-system.ts";
+import { userAtHost, machineBootId } from "../../base/os/host.ts";
+import { openRealDisk } from "../../base/os/real-disk.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { readIdentity, tryReadIdentity } from "../../storage/directory/identity.ts";

@@ -2,9 +2,14 @@
 
 import { sep } from "node:path";
 import { absolutePath } from "../../lookup/paths.ts";
-import { DiskFailure } from "../../os/disk.ts";
-import { listNames, makeDirectory, maybeRemoveDirectory, realPath } from "../../os/file-system.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
+import { DiskFailure } from "../../base/os/disk.ts";
+import {
+  listNames,
+  makeDirectory,
+  maybeRemoveDirectory,
+  realPath,
+} from "../../base/os/file-system.ts";
+import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { copyNodeFiles } from "../../storage/directory/copy.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

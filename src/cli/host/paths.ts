@@ -5,8 +5,8 @@ import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
 import { findStateDirectory, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
-import { realPath } from "../../os/file-system.ts";
-import { NPX_COMMAND } from "../../os/npm.ts";
+import { realPath } from "../../base/os/file-system.ts";
+import { NPX_COMMAND } from "../../base/os/npm.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 
 /** The user and group under which a node runs as a systemd service. */

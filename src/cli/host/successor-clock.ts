@@ -1,8 +1,8 @@
 /** Explains why `raft restore` or `raft recover` does not trust this machine's clock. */
 
 import { advice } from "../../diagnostics/format.ts";
-import { orNull } from "../../os/disk.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { findClockProblem } from "../../recovery/successor-clock.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

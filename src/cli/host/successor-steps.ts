@@ -2,8 +2,8 @@
 
 import { formatNodeFlags, type NodeData } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { orNull } from "../../os/disk.ts";
-import { openOfflineDisk } from "../../os/real-disk.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 

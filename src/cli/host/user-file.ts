@@ -7,7 +7,7 @@ import {
   readSmallFile,
   readTail,
   writeTextFile,
-} from "../../os/file-system.ts";
+} from "../../base/os/file-system.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**

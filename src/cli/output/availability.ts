@@ -2,7 +2,7 @@
 
 import type { RaftError } from "../../client/errors.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { formatTimeOfDay } from "../../os/clock.ts";
+import { formatTimeOfDay } from "../../base/os/clock.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { createDatedPrinter } from "./terminal.ts";

@@ -15,7 +15,7 @@ import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseFailure } from "../../base/parse.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { formatTimeOfDay } from "../../os/clock.ts";
+import { formatTimeOfDay } from "../../base/os/clock.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import {

@@ -10,7 +10,7 @@ import { isatty } from "node:tty";
 import type { Worker } from "node:worker_threads";
 import { formatCount, formatDay, labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords, truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import { type Clock, systemClock } from "../../os/clock.ts";
+import { type Clock, systemClock } from "../../base/os/clock.ts";
 
 /** The standard input, output and error of a command. Tests replace this interface with a fake. */
 export interface Terminal {

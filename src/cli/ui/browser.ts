@@ -11,7 +11,7 @@ import { splitUserHost } from "../../base/hosts.ts";
 import { messageOf } from "../../base/text.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
-import { isReadable, writeTemporaryFile } from "../../os/file-system.ts";
+import { isReadable, writeTemporaryFile } from "../../base/os/file-system.ts";
 
 const DEFAULT_SSH_PORT = "22";
 /** The browsers that Ubuntu installs as snaps. A snap has a private /tmp. */

@@ -1,6 +1,6 @@
 /** Keeps the address of the page, which contains its token, from other users of this machine. */
 
-import { makeFilePrivate } from "../../os/file-system.ts";
+import { makeFilePrivate } from "../../base/os/file-system.ts";
 
 const DESCRIPTORS = { stdout: 1, stderr: 2 } as const;
 

@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
-import { userAtHost } from "../../os/host.ts";
+import { userAtHost } from "../../base/os/host.ts";
 import type { StaticContent } from "../../ui/portable/api.ts";
 import { openPageServer, type PageAddress, type PageServer } from "../../ui/server.ts";
 import type { CommandContext } from "../command.ts";

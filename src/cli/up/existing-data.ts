@@ -7,7 +7,7 @@ import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
 import { isUnmounted, listOwnRecords } from "../../lookup/custom-directories.ts";
 import { type HostEnvironment, serviceDataDirectory } from "../../lookup/paths.ts";
 import type { NodeOptions } from "../../node/types.ts";
-import { isSameFile, listDirectories } from "../../os/file-system.ts";
+import { isSameFile, listDirectories } from "../../base/os/file-system.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

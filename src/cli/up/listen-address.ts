@@ -4,7 +4,7 @@ import { isIpv4, isLoopback } from "../../base/hosts.ts";
 import { formatList } from "../../base/lists.ts";
 import { quoted } from "../../base/text.ts";
 import { systemResolve } from "../../discovery/resolver.ts";
-import { localHosts } from "../../os/host.ts";
+import { localHosts } from "../../base/os/host.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**

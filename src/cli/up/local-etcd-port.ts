@@ -4,8 +4,8 @@
  */
 
 import { join } from "node:path";
-import { orNull } from "../../os/disk.ts";
-import { makeDirectory, readSmallFile, writeFileAtomically } from "../../os/file-system.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { makeDirectory, readSmallFile, writeFileAtomically } from "../../base/os/file-system.ts";
 import { findFreePort } from "../../service/listen.ts";
 
 /** The file with the port that `--etcd 0` stands for. */

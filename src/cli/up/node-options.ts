@@ -18,8 +18,8 @@ import {
 } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER, OFF } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, type NodeOptions } from "../../node/types.ts";
-import { isSameFile } from "../../os/file-system.ts";
-import { localHosts } from "../../os/host.ts";
+import { isSameFile } from "../../base/os/file-system.ts";
+import { localHosts } from "../../base/os/host.ts";
 import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import { endpointUrls } from "../../service/endpoint.ts";

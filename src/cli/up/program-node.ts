@@ -11,7 +11,7 @@ import type { NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import { startSystemNode } from "../../node/system.ts";
 import type { NodeHandle } from "../../node/types.ts";
-import { dieWithParent } from "../../os/posix/process-tree.ts";
+import { dieWithParent } from "../../base/os/posix/process-tree.ts";
 import { Pipe } from "../../service/pipe.ts";
 import { parseKeyFile } from "../../transport/key-file.ts";
 import { type ClusterKey, unauthenticatedKey } from "../../transport/key.ts";

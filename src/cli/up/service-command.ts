@@ -1,6 +1,6 @@
 /** The steps that `raft http`, `raft kv serve` and `raft ui` share before they start a service. */
 
-import { checkParentBuild } from "../../os/same-build.ts";
+import { checkParentBuild } from "../../base/os/same-build.ts";
 import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/child.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";

@@ -16,15 +16,15 @@ import {
   OFF,
   readVariable,
 } from "../../lookup/variables.ts";
-import { orNull } from "../../os/disk.ts";
+import { orNull } from "../../base/os/disk.ts";
 import {
   inaccessibleParentOf,
   fileIdentity,
   isPublicExecutable,
   isSameFile,
   realPath,
-} from "../../os/file-system.ts";
-import { openRealDisk } from "../../os/real-disk.ts";
+} from "../../base/os/file-system.ts";
+import { openRealDisk } from "../../base/os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FlagDefinition, FLAGS } from "../args/options.ts";

@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import { formatAddress } from "../../base/hosts.ts";
 import { printable } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { localHosts } from "../../os/host.ts";
+import { localHosts } from "../../base/os/host.ts";
 import { certificateHosts } from "../../service/endpoint.ts";
 import type { CredentialSource } from "../../service/tls/credentials.ts";
 import { fileCredentials } from "../../service/tls/files.ts";

@@ -1,7 +1,7 @@
 /** Enforces the timeouts and abort signals of calls that wait for a request that they share. */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import { CallTimer } from "../../os/call-timer.ts";
+import { CallTimer } from "../../base/os/call-timer.ts";
 import type { TimeLimit } from "../call.ts";
 import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";

@@ -1,7 +1,7 @@
 /** Implements `client.kv`. types.ts documents the methods. */
 
-import { sleep } from "../../os/clock.ts";
-import { type Entropy, randomSenderId } from "../../os/entropy.ts";
+import { sleep } from "../../base/os/clock.ts";
+import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
 import { encodeCommand } from "../../protocol/kv/commands.ts";
 import {
   MAX_LEASE_TTL_SECONDS,

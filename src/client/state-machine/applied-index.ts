@@ -1,8 +1,8 @@
 /** Lets the calls of a replica wait until the replica has applied a given entry. */
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { CallTimer } from "../../os/call-timer.ts";
-import type { Clock } from "../../os/clock.ts";
+import { CallTimer } from "../../base/os/call-timer.ts";
+import type { Clock } from "../../base/os/clock.ts";
 
 interface Waiter {
   readonly index: LogIndex;

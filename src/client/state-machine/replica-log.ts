@@ -1,8 +1,8 @@
 /** Gives a replica its three operations on the log: append, follow, and get a read index. */
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { type Clock, sleep } from "../../os/clock.ts";
-import { randomId } from "../../os/entropy.ts";
+import { type Clock, sleep } from "../../base/os/clock.ts";
+import { randomId } from "../../base/os/entropy.ts";
 import { RaftError } from "../errors.ts";
 import type { CallOptions, PagesOptions } from "../options.ts";
 import type { RpcClient } from "../rpc.ts";

@@ -5,7 +5,7 @@
 import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
-import { formatHourAndMinute } from "../../os/clock.ts";
+import { formatHourAndMinute } from "../../base/os/clock.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
 import { formatMachineOf, guide, wordsFor } from "../remedies.ts";

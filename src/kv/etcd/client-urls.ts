@@ -7,8 +7,8 @@ import type { X509Certificate } from "node:crypto";
 import { lookup, lookupService } from "node:dns/promises";
 import { hostname } from "node:os";
 import { isIpv4, isLoopback, isLoopbackHost } from "../../base/hosts.ts";
-import type { Clock } from "../../os/clock.ts";
-import { localHosts } from "../../os/host.ts";
+import type { Clock } from "../../base/os/clock.ts";
+import { localHosts } from "../../base/os/host.ts";
 import {
   ALL_ADDRESSES,
   endpointUrls,

@@ -3,7 +3,7 @@
  * while servers come and go: before the cluster is bootstrapped, and after a replica has stopped.
  */
 
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { Pool } from "../../service/pool.ts";
 import {
   type EtcdApi,

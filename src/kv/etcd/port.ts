@@ -8,8 +8,8 @@
  */
 
 import { isLoopback } from "../../base/hosts.ts";
-import { type Clock, sleep } from "../../os/clock.ts";
-import { localHosts } from "../../os/host.ts";
+import { type Clock, sleep } from "../../base/os/clock.ts";
+import { localHosts } from "../../base/os/host.ts";
 import { type ServiceEndpoint, endpointUrls, findLostAddress } from "../../service/endpoint.ts";
 import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
 import { ListenError } from "../../service/listen.ts";

@@ -1,8 +1,8 @@
 /** Passes the renewals and TTL queries of etcd's clients to the leader's service, in batches. */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import { CallTimer } from "../../os/call-timer.ts";
-import { type Clock, sleep } from "../../os/clock.ts";
+import { CallTimer } from "../../base/os/call-timer.ts";
+import { type Clock, sleep } from "../../base/os/clock.ts";
 import { type EtcdError, etcdError } from "../../protocol/kv/errors.ts";
 import type { LeaseId } from "../../protocol/kv/messages.ts";
 import { MAX_BATCH_QUERIES, type StoreQuery, type StoreReply } from "../../protocol/kv/queries.ts";

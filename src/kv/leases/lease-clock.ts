@@ -1,7 +1,7 @@
 /** Measures the time during which the holders of leases can renew them with this leader. */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 
 /** The longest pause that does not count as an outage. */
 export const MAX_PAUSE_MS = 1_500;

@@ -1,7 +1,7 @@
 /** Defines `StoreLeases`, which runs a `Lessor` while this service's node leads. */
 
 import type { MonotonicMs, Term, WallMs } from "../../base/types.ts";
-import { afterPendingIo, type Clock, sleep } from "../../os/clock.ts";
+import { afterPendingIo, type Clock, sleep } from "../../base/os/clock.ts";
 import type { StoreQuery, StoreReply } from "../../protocol/kv/queries.ts";
 import { ignoreReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";

@@ -8,7 +8,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { StoreCommand } from "../../protocol/kv/commands.ts";
 import type { LeaseId } from "../../protocol/kv/messages.ts";
 import { ReplicaError } from "../replica/errors.ts";

@@ -8,8 +8,8 @@
 
 import { RttEstimator } from "../../base/rtt-estimator.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
-import { CallTimer } from "../../os/call-timer.ts";
-import { type Clock, sleep } from "../../os/clock.ts";
+import { CallTimer } from "../../base/os/call-timer.ts";
+import { type Clock, sleep } from "../../base/os/clock.ts";
 import type { NodeMessage, ServiceMessage } from "../../protocol/kv/pipe-messages.ts";
 import type { Request } from "../../protocol/requests.ts";
 import type { Rejection, RejectionCode, Response } from "../../protocol/responses.ts";

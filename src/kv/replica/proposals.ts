@@ -13,7 +13,7 @@
 import { assert } from "../../base/assert.ts";
 import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
-import { CallTimer } from "../../os/call-timer.ts";
+import { CallTimer } from "../../base/os/call-timer.ts";
 import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
 import {
   MAX_ORDINARY_WORK,

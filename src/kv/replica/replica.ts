@@ -8,8 +8,8 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
-import { CallTimer } from "../../os/call-timer.ts";
-import type { Entropy } from "../../os/entropy.ts";
+import { CallTimer } from "../../base/os/call-timer.ts";
+import type { Entropy } from "../../base/os/entropy.ts";
 import { encodeCommand, type StoreCommand } from "../../protocol/kv/commands.ts";
 import type { SizeLimits } from "../../protocol/kv/limits.ts";
 import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";

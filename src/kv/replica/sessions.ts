@@ -7,7 +7,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { type Entropy, randomId } from "../../os/entropy.ts";
+import { type Entropy, randomId } from "../../base/os/entropy.ts";
 import { encodePayloads } from "../../protocol/record.ts";
 import type { Request } from "../../protocol/requests.ts";
 import type { Rejection } from "../../protocol/responses.ts";

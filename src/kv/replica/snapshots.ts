@@ -12,7 +12,7 @@
 
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { type Entropy, randomSenderId } from "../../os/entropy.ts";
+import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
 import { encodeCommand } from "../../protocol/kv/commands.ts";
 import type { Response } from "../../protocol/responses.ts";
 import {

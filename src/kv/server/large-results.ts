@@ -1,7 +1,7 @@
 /** Evaluates the results of `client.kv` that read many keys, while other requests continue. */
 
 import type { Steps } from "../../base/steps.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
 import type { DeferredResult, ReadingResponse } from "../store/deferred-result.ts";
 

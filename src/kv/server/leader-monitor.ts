@@ -1,6 +1,6 @@
 /** Detects that a server has lost contact with the leader, or that the cluster has none. */
 
-import { type Clock, sleep } from "../../os/clock.ts";
+import { type Clock, sleep } from "../../base/os/clock.ts";
 import { ignoreReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 

@@ -6,7 +6,7 @@
 
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { StoreResult } from "../../protocol/kv/commands.ts";
 import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
 import type { KeyValue, ResponseOp, Revision } from "../../protocol/kv/messages.ts";

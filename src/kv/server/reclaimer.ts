@@ -1,6 +1,6 @@
 /** Frees the memory that compactions have left in a store, without waiting for further writes. */
 
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { Store } from "../store/store.ts";
 
 /** The pause between two steps. Each frees at least half a megabyte of a large store. */

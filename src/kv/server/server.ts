@@ -1,7 +1,7 @@
 /** Defines `StoreServer`, the part of a service that `client.kv` and etcd's clients both need. */
 
 import type { LogIndex, Term } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import type { Revision } from "../../protocol/kv/messages.ts";
 import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";

@@ -1,6 +1,6 @@
 /** Limits the work that many small requests do together before other requests can run. */
 
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
 import { Pool, type PoolUser } from "../../service/pool.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { type KeyInterval, rangeContains, toInterval } from "../../protocol/kv/keys.ts";
 import type { KeyValue, Revision } from "../../protocol/kv/messages.ts";
 import {

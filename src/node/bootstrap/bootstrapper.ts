@@ -18,7 +18,7 @@ import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Beacon } from "../../discovery/beacon.ts";
 import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../discovery/discovery.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import type { NodeHello } from "../../protocol/hello.ts";
 import type { Core } from "../../raft/core.ts";

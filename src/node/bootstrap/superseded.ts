@@ -5,7 +5,7 @@
 
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { readRecordHeader } from "../../protocol/record.ts";
 import { clusterIdOf } from "../../protocol/cluster-id.ts";
 import type { LogStore } from "../../storage/log/store.ts";

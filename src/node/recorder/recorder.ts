@@ -6,7 +6,7 @@
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import { TokenBucket } from "../../discovery/rate-limiter.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { withLastIndex } from "../../protocol/traced-message.ts";
 import type { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";

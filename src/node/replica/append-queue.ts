@@ -27,7 +27,7 @@ import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { PAYLOADS_OFFSET, RECORD_KIND, type RecordHeader } from "../../protocol/record.ts";
 import { appendKindOf, type AppendRequest } from "../../protocol/requests.ts";
 import type { Response } from "../../protocol/responses.ts";

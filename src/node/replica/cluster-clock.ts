@@ -11,7 +11,7 @@
 
 import { CLOCK_WARNING_MS } from "../../base/limits.ts";
 import type { Incarnation, MonotonicMs, WallMs, NodeIdentity } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { Core } from "../../raft/core.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -12,8 +12,8 @@ import type { Address } from "../../base/hosts.ts";
 import type { Random } from "../../base/random.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import { MAINTENANCE_SLACK_MS, type Clock } from "../../os/clock.ts";
-import type { Entropy } from "../../os/entropy.ts";
+import { MAINTENANCE_SLACK_MS, type Clock } from "../../base/os/clock.ts";
+import type { Entropy } from "../../base/os/entropy.ts";
 import { encodeMembers } from "../../protocol/control-command.ts";
 import type { Frame } from "../../protocol/frames.ts";
 import {

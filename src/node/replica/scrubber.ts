@@ -7,7 +7,7 @@
  */
 
 import type { LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** The interval between the starts of two passes over the log. */

@@ -7,7 +7,7 @@
  */
 
 import type { WallMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 
 /** The latest time, on this node's wall clock, at which any leader has served the leases. */
 export class LeaseAvailability {

@@ -8,7 +8,7 @@
 import { assert } from "../../base/assert.ts";
 import { decode, encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import {
   type NodeMessage,
   nodeMessages,

@@ -10,7 +10,7 @@ import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
 import { createECDH, createHash, KeyObject } from "node:crypto";
 import { isIP } from "node:net";
-import { systemEntropy } from "../../os/entropy.ts";
+import { systemEntropy } from "../../base/os/entropy.ts";
 import { hkdf } from "../../transport/crypto.ts";
 import type { Credentials } from "./credentials.ts";
 import { type AccessLimits, formatLimitsUri } from "./limits.ts";

@@ -2,7 +2,7 @@
 
 import type { X509Certificate } from "node:crypto";
 import { printable } from "../../base/text.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { ReportLimiter } from "../report-limiter.ts";
 import { type AccessLimits, parseLimits } from "./limits.ts";
 

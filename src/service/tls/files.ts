@@ -2,7 +2,7 @@
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { messageOf } from "../../base/text.ts";
-import { readSmallFile } from "../../os/file-system.ts";
+import { readSmallFile } from "../../base/os/file-system.ts";
 import { type Credentials, CredentialsError } from "./credentials.ts";
 import { quoteName } from "./diagnosis.ts";
 import { KEY_TYPES } from "./rejections.ts";

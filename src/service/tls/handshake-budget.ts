@@ -8,7 +8,7 @@
  */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 
 /** The sum of the charges at which all steps wait. */
 export const BUDGET_MS = 1_000;

@@ -7,7 +7,7 @@ import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import { MAX_HANDSHAKE_BYTES } from "../../base/limits.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
 import { connectionBudget } from "../descriptors.ts";
 import type { Credentials } from "./credentials.ts";

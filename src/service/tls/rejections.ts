@@ -4,7 +4,7 @@
  */
 
 import { MAX_HANDSHAKE_BYTES } from "../../base/limits.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { ReportLimiter } from "../report-limiter.ts";
 
 /** The types of keys that the runtime supports in certificates. */

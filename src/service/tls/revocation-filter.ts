@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import type { X509Certificate } from "node:crypto";
 import { groupBy } from "../../base/lists.ts";
 import type { MonotonicMs } from "../../base/types.ts";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import {
   type CertificateSummary,
   type LogPoint,

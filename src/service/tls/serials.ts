@@ -1,7 +1,7 @@
 /** Creates and reads the serial numbers by which certificates are revoked. */
 
 import { createHash, type X509Certificate } from "node:crypto";
-import type { Entropy } from "../../os/entropy.ts";
+import type { Entropy } from "../../base/os/entropy.ts";
 import {
   type CertificateSummary,
   MAX_NAME_CHARACTERS,

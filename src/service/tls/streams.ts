@@ -9,7 +9,7 @@
 
 import { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import type { Clock } from "../../os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
 
 type Done = (error?: Error | null) => void;
 

@@ -1,6 +1,6 @@
 /** Copies the files of a stopped node to another directory. */
 
-import { type Disk, orNull } from "../../os/disk.ts";
+import { type Disk, orNull } from "../../base/os/disk.ts";
 import { parseHeaderCopyName } from "../log/file-names.ts";
 import { isNodeFile } from "./files.ts";
 import { beginWipe, endWipe, wipeDisk } from "./wipe.ts";

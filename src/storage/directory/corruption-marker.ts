@@ -11,7 +11,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { type Disk, toDiskError } from "../../os/disk.ts";
+import { type Disk, toDiskError } from "../../base/os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { replaceFile } from "./replace-file.ts";
 

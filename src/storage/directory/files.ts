@@ -1,6 +1,6 @@
 /** Distinguishes the files of a node from other files in its data directory. */
 
-import type { Disk } from "../../os/disk.ts";
+import type { Disk } from "../../base/os/disk.ts";
 import { parseSegmentName } from "../log/file-names.ts";
 import { CORRUPTION_MARKER_FILE } from "./corruption-marker.ts";
 import { HARD_STATE_FILE } from "./hard-state.ts";

@@ -20,7 +20,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { readId, writeId } from "../../base/ids.ts";
-import { type Disk, type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
+import { type Disk, type DiskError, type DiskFile, toDiskError } from "../../base/os/disk.ts";
 import {
   crc32,
   readU16,

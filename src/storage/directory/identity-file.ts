@@ -21,7 +21,7 @@ import {
   DecodeError,
   type ValueOf,
 } from "../../base/schema.ts";
-import { UnsupportedFormatError } from "../../os/disk.ts";
+import { UnsupportedFormatError } from "../../base/os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { isSupportedFormat, unsupportedFormatReason } from "../../protocol/format.ts";
 import {

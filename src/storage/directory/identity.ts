@@ -17,7 +17,7 @@ import {
   DiskFailure,
   isDiskFull,
   UnsupportedFormatError,
-} from "../../os/disk.ts";
+} from "../../base/os/disk.ts";
 import { textChecksum } from "../../protocol/bytes.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { IDENTITY_FILE, syncFiles, isRaftStateFile, findUnrelatedFile } from "./files.ts";

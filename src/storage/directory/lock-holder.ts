@@ -18,8 +18,8 @@ import {
   text,
   type ValueOf,
 } from "../../base/schema.ts";
-import { orNull } from "../../os/disk.ts";
-import { readSmallFile } from "../../os/file-system.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { readSmallFile } from "../../base/os/file-system.ts";
 
 /** The name of the file that describes the holder. */
 export const HOLDER_FILE = "lock.holder";

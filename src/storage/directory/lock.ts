@@ -11,7 +11,7 @@ import { Database } from "bun:sqlite";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { toJsonValue } from "../../base/schema.ts";
-import { type Disk, DiskFailure, isDiskFull, orNull } from "../../os/disk.ts";
+import { type Disk, DiskFailure, isDiskFull, orNull } from "../../base/os/disk.ts";
 import {
   checkAccess,
   fileIdentity,
@@ -20,10 +20,10 @@ import {
   regularFileSize,
   removeFile,
   writeFileAtomically,
-} from "../../os/file-system.ts";
-import { machineBootId } from "../../os/host.ts";
-import { lockOwnerPid } from "../../os/process.ts";
-import { openRealDisk } from "../../os/real-disk.ts";
+} from "../../base/os/file-system.ts";
+import { machineBootId } from "../../base/os/host.ts";
+import { lockOwnerPid } from "../../base/os/process.ts";
+import { openRealDisk } from "../../base/os/real-disk.ts";
 import { HOLDER_FILE, holderFields, type LockHolder, readStoredHolder } from "./lock-holder.ts";
 
 const LOCK_FILE = "lock";

@@ -1,6 +1,6 @@
 /** Replaces small files atomically, by writing a temporary file and renaming it. */
 
-import type { Disk, DiskFile } from "../../os/disk.ts";
+import type { Disk, DiskFile } from "../../base/os/disk.ts";
 
 /**
  * Replaces the file `name` atomically and durably.

@@ -4,7 +4,7 @@
  */
 
 import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";
-import { CorruptionError } from "../../os/disk.ts";
+import { CorruptionError } from "../../base/os/disk.ts";
 import { encodeSuccessor } from "../../protocol/control-command.ts";
 import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
 import type { LogStore } from "../log/store.ts";

@@ -3,7 +3,7 @@
  * start completes an interrupted wipe instead of using partial data.
  */
 
-import type { Disk } from "../../os/disk.ts";
+import type { Disk } from "../../base/os/disk.ts";
 import { parseHeaderCopyName } from "../log/file-names.ts";
 import { isNodeFile } from "./files.ts";
 

@@ -8,7 +8,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { type DiskError, toDiskError } from "../../os/disk.ts";
+import { type DiskError, toDiskError } from "../../base/os/disk.ts";
 import type { StateSnapshot } from "../../state/replicated-state.ts";
 import type { LogRead } from "../types.ts";
 import { ReadBufferPool } from "./read-buffers.ts";

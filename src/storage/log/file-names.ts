@@ -3,7 +3,7 @@
  * format.
  */
 
-import type { Disk } from "../../os/disk.ts";
+import type { Disk } from "../../base/os/disk.ts";
 
 /** Returns the file name of a segment, such as "0000000003.log". */
 export function segmentName(segmentNumber: number): string {

@@ -6,7 +6,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
+import { CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
 import { endOfNonZeroBytes } from "../../protocol/bytes.ts";
 import type { LogStoreOptions } from "../types.ts";
 import { BACKUP_INCARNATION, batchSeed, findBatchHeader } from "./batch-header.ts";

@@ -14,7 +14,7 @@
  * before, so an interrupted repair changes no intact byte and is repeated at the next start.
  */
 
-import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../os/disk.ts";
+import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../base/os/disk.ts";
 import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../protocol/bytes.ts";
 import type { LogStoreOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";

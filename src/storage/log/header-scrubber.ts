@@ -4,7 +4,7 @@
  */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import { toDiskError } from "../../os/disk.ts";
+import { toDiskError } from "../../base/os/disk.ts";
 import type { LogStoreOptions } from "../types.ts";
 import { maybeWriteHeaderCopy, restoreHeader } from "./header-copies.ts";
 import type { SegmentFile } from "./segment-file.ts";

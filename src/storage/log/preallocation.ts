@@ -14,7 +14,7 @@ import {
   type DiskFile,
   isDiskFull,
   toDiskError,
-} from "../../os/disk.ts";
+} from "../../base/os/disk.ts";
 import { preparingName, segmentName } from "./file-names.ts";
 
 /** The number of zero bytes per write. Each write is followed by a sync. */

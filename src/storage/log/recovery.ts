@@ -7,7 +7,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import type { Disk } from "../../os/disk.ts";
+import type { Disk } from "../../base/os/disk.ts";
 import { checksumSeed } from "../../protocol/record.ts";
 import { termAtIndex } from "../../state/terms.ts";
 import type { LogStoreOptions } from "../types.ts";

@@ -5,7 +5,7 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
+import { CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
 import { endOfNonZeroBytes, readU32 } from "../../protocol/bytes.ts";
 import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
 import { unknownFormatReason } from "../../protocol/format.ts";

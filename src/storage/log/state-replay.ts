@@ -3,7 +3,7 @@
  * latest snapshot.
  */
 
-import { CorruptionError } from "../../os/disk.ts";
+import { CorruptionError } from "../../base/os/disk.ts";
 import {
   hasControlCommand,
   readControlCommand,

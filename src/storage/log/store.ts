@@ -11,7 +11,7 @@ import { buggify } from "../../base/buggify.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { ClusterId, LogIndex, Predecessor, MonotonicMs, Term } from "../../base/types.ts";
-import { toDiskError } from "../../os/disk.ts";
+import { toDiskError } from "../../base/os/disk.ts";
 import {
   decodeControlCommand,
   hasControlCommand,

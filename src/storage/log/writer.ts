@@ -13,7 +13,7 @@ import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { type DiskError, type DiskFile, toDiskError } from "../../os/disk.ts";
+import { type DiskError, type DiskFile, toDiskError } from "../../base/os/disk.ts";
 import type { WriteId } from "../../raft/types.ts";
 import type { LogStoreOptions, SpacePurpose } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";

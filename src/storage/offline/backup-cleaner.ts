@@ -9,7 +9,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { Steps } from "../../base/steps.ts";
-import { type Disk, orNull } from "../../os/disk.ts";
+import { type Disk, orNull } from "../../base/os/disk.ts";
 import { RangeCleaner } from "../../protocol/cleaning.ts";
 import { isStoreUsed, lastIncludedIndexOf } from "../../protocol/store-log.ts";
 import { listSegmentNames } from "../log/file-names.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { BootstrapRecord, LogIndex, Term } from "../../base/types.ts";
-import { type Disk, CorruptionError, UnsupportedFormatError } from "../../os/disk.ts";
+import { type Disk, CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
 import { RangeCleaner, type RunEnd } from "../../protocol/cleaning.ts";
 import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
 import { unknownFormatReason } from "../../protocol/format.ts";

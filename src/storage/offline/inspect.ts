@@ -4,7 +4,7 @@
  */
 
 import type { BootstrapRecord, LogIndex, WallMs } from "../../base/types.ts";
-import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../os/disk.ts";
+import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../base/os/disk.ts";
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity } from "../directory/identity.ts";

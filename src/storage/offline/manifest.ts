@@ -14,7 +14,7 @@ import {
   type ValueOf,
 } from "../../base/schema.ts";
 import type { IndexGap } from "../../base/types.ts";
-import type { Disk } from "../../os/disk.ts";
+import type { Disk } from "../../base/os/disk.ts";
 import { indexGap, MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
 import { indexGaps } from "../../protocol/successor.ts";
 import { tryReadIdentity } from "../directory/identity.ts";

@@ -9,7 +9,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex, Predecessor } from "../../base/types.ts";
-import { type Disk, CorruptionError, orNull } from "../../os/disk.ts";
+import { type Disk, CorruptionError, orNull } from "../../base/os/disk.ts";
 import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../protocol/record.ts";
 import type { RevocationList } from "../../protocol/revocations.ts";
 import { type StoreState } from "../../protocol/store-log.ts";

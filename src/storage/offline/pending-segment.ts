@@ -10,7 +10,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import { type Disk, DiskFailure, type DiskFile, orNull } from "../../os/disk.ts";
+import { type Disk, DiskFailure, type DiskFile, orNull } from "../../base/os/disk.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "../log/batch-header.ts";
 import { preparingName, segmentName } from "../log/file-names.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../log/segment-header.ts";

@@ -3,9 +3,9 @@
  * in other files, so that the simulator can load it without the file system.
  */
 
-import { orNull } from "../../os/disk.ts";
-import { isDirectory } from "../../os/file-system.ts";
-import { openOfflineDisk, openRealDisk } from "../../os/real-disk.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { isDirectory } from "../../base/os/file-system.ts";
+import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { isNodeFile } from "../directory/files.ts";
 import { removeLock } from "../directory/lock.ts";
 import { wipeDisk, WIPING_FILE } from "../directory/wipe.ts";

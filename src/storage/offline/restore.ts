@@ -24,7 +24,7 @@ import {
   type DiskError,
   CorruptionError,
   UnsupportedFormatError,
-} from "../../os/disk.ts";
+} from "../../base/os/disk.ts";
 import {
   type CopyLocation,
   encodeCopy,

@@ -1,7 +1,7 @@
 /** Checks every file of a data directory or a backup for corruption, for `raft verify`. */
 
 import { runToCompletion } from "../../base/steps.ts";
-import { type Disk, CorruptionError, toDiskError } from "../../os/disk.ts";
+import { type Disk, CorruptionError, toDiskError } from "../../base/os/disk.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
 import {
   HARD_STATE_FILE,

@@ -6,7 +6,7 @@ import { EntryFormat, MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-for
 import { LoadGenerator } from "../../../src/bench/load-generator.ts";
 import type { LoadStats, LoadTarget } from "../../../src/bench/types.ts";
 import type { SavedState } from "../../../src/index.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { median } from "../../support/quantile.ts";
 import { LibraryLoad } from "../library-load.ts";
 import {

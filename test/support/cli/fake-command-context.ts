@@ -2,7 +2,7 @@
 
 import type { CommandContext } from "../../../src/cli/command.ts";
 import type { HostEnvironment } from "../../../src/lookup/paths.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 
 /** Returns a fake Linux host whose user is ana, with `changes` applied. */
 export function fakeHost(changes: Partial<HostEnvironment> = {}): HostEnvironment {

@@ -1,6 +1,6 @@
 /** Creates data directories for commands to find. */
 
-import { openRealDisk } from "../../../src/os/real-disk.ts";
+import { openRealDisk } from "../../../src/base/os/real-disk.ts";
 import type { Identity } from "../../../src/storage/directory/identity-file.ts";
 import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { FRESH_IDENTITY } from "../storage/log-fixture.ts";

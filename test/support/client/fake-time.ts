@@ -1,6 +1,6 @@
 /** Provides a clock whose time advances only when a test runs the scheduled events. */
 
-import type { Clock } from "../../../src/os/clock.ts";
+import type { Clock } from "../../../src/base/os/clock.ts";
 import { Scheduler } from "../../../src/sim/scheduler.ts";
 
 /**

@@ -10,7 +10,7 @@ import {
   type DiscoveryEnvironment,
 } from "../../../src/discovery/discovery.ts";
 import { systemDiscovery } from "../../../src/discovery/system.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 
 /** Returns the boot ID whose numeric value is `seed`, as 32 hexadecimal digits. */

@@ -7,7 +7,7 @@ import {
   encodeQuery,
 } from "../../../src/discovery/beacon.ts";
 import { MULTICAST_GROUP } from "../../../src/discovery/multicast-socket.ts";
-import { randomId, systemEntropy } from "../../../src/os/entropy.ts";
+import { randomId, systemEntropy } from "../../../src/base/os/entropy.ts";
 import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
 import { sleep, until } from "./wait.ts";

@@ -12,7 +12,7 @@ import { onTestFinished } from "vitest";
 import type { Limits } from "../../../src/kv/etcd/transport/call.ts";
 import { type EtcdListener, listenEtcd } from "../../../src/kv/etcd/transport/listener.ts";
 import type { Overload } from "../../../src/kv/etcd/transport/overload.ts";
-import { type Clock, systemClock } from "../../../src/os/clock.ts";
+import { type Clock, systemClock } from "../../../src/base/os/clock.ts";
 import { FakeEtcdApi } from "./fake-etcd-api.ts";
 
 /** The outcome of a gRPC call. */

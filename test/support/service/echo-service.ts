@@ -1,7 +1,7 @@
 /** A program that runs a service which returns each message, or misbehaves as the message says. */
 
 import { serialize } from "node:v8";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { ParentLink, runService } from "../../../src/service/child.ts";
 import { servingAt } from "../../../src/service/service.ts";
 

@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { AddressInfo, Socket } from "node:net";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { listenTcp } from "../../../src/service/listen.ts";
 import { type CredentialPaths, fileCredentials } from "../../../src/service/tls/files.ts";
 import { TlsTerminator } from "../../../src/service/tls/terminator.ts";

@@ -1,7 +1,7 @@
 /** Extends the simulated machine with disk faults, power cuts, and crashes at disk operations. */
 
 import type { Random } from "../../../src/base/random.ts";
-import type { Disk, DiskSpace } from "../../../src/os/disk.ts";
+import type { Disk, DiskSpace } from "../../../src/base/os/disk.ts";
 import { SimMachine, type MachineOptions } from "../../../src/sim/machine.ts";
 import type { SimProcess } from "../../../src/sim/process.ts";
 import { FakeDisk, observeDisk } from "../storage/fake-disk.ts";

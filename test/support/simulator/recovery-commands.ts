@@ -1,6 +1,6 @@
 /** Runs the production code of `raft recover` and `raft backup` in a simulated cluster. */
 
-import type { Disk } from "../../../src/os/disk.ts";
+import type { Disk } from "../../../src/base/os/disk.ts";
 import { backUp, type BackupOptions } from "../../../src/recovery/backup.ts";
 import { runRecovery } from "../../../src/recovery/recover.ts";
 import type {

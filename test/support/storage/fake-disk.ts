@@ -17,7 +17,7 @@ import {
   DiskFailure,
   type DiskFile,
   type DiskSpace,
-} from "../../../src/os/disk.ts";
+} from "../../../src/base/os/disk.ts";
 
 const SECTOR_BYTES = 512;
 /** The probability that a sector that survives a power cut is only partly written. */

@@ -2,7 +2,7 @@
 
 import { seededRandom } from "../../../src/base/random.ts";
 import { expect } from "vitest";
-import { type Disk } from "../../../src/os/disk.ts";
+import { type Disk } from "../../../src/base/os/disk.ts";
 import type { Identity } from "../../../src/storage/directory/identity-file.ts";
 import { openIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { FakeDisk } from "./fake-disk.ts";

@@ -3,7 +3,7 @@
  * helpers to append, flush, read and repair entries.
  */
 
-import type { Disk, DiskFile } from "../../../src/os/disk.ts";
+import type { Disk, DiskFile } from "../../../src/base/os/disk.ts";
 import { readU64 } from "../../../src/protocol/bytes.ts";
 import {
   encodePayloads,

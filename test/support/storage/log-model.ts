@@ -6,7 +6,7 @@
 
 import { expect } from "vitest";
 import type { LogIndex } from "../../../src/base/types.ts";
-import type { Disk } from "../../../src/os/disk.ts";
+import type { Disk } from "../../../src/base/os/disk.ts";
 import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
 import {
   type ControlCommand,

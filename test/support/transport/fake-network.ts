@@ -3,7 +3,7 @@
 import { type Address, formatAddress } from "../../../src/base/hosts.ts";
 import { seededRandom } from "../../../src/base/random.ts";
 import type { ClusterId, NodeIdentity } from "../../../src/base/types.ts";
-import type { Entropy } from "../../../src/os/entropy.ts";
+import type { Entropy } from "../../../src/base/os/entropy.ts";
 import type { Frame } from "../../../src/protocol/frames.ts";
 import type { NodeHello } from "../../../src/protocol/hello.ts";
 import { Endpoint } from "../../../src/transport/endpoint.ts";

@@ -13,7 +13,7 @@ import {
   unauthenticatedKey,
 } from "../../../src/index.ts";
 import { programDirectory } from "../../../src/lookup/key-file.ts";
-import { machineBootId } from "../../../src/os/host.ts";
+import { machineBootId } from "../../../src/base/os/host.ts";
 import { acquireLock } from "../../../src/storage/directory/lock.ts";
 import { fakeHost } from "../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../support/cli/node-directory.ts";

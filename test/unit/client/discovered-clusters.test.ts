@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { groupByCluster } from "../../../src/client/discovered-clusters.ts";
 import type { Beacon } from "../../../src/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import { systemEntropy } from "../../../src/os/entropy.ts";
+import { systemEntropy } from "../../../src/base/os/entropy.ts";
 import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
 import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
 import { discoveredNodeOf } from "../../support/client/sample-messages.ts";

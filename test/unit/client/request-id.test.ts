@@ -7,7 +7,7 @@ import {
   parseRequestId,
   formatRequestId,
 } from "../../../src/client/request-id.ts";
-import { systemEntropy } from "../../../src/os/entropy.ts";
+import { systemEntropy } from "../../../src/base/os/entropy.ts";
 import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 
 describe("parseRequestId", () => {

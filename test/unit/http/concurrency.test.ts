@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import { coalesce, Semaphore } from "../../../src/http/concurrency.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 
 describe("Semaphore (limits concurrent calls to the cluster)", () => {
   it.each([

@@ -5,7 +5,7 @@
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { MAX_MEMORY_BYTES, openGateway } from "../../../src/http/gateway.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
 describe("openGateway", () => {

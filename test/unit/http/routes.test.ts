@@ -7,7 +7,7 @@ import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import { createHandler } from "../../../src/http/gateway.ts";
 import { TransferBudget } from "../../../src/http/transfer-budget.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
 function createFixture(clock = systemClock) {

@@ -7,7 +7,7 @@ import { assert } from "../../../src/base/assert.ts";
 import { decode, encode } from "../../../src/base/schema.ts";
 import { type StoreEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
 import { Store } from "../../../src/kv/store/store.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { encodeCommand } from "../../../src/protocol/kv/commands.ts";
 import {
   type NodeMessage,

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { TURN_BYTES, TurnBudget } from "../../../src/kv/server/turn-budget.ts";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { poolUserOf } from "../../../src/service/pool.ts";
 
 describe("TurnBudget", () => {

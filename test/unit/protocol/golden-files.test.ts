@@ -10,7 +10,7 @@ import { describe, expect, it } from "vitest";
 import { formatRequestId, parseRequestId } from "../../../src/client/request-id.ts";
 import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
 import { BlockReader, type SnapshotBlock } from "../../../src/kv/store/snapshot-blocks.ts";
-import type { Disk } from "../../../src/os/disk.ts";
+import type { Disk } from "../../../src/base/os/disk.ts";
 import { clusterIdOf } from "../../../src/protocol/cluster-id.ts";
 import { encodeRecords, IMPORT_STEP } from "../../../src/protocol/kv/import.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";

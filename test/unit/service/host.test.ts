@@ -4,8 +4,8 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { type Clock, systemClock } from "../../../src/os/clock.ts";
-import { isSuspended } from "../../../src/os/process.ts";
+import { type Clock, systemClock } from "../../../src/base/os/clock.ts";
+import { isSuspended } from "../../../src/base/os/process.ts";
 import { MAX_TEXT_CHARACTERS } from "../../../src/protocol/status-report.ts";
 import {
   HangDetector,

@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { X509Certificate } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { systemClock } from "../../../src/os/clock.ts";
+import { systemClock } from "../../../src/base/os/clock.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import { CallLog, type CallReport } from "../../../src/service/tls/clients.ts";
 import { type AccessLimits, parseLimits } from "../../../src/service/tls/limits.ts";

@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import type { AddressInfo, Socket } from "node:net";
 import { connect, type ConnectionOptions } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { type Clock, systemClock } from "../../../src/os/clock.ts";
+import { type Clock, systemClock } from "../../../src/base/os/clock.ts";
 import type { RevocationReport } from "../../../src/protocol/revocations.ts";
 import { listenTcp } from "../../../src/service/listen.ts";
 import type { Credentials } from "../../../src/service/tls/credentials.ts";

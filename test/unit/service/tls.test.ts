@@ -6,7 +6,7 @@ import { type AddressInfo, connect as connectTcp, type Socket } from "node:net";
 import { connect, type ConnectionOptions } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { MAX_HANDSHAKE_BYTES } from "../../../src/base/limits.ts";
-import { type Clock, systemClock } from "../../../src/os/clock.ts";
+import { type Clock, systemClock } from "../../../src/base/os/clock.ts";
 import { certificateHosts, endpointUrls } from "../../../src/service/endpoint.ts";
 import { listenTcp } from "../../../src/service/listen.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";

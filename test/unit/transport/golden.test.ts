@@ -19,7 +19,7 @@ import {
   encodeQuery,
   type QueryMethod,
 } from "../../../src/discovery/beacon.ts";
-import type { Disk } from "../../../src/os/disk.ts";
+import type { Disk } from "../../../src/base/os/disk.ts";
 import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
 import {
   decodeControlCommand,

@@ -13,7 +13,7 @@
  * second version of the key, and the call that created the key deletes only the first version.
  */
 
-import { type Clock, sleep } from "../../../os/clock.ts";
+import { type Clock, sleep } from "../../../base/os/clock.ts";
 import { Pool, type PoolUser } from "../../../service/pool.ts";
 import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../protocol/kv/commands.ts";
 import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";

@@ -8,7 +8,7 @@
 
 import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import { type Clock, sleep } from "../../../os/clock.ts";
+import { type Clock, sleep } from "../../../base/os/clock.ts";
 import type { StoreCommand } from "../../../protocol/kv/commands.ts";
 import { MAX_MEMBERS, type MemberRegistration } from "../../../protocol/kv/members.ts";
 import type { EtcdMember } from "../../../protocol/kv/messages.ts";

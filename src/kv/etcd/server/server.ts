@@ -1,7 +1,7 @@
 /** Defines `EtcdServer`, which implements etcd's methods on one replica of the store. */
 
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import { Pool } from "../../../service/pool.ts";
 import {
   ETCD_VERSION,

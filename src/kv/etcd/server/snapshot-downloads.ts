@@ -1,6 +1,6 @@
 /** Serves the method Snapshot, which `etcdctl snapshot save` calls. */
 
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import { etcdError } from "../../../protocol/kv/errors.ts";
 import type { EtcdSnapshotResponse, ResponseHeader } from "../../../protocol/kv/messages.ts";
 import { writeSnapshotFile } from "../snapshot-file/writer.ts";

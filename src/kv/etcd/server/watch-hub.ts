@@ -1,6 +1,6 @@
 /** Holds what the watch streams of one server share: the index of watches, and the timers. */
 
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import { Pool, type PoolUser } from "../../../service/pool.ts";
 import type {
   KeyRange,

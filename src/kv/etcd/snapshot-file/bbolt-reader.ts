@@ -1,6 +1,6 @@
 /** Reads the buckets of an untrusted bbolt file, one node at a time. */
 
-import type { DiskFile } from "../../../os/disk.ts";
+import type { DiskFile } from "../../../base/os/disk.ts";
 import {
   BBOLT_MAGIC,
   BBOLT_VERSION,

@@ -1,7 +1,7 @@
 /** Sends a snapshot file to the store. "Imports" in ../store/README.md describes the steps. */
 
 import { isRaftError, type KvClient, type RaftErrorCode } from "../../../index.ts";
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import {
   EMPTY_IMPORT,
   encodeRecords,

@@ -3,7 +3,7 @@
 import type { Server as HttpServer } from "node:http";
 import type { Http2Server, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import type { AccessCheck } from "../../../service/access.ts";
 import { ConnectionCounts } from "../../../service/connection-counts.ts";
 import { Pool, type PoolUser, poolUserOf } from "../../../service/pool.ts";

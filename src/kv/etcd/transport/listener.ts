@@ -4,7 +4,7 @@
  */
 
 import type { AddressInfo, Server, Socket } from "node:net";
-import { type Clock, sleep, systemClock } from "../../../os/clock.ts";
+import { type Clock, sleep, systemClock } from "../../../base/os/clock.ts";
 import { allowOnlyPrograms } from "../../../service/access.ts";
 import {
   connectionBudget,

@@ -1,7 +1,7 @@
 /** Lists etcd's methods with their gRPC paths and JSON paths, including the rejected methods. */
 
 import type { DescMessage, DescMethod } from "@bufbuild/protobuf";
-import { sleep, systemClock } from "../../../os/clock.ts";
+import { sleep, systemClock } from "../../../base/os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
 import {
   EtcdError,

@@ -1,7 +1,7 @@
 /** Shares memory and time among the large reads and responses of a listener. */
 
 import type { Steps } from "../../../base/steps.ts";
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import { Pool, type PoolUser } from "../../../service/pool.ts";
 
 /** The time for which large calls may run before the event loop serves other requests. */

@@ -4,7 +4,7 @@
  */
 
 import type { Readable } from "node:stream";
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 
 /** The time that one client may use in each pass of the event loop. */
 const TURN_MS = 5;

@@ -4,7 +4,7 @@
  * starts again with each connection.
  */
 
-import type { Clock } from "../../../os/clock.ts";
+import type { Clock } from "../../../base/os/clock.ts";
 import type { ReportOverload } from "./overload.ts";
 
 /** The rate at which a connection may reset streams indefinitely. */

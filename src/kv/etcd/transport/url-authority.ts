@@ -7,7 +7,7 @@
  */
 
 import type { Socket } from "node:net";
-import { afterPendingIo, type Clock } from "../../../os/clock.ts";
+import { afterPendingIo, type Clock } from "../../../base/os/clock.ts";
 
 const FRAME_HEADER_BYTES = 9;
 const HEADERS_TYPE = 1;

@@ -10,7 +10,7 @@ import { type Address, formatAddress, isSameAddress } from "../../../../src/base
 import type { Random } from "../../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/discovery/beacon.ts";
 import type { RaftNode } from "../../../../src/node/node.ts";
-import { randomId } from "../../../../src/os/entropy.ts";
+import { randomId } from "../../../../src/base/os/entropy.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
 import type { AddressedDatagram } from "../../transport/fake-network.ts";

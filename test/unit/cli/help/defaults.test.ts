@@ -11,7 +11,7 @@ import { loadAllCommands } from "../../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../../../src/client/client.ts";
 import { DEFAULT_CALL_TIMEOUT_MS } from "../../../../src/client/timeouts.ts";
-import { datagramSizeLimits } from "../../../../src/os/host.ts";
+import { datagramSizeLimits } from "../../../../src/base/os/host.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { outcomeOf, parseLine } from "../../../support/cli/run-command.ts";
 

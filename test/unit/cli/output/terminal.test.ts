@@ -14,7 +14,7 @@ import {
   type OutputFailure,
   createDatedPrinter,
 } from "../../../../src/cli/output/terminal.ts";
-import { systemClock } from "../../../../src/os/clock.ts";
+import { systemClock } from "../../../../src/base/os/clock.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { localTime } from "../../../support/cli/sample-data.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";

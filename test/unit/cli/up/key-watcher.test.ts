@@ -4,7 +4,7 @@ import { chmodSync, chownSync, renameSync, rmSync, symlinkSync, writeFileSync } 
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { KeyWatcher } from "../../../../src/cli/up/key-watcher.ts";
-import { systemClock } from "../../../../src/os/clock.ts";
+import { systemClock } from "../../../../src/base/os/clock.ts";
 import { formatKeyFile } from "../../../../src/transport/key-file.ts";
 import {
   type ClusterKey,

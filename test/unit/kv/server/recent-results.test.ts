@@ -7,7 +7,7 @@ import {
   RecentResults,
 } from "../../../../src/kv/server/recent-results.ts";
 import { MISSING_KEY } from "../../../../src/kv/store/key-space.ts";
-import { systemClock } from "../../../../src/os/clock.ts";
+import { systemClock } from "../../../../src/base/os/clock.ts";
 import { op, StoreFixture, txnRequest } from "../../../support/etcd/store-fixture.ts";
 
 const header = { clusterId: 0n, memberId: 0n, revision: 7, raftTerm: 0 };

@@ -12,7 +12,7 @@ import { loadSlots } from "../../../../src/storage/directory/hard-state.ts";
 import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
-import { openRealDisk } from "../../../../src/os/real-disk.ts";
+import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
 import {
   createTestStore,
   BOOTSTRAP_RECORD,

@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { openRealDisk } from "../../../../src/os/real-disk.ts";
+import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
 import type { LockHolder } from "../../../../src/storage/directory/lock-holder.ts";
 import {
   acquireLock,

@@ -3,7 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { openRealDisk } from "../../../../src/os/real-disk.ts";
+import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
 import { openIdentity } from "../../../../src/storage/directory/identity.ts";
 import { wipeDisk } from "../../../../src/storage/directory/wipe.ts";
 import { wipeDirectory } from "../../../../src/storage/offline/real-directory.ts";

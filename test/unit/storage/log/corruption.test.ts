@@ -7,7 +7,7 @@
 
 import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../../../src/base/buggify.ts";
-import { type Disk, type DiskError, DiskFailure } from "../../../../src/os/disk.ts";
+import { type Disk, type DiskError, DiskFailure } from "../../../../src/base/os/disk.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { BLOCK_BYTES } from "../../../../src/storage/log/segment-file.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";

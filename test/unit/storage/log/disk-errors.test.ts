@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it, vi } from "vitest";
-import { type DiskError, DiskFailure } from "../../../../src/os/disk.ts";
+import { type DiskError, DiskFailure } from "../../../../src/base/os/disk.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {

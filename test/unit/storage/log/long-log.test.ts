@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Disk } from "../../../../src/os/disk.ts";
+import type { Disk } from "../../../../src/base/os/disk.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";

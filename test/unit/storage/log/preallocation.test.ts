@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { DiskError } from "../../../../src/os/disk.ts";
+import type { DiskError } from "../../../../src/base/os/disk.ts";
 import { preparingName } from "../../../../src/storage/log/file-names.ts";
 import { Preallocator } from "../../../../src/storage/log/preallocation.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";

@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../../src/base/types.ts";
-import { type Disk, CorruptionError } from "../../../../src/os/disk.ts";
+import { type Disk, CorruptionError } from "../../../../src/base/os/disk.ts";
 import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/protocol/record.ts";
 import { logIdOf } from "../../../../src/protocol/cluster-id.ts";

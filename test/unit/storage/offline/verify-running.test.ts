@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Disk } from "../../../../src/os/disk.ts";
+import type { Disk } from "../../../../src/base/os/disk.ts";
 import { IDENTITY_FILE } from "../../../../src/storage/directory/files.ts";
 import { writeIdentity } from "../../../../src/storage/directory/identity.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";

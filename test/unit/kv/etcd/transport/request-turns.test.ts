@@ -3,7 +3,7 @@
 import { PassThrough } from "node:stream";
 import { describe, expect, it, vi } from "vitest";
 import { RequestTurns } from "../../../../../src/kv/etcd/transport/request-turns.ts";
-import { systemClock } from "../../../../../src/os/clock.ts";
+import { systemClock } from "../../../../../src/base/os/clock.ts";
 import {
   grpcMessage,
   httpPost,

@@ -1,7 +1,7 @@
 /** Tests the conversion of system errors to disk errors. */
 
 import { describe, expect, it } from "vitest";
-import { toDiskError } from "../../../src/os/disk.ts";
+import { toDiskError } from "../../../../src/base/os/disk.ts";
 
 describe("toDiskError", () => {
   it("does not repeat the file path if the system's error message already contains it", () => {

@@ -2,7 +2,7 @@
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
-import { shellQuote } from "../base/text.ts";
+import { shellQuote } from "../text.ts";
 import { nearestExistingPath, freeSpaceAt } from "./disk-space.ts";
 import { DiskFailure, orNull, toDiskError } from "./disk.ts";
 

@@ -12,7 +12,7 @@ import {
   ipv4Interfaces,
   isOnHostOnlyBridge,
   localHosts,
-} from "../../../src/os/host.ts";
+} from "../../../../src/base/os/host.ts";
 
 describe("datagramSizeLimits", () => {
   it("allows large datagrams only to this host's own IP addresses, even after those addresses change", () => {

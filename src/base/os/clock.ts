@@ -4,7 +4,7 @@
  * clock that also counts the time for which the machine sleeps.
  */
 
-import type { MonotonicMs, WallMs } from "../base/types.ts";
+import type { MonotonicMs, WallMs } from "../types.ts";
 
 /** A source of time and timers. */
 export interface Clock {

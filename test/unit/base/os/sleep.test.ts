@@ -1,7 +1,7 @@
 /** Tests `sleep` with a clock whose timers the test fires by hand. */
 
 import { describe, expect, it } from "vitest";
-import { type Clock, sleep, systemClock } from "../../../src/os/clock.ts";
+import { type Clock, sleep, systemClock } from "../../../../src/base/os/clock.ts";
 
 function manualClock(): { readonly clock: Clock; readonly timers: Map<() => void, number> } {
   const timers = new Map<() => void, number>();

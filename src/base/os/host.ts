@@ -4,9 +4,9 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
-import { type Address, ipv4Number, isLoopback } from "../base/hosts.ts";
-import { messageOf, printable } from "../base/text.ts";
-import type { MonotonicMs } from "../base/types.ts";
+import { type Address, ipv4Number, isLoopback } from "../hosts.ts";
+import { messageOf, printable } from "../text.ts";
+import type { MonotonicMs } from "../types.ts";
 import { systemClock } from "./clock.ts";
 import { orNull } from "./disk.ts";
 

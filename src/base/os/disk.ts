@@ -3,7 +3,7 @@
  * implements the interface for real disks. Simulations and tests have their own implementations.
  */
 
-import type { WallMs } from "../base/types.ts";
+import type { WallMs } from "../types.ts";
 
 /**
  * An open file. Methods that end in `Sync` block the event loop and throw a `DiskFailure` if they

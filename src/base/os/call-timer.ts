@@ -1,6 +1,6 @@
 /** Provides the single timer that serves the deadlines and retries of many calls. */
 
-import type { MonotonicMs } from "../base/types.ts";
+import type { MonotonicMs } from "../types.ts";
 import type { Clock } from "./clock.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import { totalmem } from "node:os";
 import { describe, expect, it } from "vitest";
-import { memoryLimitBytes } from "../../../src/os/memory.ts";
+import { memoryLimitBytes } from "../../../../src/base/os/memory.ts";
 
 describe("memoryLimitBytes", () => {
   it.each<[string, string | null, Record<string, string>, number]>([

@@ -4,7 +4,7 @@ import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { makeFilePrivate, retryWhileFileBusy } from "../../../src/os/file-system.ts";
+import { makeFilePrivate, retryWhileFileBusy } from "../../../../src/base/os/file-system.ts";
 
 /** Returns an operation that fails with `code` the given number of times and then succeeds. */
 function failingOperation(failures: number, code: string) {

@@ -3,7 +3,7 @@
 import * as fs from "node:fs";
 import { dlopen } from "bun:ffi";
 import { basename, join } from "node:path";
-import type { CallbackRunner } from "../base/types.ts";
+import type { CallbackRunner } from "../types.ts";
 import {
   type Disk,
   type DiskError,

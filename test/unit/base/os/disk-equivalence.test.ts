@@ -10,12 +10,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { seededRandom } from "../../../src/base/random.ts";
-import type { Disk, DiskError, DiskFile } from "../../../src/os/disk.ts";
-import { openRealDisk } from "../../../src/os/real-disk.ts";
-import { SimDisk } from "../../../src/sim/disk.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
-import { drainMicrotasks } from "../../support/storage/log-fixture.ts";
+import { seededRandom } from "../../../../src/base/random.ts";
+import type { Disk, DiskError, DiskFile } from "../../../../src/base/os/disk.ts";
+import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
+import { SimDisk } from "../../../../src/sim/disk.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
+import { drainMicrotasks } from "../../../support/storage/log-fixture.ts";
 
 /** The parent of the test directories. Shared memory is preferred because its syncs are fast. */
 const FAST_DIRECTORY = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
