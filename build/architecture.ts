@@ -10,8 +10,8 @@ import { readdirSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
-const FOUNDATION = ["protocol/", "trace/", "raft/", "base/os/", "base/"];
-const NETWORK = ["discovery/", "transport/"];
+const FOUNDATION = ["network/protocol/", "trace/", "raft/", "base/os/", "base/"];
+const NETWORK = ["network/discovery/", "network/transport/"];
 
 /**
  * The other layers that each layer may import. A layer is a folder of src, without the layers that
@@ -23,26 +23,40 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "raft/": ["base/"],
   "trace/": ["raft/", "base/"],
   "playground/": ["trace/", "base/"],
-  "protocol/": ["trace/", "raft/", "base/"],
-  "state/": ["protocol/", "raft/", "base/"],
+  "network/protocol/": ["trace/", "raft/", "base/"],
+  "state/": ["network/protocol/", "raft/", "base/"],
   "storage/": ["state/", ...FOUNDATION],
-  "transport/": FOUNDATION,
-  "discovery/": ["transport/", ...FOUNDATION],
+  "network/transport/": FOUNDATION,
+  "network/discovery/": ["network/transport/", ...FOUNDATION],
   "bench/": FOUNDATION,
-  "service/": ["transport/", ...FOUNDATION],
+  "network/service/": ["network/transport/", ...FOUNDATION],
   "docs/": [],
   // The examples import the package by its name, as a user's program does.
   "examples/": [],
-  "kv/": ["service/", "protocol/", "base/os/", "base/"],
+  "kv/": ["network/service/", "network/protocol/", "base/os/", "base/"],
   "diagnostics/": ["storage/", ...NETWORK, ...FOUNDATION],
   "node/": ["diagnostics/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
-  "lookup/": ["storage/", "transport/", ...FOUNDATION],
+  "lookup/": ["storage/", "network/transport/", ...FOUNDATION],
   "client/": ["lookup/", "diagnostics/", ...NETWORK, ...FOUNDATION],
   "supervisor/": ["client/", ...FOUNDATION],
   "recovery/": ["kv/", "node/", "client/", "storage/", "state/", ...FOUNDATION],
-  "library/": ["service/", "node/", "client/", "lookup/", "transport/", ...FOUNDATION],
-  "http/": ["service/", "node/", "client/", "diagnostics/", "transport/", ...FOUNDATION],
-  "ui/": ["sim/", "playground/", "service/", "client/", ...FOUNDATION],
+  "library/": [
+    "network/service/",
+    "node/",
+    "client/",
+    "lookup/",
+    "network/transport/",
+    ...FOUNDATION,
+  ],
+  "http/": [
+    "network/service/",
+    "node/",
+    "client/",
+    "diagnostics/",
+    "network/transport/",
+    ...FOUNDATION,
+  ],
+  "ui/": ["sim/", "playground/", "network/service/", "client/", ...FOUNDATION],
   "sim/": ["playground/", "node/", "client/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
   "testing/": ["sim/", "kv/", "node/", "client/", ...FOUNDATION],
   "tester/": ["trace/", "raft/", "base/os/", "base/"],
@@ -65,7 +79,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
       "kv/",
       "ui/",
       "recovery/",
-      "service/",
+      "network/service/",
       "storage/",
       "state/",
       ...NETWORK,
@@ -98,7 +112,7 @@ const PURE = [
   "playground/",
   "ui/portable/",
   "kv/store/",
-  "protocol/kv/",
+  "network/protocol/kv/",
 ];
 const BROWSER = ["ui/page/", "ui/portable/"];
 
@@ -128,7 +142,7 @@ const SOURCE_DIRECTORY = fileURLToPath(new URL("../src/", import.meta.url));
 const SIDE_EFFECTS: readonly Restriction[] = [
   {
     message: "Only the socket classes may open a UDP socket.",
-    except: ["transport/udp-socket.ts", "discovery/multicast-socket.ts"],
+    except: ["network/transport/udp-socket.ts", "network/discovery/multicast-socket.ts"],
     modules: { regex: "^(node:)?dgram$" },
     properties: ["Bun.udpSocket"],
   },
@@ -138,8 +152,8 @@ const SIDE_EFFECTS: readonly Restriction[] = [
       "http/gateway.ts",
       "ui/server.ts",
       "kv/etcd/transport/",
-      "service/listen.ts",
-      "service/tls/",
+      "network/service/listen.ts",
+      "network/service/tls/",
     ],
     modules: { regex: "^(node:)?(https?|net|http2|tls)$" },
     properties: ["Bun.serve", "Bun.listen", "Bun.connect"],
@@ -201,7 +215,11 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Only etcd's formats may load Protocol Buffers, so that the library stays small.",
-    except: ["kv/etcd/transport/", "protocol/kv/proto/", "kv/etcd/snapshot-file/entries.ts"],
+    except: [
+      "kv/etcd/transport/",
+      "network/protocol/kv/proto/",
+      "kv/etcd/snapshot-file/entries.ts",
+    ],
     modules: { regex: "^@bufbuild/|_pb\\.ts$" },
     allowTypeImports: true,
   },
@@ -264,7 +282,7 @@ const RESTRICTIONS: readonly Restriction[] = [
       "cli/",
       "http/",
       "bench/",
-      "service/",
+      "network/service/",
       "supervisor/",
       "base/os/posix/",
       "kv/etcd/transport/",

@@ -58,7 +58,7 @@ const longUnits = [
   "test/unit/kv/{store/model,etcd/transport/grpc}.test.ts",
   "test/unit/node/replica/responses.test.ts",
   "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/store-in-backup}.test.ts",
-  "test/unit/transport/{codec,endpoint}.test.ts",
+  "test/unit/network/transport/{codec,endpoint}.test.ts",
   "test/unit/ui/collector.test.ts",
 ];
 

@@ -7,7 +7,7 @@ import type { HostEnvironment } from "../lookup/paths.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { DiskFailure } from "../base/os/disk.ts";
 import type { TerminationSignal } from "../base/os/signals.ts";
-import type { ClusterKey } from "../transport/key.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import type { ArgumentReader } from "./args/argument-reader.ts";
 import type { FlagDefinition } from "./args/options.ts";
 import type { PositionalSyntax } from "./args/syntax.ts";

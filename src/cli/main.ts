@@ -22,7 +22,7 @@ import {
   type TerminationSignal,
   onTerminationSignal,
 } from "../base/os/signals.ts";
-import { ListenError } from "../service/listen.ts";
+import { ListenError } from "../network/service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { FLAG_VARIABLES } from "./args/options.ts";
@@ -162,7 +162,7 @@ async function runAsWatchdog(): Promise<ExitCode> {
 /** Prints the addresses of a host name, for a parent process that must not block on the lookup. */
 async function runAsLookup(name: string): Promise<ExitCode> {
   context.interceptSignals(exitBySignal);
-  const { resolveInThisProcess } = await import("../discovery/resolver.ts");
+  const { resolveInThisProcess } = await import("../network/discovery/resolver.ts");
   await terminal.writeOutput((await resolveInThisProcess(name)).join(" "));
   return 0;
 }

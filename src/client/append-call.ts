@@ -2,10 +2,10 @@
 
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import { encodeRequest } from "../protocol/request-codec.ts";
-import type { AppendRequest } from "../protocol/requests.ts";
-import type { Rejection } from "../protocol/responses.ts";
-import { freeMemory } from "../transport/buffer-pool.ts";
+import { encodeRequest } from "../network/protocol/request-codec.ts";
+import type { AppendRequest } from "../network/protocol/requests.ts";
+import type { Rejection } from "../network/protocol/responses.ts";
+import { freeMemory } from "../network/transport/buffer-pool.ts";
 import { type ResponseTo, Call } from "./call.ts";
 import type { GapFiller } from "./gap-filler.ts";
 import {

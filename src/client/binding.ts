@@ -11,9 +11,9 @@
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { type PeerName, formatPeer, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
-import type { Response } from "../protocol/responses.ts";
-import { whichIsSuccessor } from "../protocol/successor.ts";
-import type { NodeConnection } from "../transport/types.ts";
+import type { Response } from "../network/protocol/responses.ts";
+import { whichIsSuccessor } from "../network/protocol/successor.ts";
+import type { NodeConnection } from "../network/transport/types.ts";
 import type { ClientNetwork } from "./environment.ts";
 import { RaftError } from "./errors.ts";
 import { isLate } from "./failure-detector.ts";

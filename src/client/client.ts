@@ -5,17 +5,17 @@
 
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../base/os/clock.ts";
-import type { ReadRequest } from "../protocol/requests.ts";
-import { type StoreState } from "../protocol/store-log.ts";
+import type { ReadRequest } from "../network/protocol/requests.ts";
+import { type StoreState } from "../network/protocol/store-log.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import {
   type LogPoint,
   type RevocationChange,
   type RevocationList,
   type RevocationReport,
-} from "../protocol/revocations.ts";
+} from "../network/protocol/revocations.ts";
 import type { TraceReport } from "../trace/events.ts";
-import { unauthenticatedKey } from "../transport/key.ts";
+import { unauthenticatedKey } from "../network/transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { resolveConnectOptions } from "./connect-options.ts";
 import { groupByCluster } from "./discovered-clusters.ts";

@@ -7,8 +7,8 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { Request } from "../protocol/requests.ts";
-import type { Connection } from "../transport/types.ts";
+import type { Request } from "../network/protocol/requests.ts";
+import type { Connection } from "../network/transport/types.ts";
 import type { Call } from "./call.ts";
 import { isLate, SUSPICION_MS } from "./failure-detector.ts";
 import type { LeaderTracker } from "./leader-tracker.ts";

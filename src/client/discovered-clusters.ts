@@ -1,9 +1,9 @@
 /** Groups discovered nodes into clusters, for `raft clusters` and for error messages. */
 
 import { groupBy } from "../base/lists.ts";
-import { type Beacon, relativeVersion } from "../discovery/beacon.ts";
-import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
-import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
+import { type Beacon, relativeVersion } from "../network/discovery/beacon.ts";
+import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
+import { hasKeyTag, type ClusterKey } from "../network/transport/key.ts";
 import type { DiscoveredCluster } from "./types.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import { afterPendingIo, type Clock } from "../base/os/clock.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
 
 /**
  * Sends an endpoint's queued frames in batches, and runs a timer for the endpoint's next deadline.

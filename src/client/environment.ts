@@ -3,13 +3,13 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
-import type { DiscoveryReport } from "../discovery/discovery.ts";
+import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import type { Frame } from "../protocol/frames.ts";
-import type { ClusterKey } from "../transport/key.ts";
-import type { Connection, NodeConnection } from "../transport/types.ts";
+import type { Frame } from "../network/protocol/frames.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
+import type { Connection, NodeConnection } from "../network/transport/types.ts";
 import type { ClientOptions } from "./options.ts";
 
 /** The clock, the source of randomness and the network that a client uses. */

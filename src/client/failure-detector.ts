@@ -14,7 +14,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Connection } from "../transport/types.ts";
+import type { Connection } from "../network/transport/types.ts";
 
 /** The time without an acknowledgment after which a node reaches each level of suspicion. */
 export const SUSPICION_MS = {

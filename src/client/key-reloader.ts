@@ -8,9 +8,14 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Beacon } from "../discovery/beacon.ts";
-import { checkKeyChange } from "../transport/key-change.ts";
-import { type ClusterKey, hasKeyTag, isSameKey, withPreviousKey } from "../transport/key.ts";
+import type { Beacon } from "../network/discovery/beacon.ts";
+import { checkKeyChange } from "../network/transport/key-change.ts";
+import {
+  type ClusterKey,
+  hasKeyTag,
+  isSameKey,
+  withPreviousKey,
+} from "../network/transport/key.ts";
 import type { ClientOptions } from "./options.ts";
 
 /** The minimum time between two reloads, which bounds the cost of a flood of beacons. */

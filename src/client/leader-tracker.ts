@@ -12,11 +12,11 @@
 import { type Address, externalAddress, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
-import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../discovery/discovery.ts";
-import type { LeaderHint, Response } from "../protocol/responses.ts";
-import { hasKeyTag, type ClusterKey } from "../transport/key.ts";
-import type { Connection, NodeConnection } from "../transport/types.ts";
+import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
+import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../network/discovery/discovery.ts";
+import type { LeaderHint, Response } from "../network/protocol/responses.ts";
+import { hasKeyTag, type ClusterKey } from "../network/transport/key.ts";
+import type { Connection, NodeConnection } from "../network/transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { ClientNetwork } from "./environment.ts";
 import type { ReceivedReport } from "./status-reports.ts";

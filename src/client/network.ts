@@ -4,17 +4,17 @@
  */
 
 import { type Address, DISCOVERY_PORT } from "../base/hosts.ts";
-import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryEnvironment,
-} from "../discovery/discovery.ts";
+} from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
-import { Endpoint } from "../transport/endpoint.ts";
-import type { ClusterKey } from "../transport/key.ts";
-import { isNode, type UdpSocket } from "../transport/types.ts";
-import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
+import { Endpoint } from "../network/transport/endpoint.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
+import { isNode, type UdpSocket } from "../network/transport/types.ts";
+import type { OpenUdpResult, UdpSocketOptions } from "../network/transport/udp-socket.ts";
 import { EndpointDriver } from "./endpoint-driver.ts";
 import type { NetworkListener, ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError, SAFE_TO_RETRY } from "./errors.ts";

@@ -3,7 +3,7 @@
 import type { Address } from "../base/hosts.ts";
 import type { ClusterId, LogIndex, NodeId } from "../base/types.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
-import type { ClusterKey } from "../transport/key.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import type { RaftError } from "./errors.ts";
 import {
   arrayOf,

@@ -5,8 +5,8 @@ import {
   decodeControlCommand,
   hasControlCommand,
   NO_COMMAND,
-} from "../protocol/control-command.ts";
-import { unknownFormatReason } from "../protocol/format.ts";
+} from "../network/protocol/control-command.ts";
+import { unknownFormatReason } from "../network/protocol/format.ts";
 import {
   coversRange,
   forEachPayload,
@@ -14,8 +14,8 @@ import {
   ENTRY_KINDS,
   RECORD_KIND,
   type RecordHeader,
-} from "../protocol/record.ts";
-import type { Response } from "../protocol/responses.ts";
+} from "../network/protocol/record.ts";
+import type { Response } from "../network/protocol/responses.ts";
 import { RaftError } from "./errors.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 

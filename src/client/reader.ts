@@ -8,8 +8,8 @@
  */
 
 import type { LogIndex } from "../base/types.ts";
-import type { ReadRequest } from "../protocol/requests.ts";
-import { releaseBuffer } from "../transport/buffer-pool.ts";
+import type { ReadRequest } from "../network/protocol/requests.ts";
+import { releaseBuffer } from "../network/transport/buffer-pool.ts";
 import { RaftError, isRaftError } from "./errors.ts";
 import type { LogOptions } from "./options.ts";
 import { type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";

@@ -13,7 +13,7 @@
 import { createHash } from "node:crypto";
 import type { LogIndex } from "../base/types.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import { toHex } from "../transport/bytes.ts";
+import { toHex } from "../network/transport/bytes.ts";
 
 /** The identity of an append: its session, and its position in that session. */
 export interface SessionPosition {

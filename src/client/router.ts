@@ -1,7 +1,7 @@
 /** Chooses the node that receives the next attempt of a call. */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { NodeConnection } from "../transport/types.ts";
+import type { NodeConnection } from "../network/transport/types.ts";
 import { isSuperseded } from "./binding.ts";
 import type { Call } from "./call.ts";
 import { type FailureDetector, SUSPICION_MS } from "./failure-detector.ts";

@@ -23,15 +23,20 @@ import { seededRandom } from "../base/random.ts";
 import { isError } from "../base/realm.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import { readU32 } from "../protocol/bytes.ts";
-import { MAX_DATAGRAM_BYTES, type Frame } from "../protocol/frames.ts";
-import { isAdminRequest } from "../protocol/permissions.ts";
-import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
-import type { ReadRequest, Request } from "../protocol/requests.ts";
-import type { Rejection } from "../protocol/responses.ts";
-import { freeMemory, acquireBuffer } from "../transport/buffer-pool.ts";
-import { MAX_INITIAL_WINDOW_BYTES } from "../transport/flow-control.ts";
-import { type Connection, isNode, type NodeConnection, type Remote } from "../transport/types.ts";
+import { readU32 } from "../network/protocol/bytes.ts";
+import { MAX_DATAGRAM_BYTES, type Frame } from "../network/protocol/frames.ts";
+import { isAdminRequest } from "../network/protocol/permissions.ts";
+import { decodeResponse, encodeRequest } from "../network/protocol/request-codec.ts";
+import type { ReadRequest, Request } from "../network/protocol/requests.ts";
+import type { Rejection } from "../network/protocol/responses.ts";
+import { freeMemory, acquireBuffer } from "../network/transport/buffer-pool.ts";
+import { MAX_INITIAL_WINDOW_BYTES } from "../network/transport/flow-control.ts";
+import {
+  type Connection,
+  isNode,
+  type NodeConnection,
+  type Remote,
+} from "../network/transport/types.ts";
 import { ClusterBinding } from "./binding.ts";
 import { CallTimer } from "../base/os/call-timer.ts";
 import {

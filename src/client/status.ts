@@ -7,9 +7,9 @@
  */
 
 import { groupByInitialVoters } from "../diagnostics/discovery-problems.ts";
-import type { NodeReport, PeerReport } from "../protocol/status-report.ts";
+import type { NodeReport, PeerReport } from "../network/protocol/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
-import type { ClusterKey } from "../transport/key.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import { findLastBackup } from "./status-backup.ts";
 import { acceptsDroppedKey } from "./status-keys.ts";
 import { mayVote, isDependable, countConnected, intendedVoterCount } from "./status-quorum.ts";

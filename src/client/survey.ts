@@ -8,13 +8,13 @@
 
 import type { ClusterId } from "../base/types.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
-import type { NodeHello } from "../protocol/hello.ts";
-import { isAdminRequest } from "../protocol/permissions.ts";
-import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
-import type { Request } from "../protocol/requests.ts";
-import type { Response } from "../protocol/responses.ts";
-import type { NodeReport } from "../protocol/status-report.ts";
-import type { NodeConnection } from "../transport/types.ts";
+import type { NodeHello } from "../network/protocol/hello.ts";
+import { isAdminRequest } from "../network/protocol/permissions.ts";
+import { decodeResponse, encodeRequest } from "../network/protocol/request-codec.ts";
+import type { Request } from "../network/protocol/requests.ts";
+import type { Response } from "../network/protocol/responses.ts";
+import type { NodeReport } from "../network/protocol/status-report.ts";
+import type { NodeConnection } from "../network/transport/types.ts";
 import type { ClientEnvironment, ClientNetwork } from "./environment.ts";
 import type { ClientOptions } from "./options.ts";
 

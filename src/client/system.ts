@@ -1,9 +1,9 @@
 /** Connects a client to this machine's clock and network. The simulator supplies its own. */
 
-import { systemDiscovery } from "../discovery/system.ts";
+import { systemDiscovery } from "../network/discovery/system.ts";
 import { systemClock } from "../base/os/clock.ts";
 import { datagramSizeLimits } from "../base/os/host.ts";
-import { openUdpSocket } from "../transport/udp-socket.ts";
+import { openUdpSocket } from "../network/transport/udp-socket.ts";
 import type { ClientEnvironment } from "./environment.ts";
 import { createEnvironment, type NetworkDependencies } from "./network.ts";
 

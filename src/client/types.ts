@@ -5,10 +5,10 @@ import type { RetentionPolicy, LogIndex, NodeId, Term, WallMs } from "../base/ty
 import type { StoreRetention } from "../diagnostics/request-failures.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
-import type { RelativeVersion } from "../discovery/beacon.ts";
-import type { RevocationChange } from "../protocol/revocations.ts";
-import { type SnapshotDeclaration } from "../protocol/store-log.ts";
-import type { NodeReport, SuccessorNode } from "../protocol/status-report.ts";
+import type { RelativeVersion } from "../network/discovery/beacon.ts";
+import type { RevocationChange } from "../network/protocol/revocations.ts";
+import { type SnapshotDeclaration } from "../network/protocol/store-log.ts";
+import type { NodeReport, SuccessorNode } from "../network/protocol/status-report.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
 /** The result of a successful append. */

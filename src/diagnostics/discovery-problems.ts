@@ -7,10 +7,15 @@ import { ipv4Number, isLoopback } from "../base/hosts.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
 import { formatList } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
-import { relativeVersion } from "../discovery/beacon.ts";
-import type { DiscoveryReport } from "../discovery/discovery.ts";
-import { NO_KEY_FINGERPRINT } from "../protocol/status-report.ts";
-import { fingerprintOf, formatKeyTag, hasKeyTag, type ClusterKey } from "../transport/key.ts";
+import { relativeVersion } from "../network/discovery/beacon.ts";
+import type { DiscoveryReport } from "../network/discovery/discovery.ts";
+import { NO_KEY_FINGERPRINT } from "../network/protocol/status-report.ts";
+import {
+  fingerprintOf,
+  formatKeyTag,
+  hasKeyTag,
+  type ClusterKey,
+} from "../network/transport/key.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 import type { InitialVotersGroup, OlderClusterDiagnostic } from "./messages/bootstrap.ts";
 import type { KeyMismatchDiagnostic } from "./messages/network.ts";

@@ -8,9 +8,9 @@ import type { Histogram } from "../base/histogram.ts";
 import { lagOf } from "../client/status-rows.ts";
 import { storeUsageOf } from "../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../node/types.ts";
-import type { RejectionCode } from "../protocol/responses.ts";
-import type { NodeReport, ServiceReport, TlsReport } from "../protocol/status-report.ts";
-import { type HistogramSeries, RecordedHistogram } from "../service/recorded-histogram.ts";
+import type { RejectionCode } from "../network/protocol/responses.ts";
+import type { NodeReport, ServiceReport, TlsReport } from "../network/protocol/status-report.ts";
+import { type HistogramSeries, RecordedHistogram } from "../network/service/recorded-histogram.ts";
 import type { ParentStatus } from "./parent-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */

@@ -10,14 +10,14 @@
 import type { Clock } from "../base/os/clock.ts";
 import { systemEntropy } from "../base/os/entropy.ts";
 import { memoryLimitBytes } from "../base/os/memory.ts";
-import { EtcdError, etcdError, GRPC_STATUS } from "../protocol/kv/errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../network/protocol/kv/errors.ts";
 import {
   type Service,
   type ServiceStatus,
   servingAt,
   type StorePipe,
   withFindings,
-} from "../service/service.ts";
+} from "../network/service/service.ts";
 import { ApiGate } from "./etcd/gate.ts";
 import { EtcdPort, type PortEvent, type PortOptions } from "./etcd/port.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";

@@ -2,8 +2,8 @@
 
 import { checkArgument, RULES } from "../client/validation.ts";
 import { systemEntropy } from "../base/os/entropy.ts";
-import * as keyFiles from "../transport/key-file.ts";
-import * as keys from "../transport/key.ts";
+import * as keyFiles from "../network/transport/key-file.ts";
+import * as keys from "../network/transport/key.ts";
 
 /**
  * Generates a random secret key, which gives full access to the cluster called `cluster`.

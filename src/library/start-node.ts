@@ -20,10 +20,10 @@ import {
 } from "../client/validation.ts";
 import type { NodeEventListener } from "../node/events.ts";
 import { DEFAULT_TIMINGS } from "../node/types.ts";
-import { MAX_DATAGRAM_BYTES } from "../protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../network/protocol/frames.ts";
 import type { RaftTimings } from "../raft/types.ts";
-import { formatKeyFile } from "../transport/key-file.ts";
-import type { ClusterKey } from "../transport/key.ts";
+import { formatKeyFile } from "../network/transport/key-file.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import { findExecutable } from "./executable.ts";
 import type { ProgramSettings } from "./node-pipe.ts";
 import { NodeProcess, type RunningNode } from "./node-process.ts";

@@ -2,7 +2,7 @@
 
 import { orNull } from "../base/os/disk.ts";
 import { checkAccess, isReadable } from "../base/os/file-system.ts";
-import { type ClusterKey, unauthenticatedKey } from "../transport/key.ts";
+import { type ClusterKey, unauthenticatedKey } from "../network/transport/key.ts";
 import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";

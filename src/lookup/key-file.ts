@@ -11,8 +11,8 @@ import {
   untrustedOwnerOf,
 } from "../base/os/file-system.ts";
 import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../base/os/key-file-access.ts";
-import { parseKeyFile } from "../transport/key-file.ts";
-import type { ClusterKey } from "../transport/key.ts";
+import { parseKeyFile } from "../network/transport/key-file.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import { LookupError } from "./lookup-error.ts";
 import {
   absolutePath,

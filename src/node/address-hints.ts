@@ -10,12 +10,12 @@
 
 import { type Address, formatAddress, isLoopback, nearestHosts } from "../base/hosts.ts";
 import type { BootId, MonotonicMs } from "../base/types.ts";
-import { HostRateLimiter } from "../discovery/rate-limiter.ts";
-import type { AddressHint } from "../protocol/frames.ts";
-import type { NodeHello } from "../protocol/hello.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
-import { UNRESPONSIVE_TIMEOUT_MS } from "../transport/peer.ts";
-import type { NodeConnection } from "../transport/types.ts";
+import { HostRateLimiter } from "../network/discovery/rate-limiter.ts";
+import type { AddressHint } from "../network/protocol/frames.ts";
+import type { NodeHello } from "../network/protocol/hello.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
+import { UNRESPONSIVE_TIMEOUT_MS } from "../network/transport/peer.ts";
+import type { NodeConnection } from "../network/transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
 
 /** The dependencies of `AddressHints`. */

@@ -1,11 +1,11 @@
 /** Reports administrative requests: what was requested, by which user, and the outcome. */
 
 import type { RetentionPolicy, MonotonicMs } from "../base/types.ts";
-import type { RequestFrame } from "../protocol/frames.ts";
-import { type AdminRequest, isAdminRequest } from "../protocol/permissions.ts";
-import type { Request } from "../protocol/requests.ts";
-import type { RejectionCode, Response } from "../protocol/responses.ts";
-import type { Connection } from "../transport/types.ts";
+import type { RequestFrame } from "../network/protocol/frames.ts";
+import { type AdminRequest, isAdminRequest } from "../network/protocol/permissions.ts";
+import type { Request } from "../network/protocol/requests.ts";
+import type { RejectionCode, Response } from "../network/protocol/responses.ts";
+import type { Connection } from "../network/transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
 import type { Respond } from "./responses.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import type { Discovery } from "../discovery/discovery.ts";
+import type { Discovery } from "../network/discovery/discovery.ts";
 import type { Core } from "../raft/core.ts";
 import type { Peers } from "./peers.ts";
 

@@ -7,12 +7,12 @@
 
 import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
-import type { Discovery } from "../discovery/discovery.ts";
+import type { Discovery } from "../network/discovery/discovery.ts";
 import type { Core } from "../raft/core.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { LogStore } from "../storage/log/store.ts";
-import { Endpoint } from "../transport/endpoint.ts";
-import type { UdpSocket } from "../transport/types.ts";
+import { Endpoint } from "../network/transport/endpoint.ts";
+import type { UdpSocket } from "../network/transport/types.ts";
 import { AddressHints } from "./address-hints.ts";
 import { Announcer } from "./announcer.ts";
 import { BootstrapState } from "./bootstrap/bootstrap-state.ts";

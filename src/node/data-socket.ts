@@ -4,9 +4,9 @@
  */
 
 import { type Address, defaultPort, fallbackPorts, isLoopback } from "../base/hosts.ts";
-import { keyTagOf } from "../transport/key.ts";
-import type { UdpSocket } from "../transport/types.ts";
-import type { UdpSocketOptions } from "../transport/udp-socket.ts";
+import { keyTagOf } from "../network/transport/key.ts";
+import type { UdpSocket } from "../network/transport/types.ts";
+import type { UdpSocketOptions } from "../network/transport/udp-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { StartError } from "./start-error.ts";
 import type { NodeOptions } from "./types.ts";

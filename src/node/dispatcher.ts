@@ -2,16 +2,16 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
-import { isDiscoveryDatagram } from "../discovery/beacon.ts";
-import type { DiscoveredNode } from "../discovery/discovered-nodes.ts";
-import type { Discovery } from "../discovery/discovery.ts";
-import { HostRateLimiter } from "../discovery/rate-limiter.ts";
+import { isDiscoveryDatagram } from "../network/discovery/beacon.ts";
+import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
+import type { Discovery } from "../network/discovery/discovery.ts";
+import { HostRateLimiter } from "../network/discovery/rate-limiter.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { Frame } from "../protocol/frames.ts";
-import type { NodeHello } from "../protocol/hello.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
-import { hasKeyTag } from "../transport/key.ts";
-import type { Connection, UdpSocket } from "../transport/types.ts";
+import type { Frame } from "../network/protocol/frames.ts";
+import type { NodeHello } from "../network/protocol/hello.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
+import { hasKeyTag } from "../network/transport/key.ts";
+import type { Connection, UdpSocket } from "../network/transport/types.ts";
 import type { AddressHints } from "./address-hints.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { Maintenance } from "./maintenance.ts";

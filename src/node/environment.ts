@@ -5,9 +5,9 @@
 
 import type { Address } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
-import type { DiscoveryEnvironment } from "../discovery/discovery.ts";
+import type { DiscoveryEnvironment } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
+import type { OpenUdpResult, UdpSocketOptions } from "../network/transport/udp-socket.ts";
 import type { StorageEnvironment } from "./data-directory.ts";
 
 /** The clock, network and file system on which a node runs. */

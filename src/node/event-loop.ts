@@ -8,7 +8,7 @@
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { CoreEvent } from "../raft/ready.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
 import type { Announcer } from "./announcer.ts";
 import type { Emit } from "./events.ts";
 import type { Maintenance } from "./maintenance.ts";

@@ -5,11 +5,11 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { decodeResponse, encodeRequest } from "../protocol/request-codec.ts";
-import type { Request } from "../protocol/requests.ts";
-import type { Response } from "../protocol/responses.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
-import type { Connection } from "../transport/types.ts";
+import { decodeResponse, encodeRequest } from "../network/protocol/request-codec.ts";
+import type { Request } from "../network/protocol/requests.ts";
+import type { Response } from "../network/protocol/responses.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
+import type { Connection } from "../network/transport/types.ts";
 import type { Caller } from "./events.ts";
 
 /** The maximum number of requests in flight to other nodes. */

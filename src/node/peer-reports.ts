@@ -2,11 +2,11 @@
 
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { PeerReport } from "../protocol/status-report.ts";
+import type { PeerReport } from "../network/protocol/status-report.ts";
 import type { CoreStatus } from "../raft/status.ts";
 import type { Member } from "../raft/types.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
-import type { NodeConnection } from "../transport/types.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
+import type { NodeConnection } from "../network/transport/types.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import type { Peers } from "./peers.ts";
 

@@ -4,12 +4,12 @@
  */
 
 import { type Address, isLoopback, parseAddress } from "../base/hosts.ts";
-import { decodeDiscovery, encodeQuery } from "../discovery/beacon.ts";
+import { decodeDiscovery, encodeQuery } from "../network/discovery/beacon.ts";
 import { sleep, systemClock } from "../base/os/clock.ts";
 import { randomId, systemEntropy } from "../base/os/entropy.ts";
 import { localHosts, machineBootId } from "../base/os/host.ts";
 import { type LockHolder, readStoredHolder } from "../storage/directory/lock-holder.ts";
-import { openUdpSocket } from "../transport/udp-socket.ts";
+import { openUdpSocket } from "../network/transport/udp-socket.ts";
 
 /** The interval between the queries to the holder, which are repeated in case one is lost. */
 const QUERY_INTERVAL_MS = 100;

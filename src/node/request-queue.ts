@@ -10,8 +10,8 @@
 import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { Frame } from "../protocol/frames.ts";
-import type { Connection } from "../transport/types.ts";
+import type { Frame } from "../network/protocol/frames.ts";
+import type { Connection } from "../network/transport/types.ts";
 import { TimeSlice } from "./time-slice.ts";
 
 /** The number of waiting requests of one connection above which its requests are dropped. */

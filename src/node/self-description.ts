@@ -22,9 +22,9 @@ import {
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
 import { diagnoseCertificates, diagnoseClockSetback } from "../diagnostics/time-problems.ts";
-import type { Beacon } from "../discovery/beacon.ts";
+import type { Beacon } from "../network/discovery/beacon.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { NodeHello } from "../protocol/hello.ts";
+import type { NodeHello } from "../network/protocol/hello.ts";
 import {
   type KeyReport,
   MAX_NAMED_CLIENTS,
@@ -32,12 +32,12 @@ import {
   type NodeReport,
   MAX_TEXT_CHARACTERS,
   MAX_WARNINGS,
-} from "../protocol/status-report.ts";
+} from "../network/protocol/status-report.ts";
 import { votersOf } from "../raft/membership.ts";
-import { WIRE_VERSION } from "../transport/datagram.ts";
-import type { Endpoint } from "../transport/endpoint.ts";
-import { fingerprintOf, keyTagOf } from "../transport/key.ts";
-import type { UdpSocket } from "../transport/types.ts";
+import { WIRE_VERSION } from "../network/transport/datagram.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
+import { fingerprintOf, keyTagOf } from "../network/transport/key.ts";
+import type { UdpSocket } from "../network/transport/types.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { awaitedSuccessorOf } from "./bootstrap/successors.ts";
 import type { DataDirectory } from "./data-directory.ts";

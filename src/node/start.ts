@@ -4,7 +4,7 @@ import { type Address, formatAddress, defaultPort, isLoopback } from "../base/ho
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
-import { Discovery, type DiscoveryOptions } from "../discovery/discovery.ts";
+import { Discovery, type DiscoveryOptions } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { randomId } from "../base/os/entropy.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";

@@ -2,7 +2,7 @@
 
 import type { CallbackRunner } from "../base/types.ts";
 import { formatDirectoryLocked, formatOtherMachine } from "../diagnostics/lock-errors.ts";
-import { systemDiscovery } from "../discovery/system.ts";
+import { systemDiscovery } from "../network/discovery/system.ts";
 import { systemClock } from "../base/os/clock.ts";
 import { queryDiskSpace } from "../base/os/disk-space.ts";
 import { isNetworkDisk } from "../base/os/file-system.ts";
@@ -19,7 +19,7 @@ import { hasFullSync, openRealDisk } from "../base/os/real-disk.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { unsupportedReasonOf } from "../storage/offline/real-directory.ts";
 import { LOG_LIMITS } from "../storage/types.ts";
-import { openUdpSocket } from "../transport/udp-socket.ts";
+import { openUdpSocket } from "../network/transport/udp-socket.ts";
 import { lockedError } from "./data-directory.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { findRemoteHolder } from "./remote-holder.ts";

@@ -5,11 +5,11 @@ import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
-import type { RejectionCode } from "../protocol/responses.ts";
-import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
-import type { NodeReport, ServiceReport } from "../protocol/status-report.ts";
+import type { RejectionCode } from "../network/protocol/responses.ts";
+import type { LogPoint, RevocationReport } from "../network/protocol/revocations.ts";
+import type { NodeReport, ServiceReport } from "../network/protocol/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
-import type { ClusterKey } from "../transport/key.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import type { NodeEnd, NodeEventListener } from "./events.ts";
 import type { TraceListener } from "./recorder/recorder.ts";
 

@@ -15,10 +15,15 @@ import type { LogIndex, WallMs } from "../base/types.ts";
 import { StoreApplier } from "../kv/replica/applier.ts";
 import { UnusableEntryError } from "../kv/replica/errors.ts";
 import type { Store, StoreChange } from "../kv/store/store.ts";
-import { rangeContains, toInterval } from "../protocol/kv/keys.ts";
-import { SIZE_LIMITS } from "../protocol/kv/limits.ts";
-import type { KeyRange, RangeRequest, RangeResponse, Revision } from "../protocol/kv/messages.ts";
-import { recordHeadersOf } from "../protocol/record.ts";
+import { rangeContains, toInterval } from "../network/protocol/kv/keys.ts";
+import { SIZE_LIMITS } from "../network/protocol/kv/limits.ts";
+import type {
+  KeyRange,
+  RangeRequest,
+  RangeResponse,
+  Revision,
+} from "../network/protocol/kv/messages.ts";
+import { recordHeadersOf } from "../network/protocol/record.ts";
 import {
   applyStoreRecord,
   incompleteReasonOf,
@@ -26,7 +31,7 @@ import {
   lastIncludedIndexOf,
   loadedIndexOf,
   type StoreState,
-} from "../protocol/store-log.ts";
+} from "../network/protocol/store-log.ts";
 import { decodeCommand } from "../state/replicated-state.ts";
 import { type OfflineLog, READ_CHUNK_BYTES } from "../storage/offline/offline-log.ts";
 

@@ -4,11 +4,11 @@
  */
 
 import { type Address, formatAddress } from "../base/hosts.ts";
-import { isDiscoveryDatagram } from "../discovery/beacon.ts";
-import type { WireFrame } from "../protocol/frames.ts";
-import { toTracedMessage } from "../protocol/traced-message.ts";
+import { isDiscoveryDatagram } from "../network/discovery/beacon.ts";
+import type { WireFrame } from "../network/protocol/frames.ts";
+import { toTracedMessage } from "../network/protocol/traced-message.ts";
 import type { TracedMessage } from "../trace/events.ts";
-import { isStartOfAppend, decodeBody } from "../transport/codec.ts";
+import { isStartOfAppend, decodeBody } from "../network/transport/codec.ts";
 
 /** The names of the frames that are not part of the Raft algorithm. */
 const FRAME_NAMES: Readonly<Record<Exclude<WireFrame["type"], "raft" | "chunk">, string>> = {

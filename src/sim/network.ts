@@ -7,10 +7,10 @@
 import { type Address, formatAddress } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { MonotonicMs } from "../base/types.ts";
-import type { Lan, LanOptions } from "../discovery/multicast-socket.ts";
+import type { Lan, LanOptions } from "../network/discovery/multicast-socket.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import type { UdpSocket } from "../transport/types.ts";
-import type { OpenUdpResult, UdpSocketOptions } from "../transport/udp-socket.ts";
+import type { UdpSocket } from "../network/transport/types.ts";
+import type { OpenUdpResult, UdpSocketOptions } from "../network/transport/udp-socket.ts";
 import type { SimProcess } from "./process.ts";
 import type { Scheduler } from "./scheduler.ts";
 

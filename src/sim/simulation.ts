@@ -8,7 +8,7 @@ import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { RaftError } from "../client/errors.ts";
 import type { CheckCounts, SafetyProperty } from "../playground/safety.ts";
-import { payloadsOf } from "../protocol/record.ts";
+import { payloadsOf } from "../network/protocol/record.ts";
 import { isCut } from "../trace/cuts.ts";
 import type { ObserverEvent, PartitionChange, TracedMessage, TraceEvent } from "../trace/events.ts";
 import { SimCluster, type ClusterPlan, SMALL_CLUSTER_SETTINGS } from "./cluster.ts";

@@ -3,10 +3,10 @@
  * amplification, floods them, and forges discovery responses.
  */
 import { afterEach, describe, expect, it } from "vitest";
-import { decodeDiscovery, encodeBeacon } from "../../src/discovery/beacon.ts";
+import { decodeDiscovery, encodeBeacon } from "../../src/network/discovery/beacon.ts";
 import type { RaftClient } from "../../src/index.ts";
 import { randomId, systemEntropy } from "../../src/base/os/entropy.ts";
-import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../src/network/transport/datagram.ts";
 import { queryBeacon, AttackerSocket, flood, Relay } from "../support/e2e/attacker.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { startCluster, sleep, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";

@@ -2,9 +2,9 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { encodeCommand } from "../../src/protocol/kv/commands.ts";
-import { COMPARE_RESULT } from "../../src/protocol/kv/messages.ts";
-import { parseKeyFile } from "../../src/transport/key-file.ts";
+import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
+import { COMPARE_RESULT } from "../../src/network/protocol/kv/messages.ts";
+import { parseKeyFile } from "../../src/network/transport/key-file.ts";
 import { Bystander } from "../support/etcd/bystander.ts";
 import { GrpcClient } from "../support/etcd/grpc-client.ts";
 import { connectProposer } from "../support/etcd/raw-appends.ts";

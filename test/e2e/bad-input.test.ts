@@ -149,7 +149,7 @@ describe("a command that uses a key file", () => {
 describe("the raft executable", () => {
   it("reports which node is newer if two nodes use different wire protocol versions", async () => {
     const fixture = createFixture();
-    const newWire = ["src/transport/datagram.ts", /(WIRE_VERSION = )\d+/, "$19"] as const;
+    const newWire = ["src/network/transport/datagram.ts", /(WIRE_VERSION = )\d+/, "$19"] as const;
     const newer = createFixture({
       executable: buildWithPatches(newWire),
       cluster: fixture.cluster,

@@ -10,10 +10,10 @@ import * as fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { Agent, request as httpsRequest } from "node:https";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { Authority } from "../../src/service/tls/authority.ts";
-import type { Credentials } from "../../src/service/tls/credentials.ts";
-import type { AccessLimits } from "../../src/service/tls/limits.ts";
-import { parseKeyFile } from "../../src/transport/key-file.ts";
+import { Authority } from "../../src/network/service/tls/authority.ts";
+import type { Credentials } from "../../src/network/service/tls/credentials.ts";
+import type { AccessLimits } from "../../src/network/service/tls/limits.ts";
+import { parseKeyFile } from "../../src/network/transport/key-file.ts";
 import { GrpcClient, GrpcError } from "../support/etcd/grpc-client.ts";
 import { SecureNode } from "../support/etcd/secure-node.ts";
 

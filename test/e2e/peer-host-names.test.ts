@@ -84,7 +84,7 @@ describe.skipIf(noLanReason !== null)("host names in --peers", () => {
 describe("a user's program that Bun has compiled with the library", () => {
   it.each([[[]], [["--trim"]]])("resolves host names (options: %j)", (flags) => {
     const cwd = temporaryDirectory("program");
-    const resolver = join(import.meta.dirname, "../../src/discovery/resolver.ts");
+    const resolver = join(import.meta.dirname, "../../src/network/discovery/resolver.ts");
     const program = `import { systemResolve } from ${JSON.stringify(resolver)};
       if (process.argv.length > 2) throw new Error("the lookup has started this program again");
       console.log((await systemResolve("localhost", new AbortController().signal))[0]);`;

@@ -5,12 +5,12 @@
 
 import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
-import { decodeDiscovery } from "../../src/discovery/beacon.ts";
-import { peerInfoSchema } from "../../src/protocol/hello.ts";
-import { decodeRequest, decodeResponse } from "../../src/protocol/request-codec.ts";
+import { decodeDiscovery } from "../../src/network/discovery/beacon.ts";
+import { peerInfoSchema } from "../../src/network/protocol/hello.ts";
+import { decodeRequest, decodeResponse } from "../../src/network/protocol/request-codec.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHeader, readBatchHeader } from "../../src/storage/log/batch-header.ts";
-import { decodeBody, decodeLargeFrame } from "../../src/transport/codec.ts";
+import { decodeBody, decodeLargeFrame } from "../../src/network/transport/codec.ts";
 import { FuzzRandom } from "../support/fuzz/bytes.ts";
 import { DatagramFuzzer } from "../support/fuzz/datagram-fuzzer.ts";
 import { hostileValue, packHostile } from "../support/fuzz/malformed-msgpack.ts";

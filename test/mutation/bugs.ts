@@ -212,7 +212,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "replay-accepted",
     description: "A node accepts a replayed datagram.",
-    file: "src/transport/secure-session.ts",
+    file: "src/network/transport/secure-session.ts",
     find: '    if (!this.#replayWindow.isFresh(header.counter)) return "replayed";\n',
     replace: "",
     detectedBy: ["test/simulation/attacker.test.ts"],
@@ -283,10 +283,10 @@ export const BUGS: readonly Bug[] = [
     name: "older-snapshot-wins",
     description:
       "A snapshot replaces a newer one, although the log may be trimmed up to the newer one.",
-    file: "src/protocol/store-log.ts",
+    file: "src/network/protocol/store-log.ts",
     find: "lastIncludedIndex <= lastIncludedIndexOf(store) || ",
     replace: "",
-    detectedBy: ["test/unit/protocol/store-log.test.ts"],
+    detectedBy: ["test/unit/network/protocol/store-log.test.ts"],
   },
   {
     name: "new-client-id-overtakes",
@@ -367,7 +367,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "http-proxy-counts-as-local",
     description: "A gateway without a token serves remote clients through a local reverse proxy.",
-    file: "src/service/access.ts",
+    file: "src/network/service/access.ts",
     find: ".some((client) => !loopback.test(client))",
     replace: ".slice(0, 1).some((client) => !loopback.test(client))",
     detectedBy: ["test/unit/http/access.test.ts"],
@@ -424,7 +424,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "client-key-skips-validation",
     description: "A node accepts a store command from a client key although it cannot decode it.",
-    file: "src/protocol/permissions.ts",
+    file: "src/network/protocol/permissions.ts",
     find: 'if (command === null) return "invalid";',
     replace: 'if (command === null) return "client";',
     detectedBy: ["test/fuzz/client-key.test.ts"],

@@ -13,7 +13,7 @@ const root = join(import.meta.dirname, "../..");
 
 /** For each kind of side effect, a file that may have it, and a line of code that has it. */
 const SIDE_EFFECTS = [
-  ["src/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
+  ["src/network/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
   ["src/http/gateway.ts", 'import { createServer } from "node:http";'],
   ["src/base/os/a.ts", 'import { readFileSync } from "node:fs";'],
   ["src/base/os/a.ts", 'import { dlopen } from "bun:ffi";'],
@@ -25,11 +25,11 @@ const SIDE_EFFECTS = [
 const INVALID: readonly Files[] = [
   { "src/raft/a.ts": 'import { b } from "../storage/b.ts";' },
   { "src/base/a.ts": 'import type { b } from "../raft/b.ts";' },
-  { "src/storage/a.ts": 'export { b } from "../transport/b.ts";' },
+  { "src/storage/a.ts": 'export { b } from "../network/transport/b.ts";' },
   { "src/node/a.ts": 'const b = await import("../cli/b.ts");' },
   { "src/raft/a.ts": 'import { unpack } from "msgpackr/unpack";' },
   { "src/base/a.ts": 'import { pack } from "msgpackr/pack";' },
-  { "src/transport/a.ts": 'import {\n  a,\n  b,\n} from "../node/b.ts";' },
+  { "src/network/transport/a.ts": 'import {\n  a,\n  b,\n} from "../../node/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "../../test/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "./b";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../../client/b.ts";' },
@@ -72,7 +72,7 @@ const INVALID: readonly Files[] = [
 const VALID: readonly Files[] = [
   { "src/raft/a.ts": 'import { assert } from "../base/assert.ts";' },
   { "src/cli/commands/a.ts": 'import { b } from "../../node/b.ts";' },
-  { "src/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
+  { "src/network/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../store/b.ts";' },
   { "src/kv/a.ts": 'import { b } from "./etcd/transport/b.ts";' },
   {

@@ -1,4 +1,4 @@
-/** Pins the datagrams and syncs of one append, which src/transport/TRAFFIC.md explains. */
+/** Pins the datagrams and syncs of one append, which src/network/transport/TRAFFIC.md explains. */
 
 import { describe, expect, it } from "vitest";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";

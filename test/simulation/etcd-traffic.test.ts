@@ -1,4 +1,5 @@
-/** Pins the datagrams of one call of etcd's API, which src/transport/TRAFFIC.md explains. */
+/** Pins the datagrams of one call of etcd's API, which src/network/transport/TRAFFIC.md
+ *  explains. */
 
 import { describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it, vi } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import { decodeResponse, encodeResponse } from "../../src/protocol/request-codec.ts";
+import { decodeResponse, encodeResponse } from "../../src/network/protocol/request-codec.ts";
 import type { NodeTraceEvent, TracedMessage } from "../../src/trace/events.ts";
 import { RETAINED_EVENTS } from "../../src/ui/page/live/history.ts";
 import { TRACE_REPORT } from "../support/fuzz/sample-trace.ts";

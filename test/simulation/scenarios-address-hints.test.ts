@@ -6,11 +6,11 @@
 import { describe, expect, it } from "vitest";
 import { type Address, defaultPort, formatAddress } from "../../src/base/hosts.ts";
 import { KEEP_ALIVE_INTERVAL_MS } from "../../src/node/peers.ts";
-import type { AddressHint } from "../../src/protocol/frames.ts";
+import type { AddressHint } from "../../src/network/protocol/frames.ts";
 import { HEALTHY_LINK } from "../../src/sim/network.ts";
 import { entropyOf } from "../../src/sim/random-streams.ts";
-import { generateKey } from "../../src/transport/key.ts";
-import type { Connection } from "../../src/transport/types.ts";
+import { generateKey } from "../../src/network/transport/key.ts";
+import type { Connection } from "../../src/network/transport/types.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import type { RunPlan } from "../support/simulator/plan.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";

@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { MonotonicMs } from "../../src/base/types.ts";
-import { MESSAGE_TYPE } from "../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../src/network/transport/datagram.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
 /** Starts a cluster whose sockets are bound to 0.0.0.0, so that they survive an address change. */

@@ -7,7 +7,7 @@ import {
   generateKey,
   toClientKey,
   withPreviousKey,
-} from "../../src/transport/key.ts";
+} from "../../src/network/transport/key.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 import { seededEntropy } from "../support/transport/seeded-entropy.ts";
 

@@ -8,8 +8,8 @@ import {
   FEED_WINDOW_BYTES,
   type NodeMessage,
   nodeMessages,
-} from "../../src/protocol/kv/pipe-messages.ts";
-import { RECORD_KIND, recordHeadersOf } from "../../src/protocol/record.ts";
+} from "../../src/network/protocol/kv/pipe-messages.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../src/network/protocol/record.ts";
 import type { SimMachine } from "../../src/sim/machine.ts";
 import type { SimStoreService } from "../../src/testing/store-service.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

@@ -15,8 +15,8 @@ import {
   MAX_REVOCATIONS,
   type Revocation,
   type RevocationList,
-} from "../../protocol/revocations.ts";
-import { hasCheckDigits } from "../../service/tls/serials.ts";
+} from "../../network/protocol/revocations.ts";
+import { hasCheckDigits } from "../../network/service/tls/serials.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";

@@ -10,7 +10,7 @@ import { findKey } from "../../lookup/key-file.ts";
 import { candidateClusters } from "../../lookup/own-nodes.ts";
 import type { HostEnvironment } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
-import type { ClusterKey } from "../../transport/key.ts";
+import type { ClusterKey } from "../../network/transport/key.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";

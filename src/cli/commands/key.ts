@@ -28,7 +28,7 @@ import {
   untrustedOwnerOf,
   writeNewFile,
 } from "../../base/os/file-system.ts";
-import { formatKeyFile, parseKeyFile } from "../../transport/key-file.ts";
+import { formatKeyFile, parseKeyFile } from "../../network/transport/key-file.ts";
 import {
   toClientKey,
   fingerprintOf,
@@ -37,7 +37,7 @@ import {
   unauthenticatedKey,
   withPreviousKey,
   type ClusterKey,
-} from "../../transport/key.ts";
+} from "../../network/transport/key.ts";
 import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import { CHANGE_FLAGS } from "../cluster/with-client.ts";

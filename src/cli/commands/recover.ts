@@ -24,8 +24,8 @@ import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../base/os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
-import { clusterIdOf, logIdOf } from "../../protocol/cluster-id.ts";
-import { successorStartIndex } from "../../protocol/successor.ts";
+import { clusterIdOf, logIdOf } from "../../network/protocol/cluster-id.ts";
+import { successorStartIndex } from "../../network/protocol/successor.ts";
 import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../recovery/checks.ts";
 import { runRecovery } from "../../recovery/recover.ts";
 import type {

@@ -13,7 +13,7 @@ import { absolutePath } from "../../lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { checkAccess } from "../../base/os/file-system.ts";
-import { isStoreUsed } from "../../protocol/store-log.ts";
+import { isStoreUsed } from "../../network/protocol/store-log.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";

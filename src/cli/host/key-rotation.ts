@@ -7,13 +7,13 @@ import { advice, labeled, lines } from "../../diagnostics/format.ts";
 import { findKey, serviceKeyPath } from "../../lookup/key-file.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { rewriteKeyFile } from "../../base/os/key-file.ts";
-import { formatKeyFile, parseKeyFile } from "../../transport/key-file.ts";
+import { formatKeyFile, parseKeyFile } from "../../network/transport/key-file.ts";
 import {
   type ClusterKey,
   fingerprintOf,
   isSameKey,
   withoutPreviousKey,
-} from "../../transport/key.ts";
+} from "../../network/transport/key.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { fetchStatus } from "../cluster/fetch-status.ts";
 import { readTarget } from "../cluster/target.ts";

@@ -1,8 +1,8 @@
 /** Formats revoked certificates for the logs and for the commands. Performs no I/O. */
 
 import { formatCount } from "../../diagnostics/format.ts";
-import type { CertificateSummary, RevocationChange } from "../../protocol/revocations.ts";
-import type { RevocationEvent } from "../../service/tls/revocation-filter.ts";
+import type { CertificateSummary, RevocationChange } from "../../network/protocol/revocations.ts";
+import type { RevocationEvent } from "../../network/service/tls/revocation-filter.ts";
 import type { LogMessage } from "./logger.ts";
 
 /** Returns a phrase such as `the certificate "app" (serial number 4A1B)`. */

@@ -13,9 +13,9 @@ import type { KeyFileState } from "../../node/types.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { untrustedOwnerOf } from "../../base/os/file-system.ts";
 import { isExposed, type KeyFileContent, readKeyFileAsync } from "../../base/os/key-file-access.ts";
-import { checkKeyChange } from "../../transport/key-change.ts";
-import { parseKeyFile } from "../../transport/key-file.ts";
-import { type ClusterKey, fingerprintOf, isSameKey } from "../../transport/key.ts";
+import { checkKeyChange } from "../../network/transport/key-change.ts";
+import { parseKeyFile } from "../../network/transport/key-file.ts";
+import { type ClusterKey, fingerprintOf, isSameKey } from "../../network/transport/key.ts";
 import type { CommandContext } from "../command.ts";
 import type { LogMessage } from "../output/logger.ts";
 

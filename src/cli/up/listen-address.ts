@@ -3,7 +3,7 @@
 import { isIpv4, isLoopback } from "../../base/hosts.ts";
 import { formatList } from "../../base/lists.ts";
 import { quoted } from "../../base/text.ts";
-import { systemResolve } from "../../discovery/resolver.ts";
+import { systemResolve } from "../../network/discovery/resolver.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 

@@ -20,9 +20,9 @@ import { DEFAULT_CLUSTER, OFF } from "../../lookup/variables.ts";
 import { DEFAULT_TIMINGS, type NodeOptions } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { localHosts } from "../../base/os/host.ts";
-import { MAX_DATAGRAM_BYTES } from "../../protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../../network/protocol/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
-import { endpointUrls } from "../../service/endpoint.ts";
+import { endpointUrls } from "../../network/service/endpoint.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, DEFAULT_ETCD_PORT, FLAGS, pickFlags } from "../args/options.ts";
 import {

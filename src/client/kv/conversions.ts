@@ -9,9 +9,9 @@ import {
   EMPTY_RANGE,
   encodeCommand,
   type StoreCommand,
-} from "../../protocol/kv/commands.ts";
-import { NO_BYTES } from "../../protocol/kv/keys.ts";
-import { MAX_REQUEST_BYTES } from "../../protocol/kv/limits.ts";
+} from "../../network/protocol/kv/commands.ts";
+import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
+import { MAX_REQUEST_BYTES } from "../../network/protocol/kv/limits.ts";
 import {
   type Compare,
   COMPARE_RESULT,
@@ -22,9 +22,9 @@ import {
   type PutRequest,
   type RequestOp,
   type TxnRequest,
-} from "../../protocol/kv/messages.ts";
-import type { StoreQuery, StoreReply } from "../../protocol/kv/queries.ts";
-import { validateTxn } from "../../protocol/kv/validation.ts";
+} from "../../network/protocol/kv/messages.ts";
+import type { StoreQuery, StoreReply } from "../../network/protocol/kv/queries.ts";
+import { validateTxn } from "../../network/protocol/kv/validation.ts";
 import { RaftError } from "../errors.ts";
 import {
   arrayOf,

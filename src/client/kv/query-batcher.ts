@@ -7,8 +7,8 @@ import {
   MAX_BATCH_QUERIES,
   type StoreQuery,
   type StoreReply,
-} from "../../protocol/kv/queries.ts";
-import { decodeReplies, encodeQueries } from "../../protocol/kv/query-codec.ts";
+} from "../../network/protocol/kv/queries.ts";
+import { decodeReplies, encodeQueries } from "../../network/protocol/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
 import type { CallTraits } from "../call.ts";
 import type { RpcClient } from "../rpc.ts";

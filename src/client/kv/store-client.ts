@@ -2,20 +2,24 @@
 
 import { sleep } from "../../base/os/clock.ts";
 import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
-import { encodeCommand } from "../../protocol/kv/commands.ts";
+import { encodeCommand } from "../../network/protocol/kv/commands.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   MAX_QUOTA_BYTES,
   MIN_LEASE_TTL_SECONDS,
   MIN_QUOTA_BYTES,
   SIZE_LIMITS,
-} from "../../protocol/kv/limits.ts";
-import type { ImportRequest } from "../../protocol/kv/import.ts";
-import { NO_BYTES } from "../../protocol/kv/keys.ts";
-import type { KeyRange } from "../../protocol/kv/messages.ts";
-import { type StoreQuery, type StoreReply, WATCH_POLL_MS } from "../../protocol/kv/queries.ts";
-import { isReadOnlyTxn } from "../../protocol/kv/validation.ts";
-import { isStoreUsed } from "../../protocol/store-log.ts";
+} from "../../network/protocol/kv/limits.ts";
+import type { ImportRequest } from "../../network/protocol/kv/import.ts";
+import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
+import type { KeyRange } from "../../network/protocol/kv/messages.ts";
+import {
+  type StoreQuery,
+  type StoreReply,
+  WATCH_POLL_MS,
+} from "../../network/protocol/kv/queries.ts";
+import { isReadOnlyTxn } from "../../network/protocol/kv/validation.ts";
+import { isStoreUsed } from "../../network/protocol/store-log.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";

@@ -1,6 +1,6 @@
 /** Defines the public API of the key-value store, which programs reach as `client.kv`. */
 
-import type { ImportRequest } from "../../protocol/kv/import.ts";
+import type { ImportRequest } from "../../network/protocol/kv/import.ts";
 
 import type { RaftError } from "../errors.ts";
 import type { HeldLock } from "../lock-keys.ts";

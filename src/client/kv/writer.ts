@@ -7,8 +7,8 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { StoreQuery, StoreReply } from "../../protocol/kv/queries.ts";
-import { decodeReplies } from "../../protocol/kv/query-codec.ts";
+import type { StoreQuery, StoreReply } from "../../network/protocol/kv/queries.ts";
+import { decodeReplies } from "../../network/protocol/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";

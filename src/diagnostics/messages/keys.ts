@@ -3,8 +3,8 @@
 import { formatList, formatNodes, groupBy } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { NO_KEY_FINGERPRINT } from "../../protocol/status-report.ts";
-import type { KeyRefusal } from "../../transport/key-change.ts";
+import { NO_KEY_FINGERPRINT } from "../../network/protocol/status-report.ts";
+import type { KeyRefusal } from "../../network/transport/key-change.ts";
 import { advice, lines, type PeerName, shellQuote } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
 import { guide, wordsFor } from "../remedies.ts";

@@ -4,7 +4,7 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import type { RelativeVersion } from "../../discovery/beacon.ts";
+import type { RelativeVersion } from "../../network/discovery/beacon.ts";
 import { formatDuration } from "../durations.ts";
 import { formatKeyLocation } from "../command-suggestions.ts";
 import { formatRemoteName, lines } from "../format.ts";

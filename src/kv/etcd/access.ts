@@ -7,8 +7,8 @@
  */
 
 import { formatList } from "../../base/lists.ts";
-import { formatRange } from "../../protocol/command-text/store-command.ts";
-import { contenderRange, isWithinPrefixes, NO_BYTES } from "../../protocol/kv/keys.ts";
+import { formatRange } from "../../network/protocol/command-text/store-command.ts";
+import { contenderRange, isWithinPrefixes, NO_BYTES } from "../../network/protocol/kv/keys.ts";
 import {
   ALARM_ACTION,
   type AlarmRequest,
@@ -23,9 +23,9 @@ import {
   type TxnRequest,
   type UnlockRequest,
   type WatchRequest,
-} from "../../protocol/kv/messages.ts";
-import type { CertifiedClient } from "../../service/tls/clients.ts";
-import type { AccessLimits } from "../../service/tls/limits.ts";
+} from "../../network/protocol/kv/messages.ts";
+import type { CertifiedClient } from "../../network/service/tls/clients.ts";
+import type { AccessLimits } from "../../network/service/tls/limits.ts";
 
 /** One thing that a request may do. Writing a key includes reading it, as with `prevKv`. */
 type Use =

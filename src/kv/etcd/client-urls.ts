@@ -14,8 +14,8 @@ import {
   endpointUrls,
   hostOfUrl,
   type ServiceEndpoint,
-} from "../../service/endpoint.ts";
-import type { Finding } from "../../service/service.ts";
+} from "../../network/service/endpoint.ts";
+import type { Finding } from "../../network/service/service.ts";
 
 /** The time after which a server looks up the names in its certificate again. */
 const LOOKUP_INTERVAL_MS = 10_000;

@@ -1,6 +1,6 @@
 /** Holds the timers of the leases. It reads no clock, and all times are on the `LeaseClock`. */
 
-import type { LeaseId } from "../../protocol/kv/messages.ts";
+import type { LeaseId } from "../../network/protocol/kv/messages.ts";
 
 /** The resolution of the timers. A timer ends at the first multiple of it after its deadline. */
 export const TICK_MS = 250;

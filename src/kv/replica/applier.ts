@@ -14,18 +14,18 @@
 import { assert, InvariantError } from "../../base/assert.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
-import { NO_COMMAND, readControlCommand } from "../../protocol/control-command.ts";
-import { decodeCommand } from "../../protocol/kv/commands.ts";
-import type { SizeLimits } from "../../protocol/kv/limits.ts";
-import type { Revision } from "../../protocol/kv/messages.ts";
-import type { NodeMessage } from "../../protocol/kv/pipe-messages.ts";
+import { NO_COMMAND, readControlCommand } from "../../network/protocol/control-command.ts";
+import { decodeCommand } from "../../network/protocol/kv/commands.ts";
+import type { SizeLimits } from "../../network/protocol/kv/limits.ts";
+import type { Revision } from "../../network/protocol/kv/messages.ts";
+import type { NodeMessage } from "../../network/protocol/kv/pipe-messages.ts";
 import {
   forEachPayload,
   RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
   type RecordKind,
-} from "../../protocol/record.ts";
+} from "../../network/protocol/record.ts";
 import {
   applyStoreRecord,
   decodeChunk,
@@ -33,8 +33,8 @@ import {
   loadedIndexOf,
   startRevisionOf,
   type StoreState,
-} from "../../protocol/store-log.ts";
-import { successorRevision } from "../../protocol/successor.ts";
+} from "../../network/protocol/store-log.ts";
+import { successorRevision } from "../../network/protocol/successor.ts";
 import { DEFAULT_LAYOUT } from "../store/layout.ts";
 import { StoreLoader } from "../store/snapshot.ts";
 import { type AppliedResult, Store, type StoreChange } from "../store/store.ts";

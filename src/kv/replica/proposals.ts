@@ -14,15 +14,15 @@ import { assert } from "../../base/assert.ts";
 import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
-import { isShrinkingPayload } from "../../protocol/kv/shrinking-commands.ts";
+import { isShrinkingPayload } from "../../network/protocol/kv/shrinking-commands.ts";
 import {
   MAX_ORDINARY_WORK,
   MAX_SMALL_WORK,
   MAX_UNAPPLIED_WORK,
   workOf,
-} from "../../protocol/kv/work.ts";
-import { PAYLOADS_OFFSET, type RecordHeader } from "../../protocol/record.ts";
-import type { Rejection, Response } from "../../protocol/responses.ts";
+} from "../../network/protocol/kv/work.ts";
+import { PAYLOADS_OFFSET, type RecordHeader } from "../../network/protocol/record.ts";
+import type { Rejection, Response } from "../../network/protocol/responses.ts";
 import type { AppliedResult } from "../store/store.ts";
 import type { ResultHandler } from "./applier.ts";
 import { codeOf, ReplicaError, type ReplicaErrorCode } from "./errors.ts";

@@ -8,9 +8,9 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { type Entropy, randomId } from "../../base/os/entropy.ts";
-import { encodePayloads } from "../../protocol/record.ts";
-import type { Request } from "../../protocol/requests.ts";
-import type { Rejection } from "../../protocol/responses.ts";
+import { encodePayloads } from "../../network/protocol/record.ts";
+import type { Request } from "../../network/protocol/requests.ts";
+import type { Rejection } from "../../network/protocol/responses.ts";
 
 /** A request that appends one record of the store. */
 export type SessionAppend = Extract<Request, { type: "serviceAppend" }>;

@@ -13,19 +13,19 @@
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
-import { encodeCommand } from "../../protocol/kv/commands.ts";
-import type { Response } from "../../protocol/responses.ts";
+import { encodeCommand } from "../../network/protocol/kv/commands.ts";
+import type { Response } from "../../network/protocol/responses.ts";
 import {
   cutIntoChunks,
   hasOutgrownSnapshot,
   type SnapshotLimits,
-} from "../../protocol/snapshots.ts";
+} from "../../network/protocol/snapshots.ts";
 import {
   encodeChunk,
   isStoreUsed,
   lastIncludedIndexOf,
   snapshotPayload,
-} from "../../protocol/store-log.ts";
+} from "../../network/protocol/store-log.ts";
 import { encodeSnapshot } from "../store/snapshot.ts";
 import type { StoreApplier } from "./applier.ts";
 import { codeOf, ReplicaError } from "./errors.ts";

@@ -1,8 +1,8 @@
 /** Limits the work that many small requests do together before other requests can run. */
 
 import type { Clock } from "../../base/os/clock.ts";
-import { OVERHEAD_BYTES } from "../../protocol/kv/limits.ts";
-import { Pool, type PoolUser } from "../../service/pool.ts";
+import { OVERHEAD_BYTES } from "../../network/protocol/kv/limits.ts";
+import { Pool, type PoolUser } from "../../network/service/pool.ts";
 
 /**
  * The size of the replies at which a turn ends. An examined key counts as `OVERHEAD_BYTES`. The

@@ -10,8 +10,8 @@ import {
   type KeyInterval,
   type KeyString,
   toKeyString,
-} from "../../protocol/kv/keys.ts";
-import type { Revision } from "../../protocol/kv/messages.ts";
+} from "../../network/protocol/kv/keys.ts";
+import type { Revision } from "../../network/protocol/kv/messages.ts";
 import type { RecordAddress, RecordReader } from "./records.ts";
 
 /**

@@ -6,8 +6,8 @@ import {
   type ImportRequest,
   MAX_IMPORTED_REVISION,
   revisionsAfterImport,
-} from "../../protocol/kv/import.ts";
-import { revisionFromClock } from "../../protocol/successor.ts";
+} from "../../network/protocol/kv/import.ts";
+import { revisionFromClock } from "../../network/protocol/successor.ts";
 import type { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
 import { StagedImport, type StagedImportState } from "./staged-import.ts";

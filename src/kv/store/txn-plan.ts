@@ -3,8 +3,8 @@
  * store. All conditions, including nested ones, see the store as it was before the transaction.
  */
 
-import { compareLongBytes } from "../../protocol/bytes.ts";
-import type { EtcdErrorName } from "../../protocol/kv/errors.ts";
+import { compareLongBytes } from "../../network/protocol/bytes.ts";
+import type { EtcdErrorName } from "../../network/protocol/kv/errors.ts";
 import {
   type Compare,
   COMPARE_RESULT,
@@ -12,14 +12,14 @@ import {
   type KeyValue,
   type RequestOp,
   type TxnRequest,
-} from "../../protocol/kv/messages.ts";
+} from "../../network/protocol/kv/messages.ts";
 import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
 import {
   fromKeyString,
   type KeyString,
   rangeContains,
   toKeyString,
-} from "../../protocol/kv/keys.ts";
+} from "../../network/protocol/kv/keys.ts";
 import type { LeaseRegistry } from "./lease-registry.ts";
 import { conditionCost } from "./txn-cost.ts";
 

@@ -14,12 +14,12 @@ import {
   formatResolvedNames,
 } from "../../diagnostics/discovery-problems.ts";
 import type { PeerName } from "../../diagnostics/format.ts";
-import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
-import type { DiscoveryReport } from "../../discovery/discovery.ts";
-import type { NodeHello } from "../../protocol/hello.ts";
+import type { DiscoveredNode } from "../../network/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../../network/discovery/discovery.ts";
+import type { NodeHello } from "../../network/protocol/hello.ts";
 import type { Member } from "../../raft/types.ts";
-import { whichIsSuccessor } from "../../protocol/successor.ts";
-import { hasKeyTag, type ClusterKey } from "../../transport/key.ts";
+import { whichIsSuccessor } from "../../network/protocol/successor.ts";
+import { hasKeyTag, type ClusterKey } from "../../network/transport/key.ts";
 import { formatTimings, type LocalMember } from "../types.ts";
 import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap-state.ts";

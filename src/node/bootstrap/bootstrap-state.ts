@@ -16,7 +16,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
-import type { NodeHello } from "../../protocol/hello.ts";
+import type { NodeHello } from "../../network/protocol/hello.ts";
 import {
   createBootstrapRecord,
   incarnationIn,

@@ -15,19 +15,19 @@ import type {
   NodeIdentity,
 } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import type { Beacon } from "../../discovery/beacon.ts";
-import type { DiscoveredNode } from "../../discovery/discovered-nodes.ts";
-import type { DiscoveryReport } from "../../discovery/discovery.ts";
+import type { Beacon } from "../../network/discovery/beacon.ts";
+import type { DiscoveredNode } from "../../network/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../../network/discovery/discovery.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { Frame } from "../../protocol/frames.ts";
-import type { NodeHello } from "../../protocol/hello.ts";
+import type { Frame } from "../../network/protocol/frames.ts";
+import type { NodeHello } from "../../network/protocol/hello.ts";
 import type { Core } from "../../raft/core.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { ACTIVE_PEER_TIMEOUT_MS } from "../../transport/connection-table.ts";
-import type { Endpoint } from "../../transport/endpoint.ts";
-import { hasKeyTag } from "../../transport/key.ts";
-import type { Connection } from "../../transport/types.ts";
+import { ACTIVE_PEER_TIMEOUT_MS } from "../../network/transport/connection-table.ts";
+import type { Endpoint } from "../../network/transport/endpoint.ts";
+import { hasKeyTag } from "../../network/transport/key.ts";
+import type { Connection } from "../../network/transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "../peers.ts";

@@ -6,10 +6,10 @@
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import { readRecordHeader } from "../../protocol/record.ts";
-import { clusterIdOf } from "../../protocol/cluster-id.ts";
+import { readRecordHeader } from "../../network/protocol/record.ts";
+import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import type { Endpoint } from "../../transport/endpoint.ts";
+import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { NodeOptions } from "../types.ts";

@@ -1,15 +1,15 @@
 /** Describes the newest log entries by their kind and the beginning of their text. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { formatCommandLabel } from "../../protocol/command-text/command.ts";
-import { beginningOf } from "../../protocol/command-text/excerpt.ts";
-import { isInternalCommand } from "../../protocol/kv/commands.ts";
+import { formatCommandLabel } from "../../network/protocol/command-text/command.ts";
+import { beginningOf } from "../../network/protocol/command-text/excerpt.ts";
+import { isInternalCommand } from "../../network/protocol/kv/commands.ts";
 import {
   ENTRY_KINDS,
   forEachPayload,
   RECORD_KIND,
   recordHeadersOf,
-} from "../../protocol/record.ts";
+} from "../../network/protocol/record.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { type EntryLabel, MAX_LABEL_BYTES } from "../../trace/events.ts";
 

@@ -5,9 +5,9 @@
  */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
-import { TokenBucket } from "../../discovery/rate-limiter.ts";
+import { TokenBucket } from "../../network/discovery/rate-limiter.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import { withLastIndex } from "../../protocol/traced-message.ts";
+import { withLastIndex } from "../../network/protocol/traced-message.ts";
 import type { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent } from "../../raft/ready.ts";

@@ -9,14 +9,14 @@
 
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import type { Frame } from "../../protocol/frames.ts";
+import type { Frame } from "../../network/protocol/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
-import { countEntriesBetween } from "../../protocol/successor.ts";
+import { countEntriesBetween } from "../../network/protocol/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
-import type { Endpoint } from "../../transport/endpoint.ts";
-import type { Connection } from "../../transport/types.ts";
+import type { Endpoint } from "../../network/transport/endpoint.ts";
+import type { Connection } from "../../network/transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Peers } from "../peers.ts";
 import type { NodeMetrics } from "../types.ts";

@@ -17,9 +17,9 @@ import {
   MAX_COPIES,
   pieceBytesFor,
   RangeCleaner,
-} from "../../protocol/cleaning.ts";
-import { encodeCleaning } from "../../protocol/control-command.ts";
-import { RECORD_KIND, type RecordKind } from "../../protocol/record.ts";
+} from "../../network/protocol/cleaning.ts";
+import { encodeCleaning } from "../../network/protocol/control-command.ts";
+import { RECORD_KIND, type RecordKind } from "../../network/protocol/record.ts";
 import type { Core } from "../../raft/core.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -22,12 +22,12 @@ import {
   forEachPayload,
   readRecordHeader,
   RECORD_KIND,
-} from "../../protocol/record.ts";
-import type { ReadRequest } from "../../protocol/requests.ts";
-import type { Response } from "../../protocol/responses.ts";
+} from "../../network/protocol/record.ts";
+import type { ReadRequest } from "../../network/protocol/requests.ts";
+import type { Response } from "../../network/protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import type { Connection } from "../../transport/types.ts";
+import type { Connection } from "../../network/transport/types.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
 import { type Respond, rejection } from "../responses.ts";

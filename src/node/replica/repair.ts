@@ -8,9 +8,9 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import type { Frame } from "../../protocol/frames.ts";
+import type { Frame } from "../../network/protocol/frames.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import type { Connection } from "../../transport/types.ts";
+import type { Connection } from "../../network/transport/types.ts";
 
 /**
  * The interval between repair requests that make no progress. Corruption is rare, and its repair is

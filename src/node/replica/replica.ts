@@ -14,8 +14,8 @@ import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../ba
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS, type Clock } from "../../base/os/clock.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
-import { encodeMembers } from "../../protocol/control-command.ts";
-import type { Frame } from "../../protocol/frames.ts";
+import { encodeMembers } from "../../network/protocol/control-command.ts";
+import type { Frame } from "../../network/protocol/frames.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -23,18 +23,18 @@ import {
   PAYLOADS_OFFSET,
   RECORD_KIND,
   type RecordKind,
-} from "../../protocol/record.ts";
-import type { RetentionRequest } from "../../protocol/requests.ts";
-import type { RevocationChange } from "../../protocol/revocations.ts";
-import type { LastBackup, NodeHealth } from "../../protocol/status-report.ts";
+} from "../../network/protocol/record.ts";
+import type { RetentionRequest } from "../../network/protocol/requests.ts";
+import type { RevocationChange } from "../../network/protocol/revocations.ts";
+import type { LastBackup, NodeHealth } from "../../network/protocol/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent, OutgoingMessage, CoreEntry, Ready, SendAction } from "../../raft/ready.ts";
 import type { MembershipChange, RaftTimings } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
-import type { Endpoint } from "../../transport/endpoint.ts";
-import type { Connection } from "../../transport/types.ts";
+import type { Endpoint } from "../../network/transport/endpoint.ts";
+import type { Connection } from "../../network/transport/types.ts";
 import { awaitedSuccessorOf } from "../bootstrap/successors.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";

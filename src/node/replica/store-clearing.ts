@@ -12,19 +12,19 @@
 
 import { encode } from "../../base/schema.ts";
 import type { Predecessor, WallMs } from "../../base/types.ts";
-import { RECORD_KIND } from "../../protocol/record.ts";
-import type { Request } from "../../protocol/requests.ts";
+import { RECORD_KIND } from "../../network/protocol/record.ts";
+import type { Request } from "../../network/protocol/requests.ts";
 import {
   clearPayload,
   isStoreUsed,
   lastIncludedIndexOf,
   startRevisionOf,
-} from "../../protocol/store-log.ts";
+} from "../../network/protocol/store-log.ts";
 import {
   countEntriesBetween,
   firstRevisionAfterGap,
   revisionFromClock,
-} from "../../protocol/successor.ts";
+} from "../../network/protocol/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import {
   type AppendInternal,

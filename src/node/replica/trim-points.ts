@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
-import { isStoreUsed, lastIncludedIndexOf } from "../../protocol/store-log.ts";
+import { isStoreUsed, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
 import type { Core } from "../../raft/core.ts";
 import type { TrimState } from "../../state/retention.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -14,9 +14,9 @@ import {
   nodeMessages,
   type ServiceMessage,
   serviceMessages,
-} from "../../protocol/kv/pipe-messages.ts";
-import type { Request } from "../../protocol/requests.ts";
-import { isStoreUsed, type StoreState, UNUSED_STORE } from "../../protocol/store-log.ts";
+} from "../../network/protocol/kv/pipe-messages.ts";
+import type { Request } from "../../network/protocol/requests.ts";
+import { isStoreUsed, type StoreState, UNUSED_STORE } from "../../network/protocol/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Replica } from "../replica/replica.ts";

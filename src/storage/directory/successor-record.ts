@@ -5,8 +5,13 @@
 
 import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../base/os/disk.ts";
-import { encodeSuccessor } from "../../protocol/control-command.ts";
-import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../protocol/record.ts";
+import { encodeSuccessor } from "../../network/protocol/control-command.ts";
+import {
+  encodePayloads,
+  encodeRecord,
+  NO_CLIENT,
+  RECORD_KIND,
+} from "../../network/protocol/record.ts";
 import type { LogStore } from "../log/store.ts";
 import { initialStateOf } from "./initial-state.ts";
 

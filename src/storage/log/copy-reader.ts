@@ -6,9 +6,9 @@
 import { assert } from "../../base/assert.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { type CopyLocation, decodeCopy, decodeCopyList } from "../../protocol/cleaning.ts";
-import { readControlCommand } from "../../protocol/control-command.ts";
-import { type RecordHeader, recordHeadersOf, recordKindAt } from "../../protocol/record.ts";
+import { type CopyLocation, decodeCopy, decodeCopyList } from "../../network/protocol/cleaning.ts";
+import { readControlCommand } from "../../network/protocol/control-command.ts";
+import { type RecordHeader, recordHeadersOf, recordKindAt } from "../../network/protocol/record.ts";
 import type { LogRead } from "../types.ts";
 
 /** A decoded copy record. */

@@ -6,16 +6,19 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
-import { endOfNonZeroBytes, readU32 } from "../../protocol/bytes.ts";
-import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
-import { unknownFormatReason } from "../../protocol/format.ts";
+import { endOfNonZeroBytes, readU32 } from "../../network/protocol/bytes.ts";
+import {
+  readControlCommand,
+  raisesToUnsupportedFormat,
+} from "../../network/protocol/control-command.ts";
+import { unknownFormatReason } from "../../network/protocol/format.ts";
 import {
   computeChecksum,
   readRecordHeader,
   RECORD_KIND,
   recordBytesAt,
   type RecordHeader,
-} from "../../protocol/record.ts";
+} from "../../network/protocol/record.ts";
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,

@@ -16,13 +16,13 @@ import {
   decodeControlCommand,
   hasControlCommand,
   NO_COMMAND,
-} from "../../protocol/control-command.ts";
+} from "../../network/protocol/control-command.ts";
 import {
   firstPayloadOf,
   readRecordHeader,
   type RecordFields,
   recordHeadersOf,
-} from "../../protocol/record.ts";
+} from "../../network/protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
 import {

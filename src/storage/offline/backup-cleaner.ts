@@ -10,8 +10,8 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { Steps } from "../../base/steps.ts";
 import { type Disk, orNull } from "../../base/os/disk.ts";
-import { RangeCleaner } from "../../protocol/cleaning.ts";
-import { isStoreUsed, lastIncludedIndexOf } from "../../protocol/store-log.ts";
+import { RangeCleaner } from "../../network/protocol/cleaning.ts";
+import { isStoreUsed, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
 import { listSegmentNames } from "../log/file-names.ts";
 import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
 import { isRestorable } from "./inspect.ts";

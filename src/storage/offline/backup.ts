@@ -5,20 +5,23 @@
 
 import type { BootstrapRecord, LogIndex, Term } from "../../base/types.ts";
 import { type Disk, CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
-import { RangeCleaner, type RunEnd } from "../../protocol/cleaning.ts";
-import { readControlCommand, raisesToUnsupportedFormat } from "../../protocol/control-command.ts";
-import { unknownFormatReason } from "../../protocol/format.ts";
+import { RangeCleaner, type RunEnd } from "../../network/protocol/cleaning.ts";
+import {
+  readControlCommand,
+  raisesToUnsupportedFormat,
+} from "../../network/protocol/control-command.ts";
+import { unknownFormatReason } from "../../network/protocol/format.ts";
 import {
   readRecordHeader,
   RECORD_KIND,
   recordHeadersOf,
   verifyRecords,
-} from "../../protocol/record.ts";
-import type { RevocationList } from "../../protocol/revocations.ts";
-import { seedStoreState, type StoreState } from "../../protocol/store-log.ts";
+} from "../../network/protocol/record.ts";
+import type { RevocationList } from "../../network/protocol/revocations.ts";
+import { seedStoreState, type StoreState } from "../../network/protocol/store-log.ts";
 import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
 import { sessionsBefore } from "../../state/session-table.ts";
-import { logIdOf } from "../../protocol/cluster-id.ts";
+import { logIdOf } from "../../network/protocol/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 import { BACKUP_INCARNATION } from "../log/batch-header.ts";
 import { listSegmentNames, segmentName } from "../log/file-names.ts";

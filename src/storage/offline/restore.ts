@@ -31,8 +31,8 @@ import {
   encodeCopyList,
   pieceBytesFor,
   RangeCleaner,
-} from "../../protocol/cleaning.ts";
-import { encodeCleaning, encodeRevocation } from "../../protocol/control-command.ts";
+} from "../../network/protocol/cleaning.ts";
+import { encodeCleaning, encodeRevocation } from "../../network/protocol/control-command.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -40,13 +40,17 @@ import {
   recordHeadersOf,
   type RecordKind,
   startsSuccessorCluster,
-} from "../../protocol/record.ts";
-import { changesBetween } from "../../protocol/revocations.ts";
-import { MAX_EARLIER_GAPS } from "../../protocol/schemas.ts";
-import { applyStoreRecord, incompleteReasonOf } from "../../protocol/store-log.ts";
-import { gapEndFromClock, gapEndWithoutClock, indexGaps } from "../../protocol/successor.ts";
+} from "../../network/protocol/record.ts";
+import { changesBetween } from "../../network/protocol/revocations.ts";
+import { MAX_EARLIER_GAPS } from "../../network/protocol/schemas.ts";
+import { applyStoreRecord, incompleteReasonOf } from "../../network/protocol/store-log.ts";
+import {
+  gapEndFromClock,
+  gapEndWithoutClock,
+  indexGaps,
+} from "../../network/protocol/successor.ts";
 import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
-import { logIdOf } from "../../protocol/cluster-id.ts";
+import { logIdOf } from "../../network/protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
 import { syncFiles } from "../directory/files.ts";
 import { createHardState } from "../directory/hard-state.ts";

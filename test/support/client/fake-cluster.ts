@@ -13,21 +13,25 @@ import type {
   ClientEnvironment,
   NetworkListener,
 } from "../../../src/client/environment.ts";
-import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
-import type { Frame } from "../../../src/protocol/frames.ts";
-import type { NodeHello } from "../../../src/protocol/hello.ts";
+import type { Frame } from "../../../src/network/protocol/frames.ts";
+import type { NodeHello } from "../../../src/network/protocol/hello.ts";
 import {
   encodePayloads,
   encodeRecord,
   payloadsOf,
   RECORD_KIND,
-} from "../../../src/protocol/record.ts";
-import { decodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
-import type { AppendRequest, ReadRequest, Request } from "../../../src/protocol/requests.ts";
-import type { LeaderHint, Response } from "../../../src/protocol/responses.ts";
-import type { NodeReport } from "../../../src/protocol/status-report.ts";
-import { type Connection, isNode } from "../../../src/transport/types.ts";
+} from "../../../src/network/protocol/record.ts";
+import { decodeRequest, encodeResponse } from "../../../src/network/protocol/request-codec.ts";
+import type {
+  AppendRequest,
+  ReadRequest,
+  Request,
+} from "../../../src/network/protocol/requests.ts";
+import type { LeaderHint, Response } from "../../../src/network/protocol/responses.ts";
+import type { NodeReport } from "../../../src/network/protocol/status-report.ts";
+import { type Connection, isNode } from "../../../src/network/transport/types.ts";
 import { FakeLeader } from "../node/fake-leader.ts";
 import { helloOf as helloOfNode } from "../transport/sample-hellos.ts";
 import { FakeTime } from "./fake-time.ts";

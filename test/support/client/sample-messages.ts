@@ -1,12 +1,12 @@
 /** Builds the status reports, beacons and rejections that fake nodes send to a client. */
 
 import type { Address } from "../../../src/base/hosts.ts";
-import type { Beacon } from "../../../src/discovery/beacon.ts";
-import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import type { Rejection, RejectionCode } from "../../../src/protocol/responses.ts";
-import type { NodeReport, PeerReport } from "../../../src/protocol/status-report.ts";
+import type { Beacon } from "../../../src/network/discovery/beacon.ts";
+import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
+import type { Rejection, RejectionCode } from "../../../src/network/protocol/responses.ts";
+import type { NodeReport, PeerReport } from "../../../src/network/protocol/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
-import { keyTagOf, unauthenticatedKey } from "../../../src/transport/key.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../src/network/transport/key.ts";
 import { beaconOf } from "../discovery/discovery-fixture.ts";
 import { REPORT } from "../fuzz/sample-frames.ts";
 

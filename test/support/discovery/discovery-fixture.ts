@@ -2,16 +2,16 @@
 
 import { createCipheriv, createHash } from "node:crypto";
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
-import type { Beacon } from "../../../src/discovery/beacon.ts";
-import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
+import type { Beacon } from "../../../src/network/discovery/beacon.ts";
+import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
 import {
   Discovery,
   type DiscoveryOptions,
   type DiscoveryEnvironment,
-} from "../../../src/discovery/discovery.ts";
-import { systemDiscovery } from "../../../src/discovery/system.ts";
+} from "../../../src/network/discovery/discovery.ts";
+import { systemDiscovery } from "../../../src/network/discovery/system.ts";
 import { systemClock } from "../../../src/base/os/clock.ts";
-import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
+import { WIRE_VERSION } from "../../../src/network/transport/datagram.ts";
 
 /** Returns the boot ID whose numeric value is `seed`, as 32 hexadecimal digits. */
 export function bootId(seed: number): string {

@@ -5,10 +5,10 @@ import {
   decodeDiscovery,
   encodeBeacon,
   encodeQuery,
-} from "../../../src/discovery/beacon.ts";
-import { MULTICAST_GROUP } from "../../../src/discovery/multicast-socket.ts";
+} from "../../../src/network/discovery/beacon.ts";
+import { MULTICAST_GROUP } from "../../../src/network/discovery/multicast-socket.ts";
 import { randomId, systemEntropy } from "../../../src/base/os/entropy.ts";
-import { MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
+import { MESSAGE_TYPE } from "../../../src/network/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
 import { sleep, until } from "./wait.ts";
 

@@ -2,8 +2,8 @@
 
 import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Credentials } from "../../../src/service/tls/credentials.ts";
-import type { CredentialPaths } from "../../../src/service/tls/files.ts";
+import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
+import type { CredentialPaths } from "../../../src/network/service/tls/files.ts";
 import {
   createFixture,
   type ProcessFixture,

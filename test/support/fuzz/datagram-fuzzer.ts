@@ -8,14 +8,22 @@
  */
 
 import { pack } from "../../../src/base/msgpack.ts";
-import { decodeDiscovery, encodeBeacon, encodeQuery } from "../../../src/discovery/beacon.ts";
-import { encodeFrame } from "../../../src/transport/codec.ts";
+import {
+  decodeDiscovery,
+  encodeBeacon,
+  encodeQuery,
+} from "../../../src/network/discovery/beacon.ts";
+import { encodeFrame } from "../../../src/network/transport/codec.ts";
 import {
   MAX_CLIENT_CONNECTIONS,
   MAX_NODE_CONNECTIONS,
-} from "../../../src/transport/connection-table.ts";
-import { HEADER_BYTES, WIRE_VERSION, MESSAGE_TYPE } from "../../../src/transport/datagram.ts";
-import { splitMessage } from "../../../src/transport/fragments.ts";
+} from "../../../src/network/transport/connection-table.ts";
+import {
+  HEADER_BYTES,
+  WIRE_VERSION,
+  MESSAGE_TYPE,
+} from "../../../src/network/transport/datagram.ts";
+import { splitMessage } from "../../../src/network/transport/fragments.ts";
 import { forgeDiscoveryDatagram } from "../discovery/discovery-fixture.ts";
 import { mutate, FuzzRandom } from "./bytes.ts";
 import { beacons, query, randomHello } from "./sample-frames.ts";

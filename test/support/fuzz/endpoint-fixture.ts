@@ -5,11 +5,11 @@
  */
 
 import type { Address } from "../../../src/base/hosts.ts";
-import type { Frame } from "../../../src/protocol/frames.ts";
-import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { decodeRequest, decodeResponse } from "../../../src/protocol/request-codec.ts";
-import type { SecureSession } from "../../../src/transport/secure-session.ts";
-import type { Connection } from "../../../src/transport/types.ts";
+import type { Frame } from "../../../src/network/protocol/frames.ts";
+import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import { decodeRequest, decodeResponse } from "../../../src/network/protocol/request-codec.ts";
+import type { SecureSession } from "../../../src/network/transport/secure-session.ts";
+import type { Connection } from "../../../src/network/transport/types.ts";
 import {
   FakeNetwork,
   type TestProcess,

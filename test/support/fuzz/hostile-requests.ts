@@ -6,13 +6,13 @@
 import type { Random } from "../../../src/base/random.ts";
 import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
-import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/commands.ts";
-import type { RequestOp, TxnRequest } from "../../../src/protocol/kv/messages.ts";
-import type { StoreQuery } from "../../../src/protocol/kv/queries.ts";
-import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
-import { encodePayloads } from "../../../src/protocol/record.ts";
-import type { Request } from "../../../src/protocol/requests.ts";
-import { snapshotPayload } from "../../../src/protocol/store-log.ts";
+import { encodeCommand, type StoreCommand } from "../../../src/network/protocol/kv/commands.ts";
+import type { RequestOp, TxnRequest } from "../../../src/network/protocol/kv/messages.ts";
+import type { StoreQuery } from "../../../src/network/protocol/kv/queries.ts";
+import { encodeQueries } from "../../../src/network/protocol/kv/query-codec.ts";
+import { encodePayloads } from "../../../src/network/protocol/record.ts";
+import type { Request } from "../../../src/network/protocol/requests.ts";
+import { snapshotPayload } from "../../../src/network/protocol/store-log.ts";
 
 /** What the attacker knows about the cluster when it builds a request. */
 export interface Observations {

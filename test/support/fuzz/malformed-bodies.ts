@@ -1,7 +1,7 @@
 /** Generates the hostile bodies that an attacker with a valid key encrypts and sends. */
 
 import { pack } from "../../../src/base/msgpack.ts";
-import { encodeFrame } from "../../../src/transport/codec.ts";
+import { encodeFrame } from "../../../src/network/transport/codec.ts";
 import { type FuzzRandom, mutate } from "./bytes.ts";
 import { hostileValue, mutateStructure, packHostile, type RawBytes } from "./malformed-msgpack.ts";
 import { frames, rpcFrames } from "./sample-frames.ts";

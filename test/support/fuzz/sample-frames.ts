@@ -1,19 +1,20 @@
 /**
  * Provides a sample of every frame, request, response and beacon. The fuzzers mutate these samples.
  *
- * Their encodings are recorded in test/unit/transport/golden.txt, so the values must not change.
- * The fields of a sample have distinct values, so that swapping two fields changes the encoding.
+ * Their encodings are recorded in test/unit/network/transport/golden.txt, so the values must not
+ * change. The fields of a sample have distinct values, so that swapping two fields changes the
+ * encoding.
  */
 
 import type { BootstrapRecord } from "../../../src/base/types.ts";
-import type { Beacon, Query } from "../../../src/discovery/beacon.ts";
-import type { WireFrame } from "../../../src/protocol/frames.ts";
-import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { encodeRequest, encodeResponse } from "../../../src/protocol/request-codec.ts";
-import type { Request } from "../../../src/protocol/requests.ts";
-import type { Response } from "../../../src/protocol/responses.ts";
-import { type StoreState } from "../../../src/protocol/store-log.ts";
-import type { NodeReport } from "../../../src/protocol/status-report.ts";
+import type { Beacon, Query } from "../../../src/network/discovery/beacon.ts";
+import type { WireFrame } from "../../../src/network/protocol/frames.ts";
+import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import { encodeRequest, encodeResponse } from "../../../src/network/protocol/request-codec.ts";
+import type { Request } from "../../../src/network/protocol/requests.ts";
+import type { Response } from "../../../src/network/protocol/responses.ts";
+import { type StoreState } from "../../../src/network/protocol/store-log.ts";
+import type { NodeReport } from "../../../src/network/protocol/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { helloOf, hex16, peerInfoOf } from "../transport/sample-hellos.ts";

@@ -1,9 +1,9 @@
 /**
  * Provides a status report that has every optional field. Its encoding is recorded in
- * test/unit/transport/golden.txt, so the values must not change.
+ * test/unit/network/transport/golden.txt, so the values must not change.
  */
 
-import type { NodeReport } from "../../../src/protocol/status-report.ts";
+import type { NodeReport } from "../../../src/network/protocol/status-report.ts";
 import { hex16 } from "../transport/sample-hellos.ts";
 import { bootstrapRecord, REPORT, storeState } from "./sample-frames.ts";
 

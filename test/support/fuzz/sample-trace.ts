@@ -1,6 +1,6 @@
 /**
  * Provides a trace report with every type of event, message, change and vote decision. Its encoding
- * is recorded in test/unit/transport/golden.txt, so the values must not change.
+ * is recorded in test/unit/network/transport/golden.txt, so the values must not change.
  */
 
 import type { CoreEvent, VoteDecision } from "../../../src/raft/ready.ts";

@@ -3,7 +3,7 @@
 import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
 import type { ReadQueueDependencies } from "../../../src/node/replica/read-queue.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
-import { readU32 } from "../../../src/protocol/bytes.ts";
+import { readU32 } from "../../../src/network/protocol/bytes.ts";
 import {
   coversRange,
   encodePayloads,
@@ -11,12 +11,12 @@ import {
   encodeRecord,
   RECORD_KIND,
   type RecordHeader,
-} from "../../../src/protocol/record.ts";
+} from "../../../src/network/protocol/record.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Role } from "../../../src/raft/types.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";
 import type { LogRead } from "../../../src/storage/types.ts";
-import type { Connection } from "../../../src/transport/types.ts";
+import type { Connection } from "../../../src/network/transport/types.ts";
 import { stub } from "../stub.ts";
 
 /** Returns the encoded payloads of `count` entries, each of which is a single zero byte. */

@@ -8,10 +8,10 @@ import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../../src/base/limits.ts";
-import { Authority } from "../../../src/service/tls/authority.ts";
-import type { Credentials } from "../../../src/service/tls/credentials.ts";
-import type { CredentialPaths } from "../../../src/service/tls/files.ts";
-import { type ClusterKey, generateKey } from "../../../src/transport/key.ts";
+import { Authority } from "../../../src/network/service/tls/authority.ts";
+import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
+import type { CredentialPaths } from "../../../src/network/service/tls/files.ts";
+import { type ClusterKey, generateKey } from "../../../src/network/transport/key.ts";
 
 /** The key of a cluster. */
 export const KEY_A = generateKey("lab", (count) => new Uint8Array(count).fill(1));

@@ -4,7 +4,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/protocol/snapshots.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/network/protocol/snapshots.ts";
 import type { SimMachine } from "../../../src/sim/machine.ts";
 import { SimStoreService } from "../../../src/testing/store-service.ts";
 import type { Invariant } from "./invariants/invariant.ts";

@@ -5,7 +5,7 @@ import type { NodeEvent } from "../../../src/node/events.ts";
 import { SimCluster, type ClusterObserver } from "../../../src/sim/cluster.ts";
 import type { MachineOptions, ProcessExit } from "../../../src/sim/machine.ts";
 import { expectStoreService } from "../../../src/testing/store-service.ts";
-import type { ClusterKey } from "../../../src/transport/key.ts";
+import type { ClusterKey } from "../../../src/network/transport/key.ts";
 import { FaultyMachine } from "./faulty-machine.ts";
 import type { RunPlan } from "./plan.ts";
 

@@ -7,15 +7,15 @@
 
 import { createHash } from "node:crypto";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
-import { type Cleaning, decodeCopy } from "../../../src/protocol/cleaning.ts";
-import { readControlCommand, NO_COMMAND } from "../../../src/protocol/control-command.ts";
+import { type Cleaning, decodeCopy } from "../../../src/network/protocol/cleaning.ts";
+import { readControlCommand, NO_COMMAND } from "../../../src/network/protocol/control-command.ts";
 import {
   payloadsOf,
   RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
-} from "../../../src/protocol/record.ts";
-import { type StoreControl } from "../../../src/protocol/store-log.ts";
+} from "../../../src/network/protocol/record.ts";
+import { type StoreControl } from "../../../src/network/protocol/store-log.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 
 /** The beginning of every name in `REGISTER_MACHINE_NAMES`. */

@@ -5,7 +5,11 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { EtcdApi, EtcdCall } from "../../../src/kv/etcd/api.ts";
-import { EtcdError, etcdError, type EtcdErrorName } from "../../../src/protocol/kv/errors.ts";
+import {
+  EtcdError,
+  etcdError,
+  type EtcdErrorName,
+} from "../../../src/network/protocol/kv/errors.ts";
 import {
   COMPARE_TARGET,
   type DeleteRangeResponse,
@@ -14,8 +18,8 @@ import {
   type PutResponse,
   type RangeResponse,
   type RequestOp,
-} from "../../../src/protocol/kv/messages.ts";
-import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/protocol/kv/limits.ts";
+} from "../../../src/network/protocol/kv/messages.ts";
+import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/network/protocol/kv/limits.ts";
 import type { SimClient } from "../../../src/sim/client.ts";
 import { between, pick } from "../../../src/sim/random-streams.ts";
 import {

@@ -7,7 +7,11 @@
 import { expect } from "vitest";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/base/os/disk.ts";
-import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/protocol/cleaning.ts";
+import {
+  encodeCopy,
+  encodeCopyList,
+  RangeCleaner,
+} from "../../../src/network/protocol/cleaning.ts";
 import {
   type ControlCommand,
   readControlCommand,
@@ -16,15 +20,15 @@ import {
   encodeCleaning,
   encodeMembers,
   encodeTrim,
-} from "../../../src/protocol/control-command.ts";
+} from "../../../src/network/protocol/control-command.ts";
 import {
   checksumSeed,
   readRecordHeader,
   RECORD_KIND,
   type RecordHeader,
   type RecordKind,
-} from "../../../src/protocol/record.ts";
-import { UNUSED_STORE } from "../../../src/protocol/store-log.ts";
+} from "../../../src/network/protocol/record.ts";
+import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
 import type { ClientSession } from "../../../src/state/session-table.ts";

@@ -2,8 +2,8 @@
 
 import { encode } from "../../../src/base/schema.ts";
 import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
-import { encodeSuccessor } from "../../../src/protocol/control-command.ts";
-import { encodeCommand, type StoreCommand } from "../../../src/protocol/kv/commands.ts";
+import { encodeSuccessor } from "../../../src/network/protocol/control-command.ts";
+import { encodeCommand, type StoreCommand } from "../../../src/network/protocol/kv/commands.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -12,13 +12,13 @@ import {
   RECORD_KIND,
   recordHeadersOf,
   type RecordKind,
-} from "../../../src/protocol/record.ts";
+} from "../../../src/network/protocol/record.ts";
 import {
   clearPayload,
   encodeChunk,
   snapshotPayload,
   type StoreState,
-} from "../../../src/protocol/store-log.ts";
+} from "../../../src/network/protocol/store-log.ts";
 import { ReplicatedState } from "../../../src/state/replicated-state.ts";
 import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
 import type { LogRead } from "../../../src/storage/types.ts";

@@ -44,7 +44,7 @@ export const SYNTAX_RULES: readonly Rule[] = [
       { "src/node/a.ts": 'if (typeof window !== "undefined") return;' },
       { "src/sim/a.ts": 'const isWorker = "importScripts" in globalThis;' },
     ],
-    valid: [{ "src/transport/a.ts": "const window = 4;" }],
+    valid: [{ "src/network/transport/a.ts": "const window = 4;" }],
   },
   {
     title: "the web page never inserts text as HTML",

@@ -1,12 +1,12 @@
 /** Measures the cost of encryption, as a unit of CPU time that grows on a slower machine. */
 import { createSecretKey } from "node:crypto";
-import { releaseBuffer } from "../../../src/transport/buffer-pool.ts";
+import { releaseBuffer } from "../../../src/network/transport/buffer-pool.ts";
 import {
   MESSAGE_TYPE,
   decryptDatagram,
   readHeader,
   encryptDatagram,
-} from "../../../src/transport/datagram.ts";
+} from "../../../src/network/transport/datagram.ts";
 
 /** The size of a datagram body that carries one 100-byte entry, including all headers. */
 const BODY_BYTES = 160;

@@ -1,10 +1,10 @@
 /** A test double for a remote process that holds a key but need not send valid frames. */
 
 import type { Address } from "../../../src/base/hosts.ts";
-import type { NodeHello } from "../../../src/protocol/hello.ts";
-import { Handshake, type HandshakeOptions } from "../../../src/transport/handshake.ts";
-import { unauthenticatedKey } from "../../../src/transport/key.ts";
-import type { SecureSession } from "../../../src/transport/secure-session.ts";
+import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import { Handshake, type HandshakeOptions } from "../../../src/network/transport/handshake.ts";
+import { unauthenticatedKey } from "../../../src/network/transport/key.ts";
+import type { SecureSession } from "../../../src/network/transport/secure-session.ts";
 import { peerInfoOf } from "./sample-hellos.ts";
 
 /** The host address of every `FakePeer`. Real endpoints are on other hosts. */

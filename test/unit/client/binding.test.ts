@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { RaftClient } from "../../../src/client/client.ts";
 import { isClusterReplaced } from "../../../src/client/errors.ts";
-import { clusterIdOf } from "../../../src/protocol/cluster-id.ts";
+import { clusterIdOf } from "../../../src/network/protocol/cluster-id.ts";
 import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { KEY, rejectionOf } from "../../support/client/sample-messages.ts";
 import {

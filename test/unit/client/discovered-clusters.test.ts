@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { groupByCluster } from "../../../src/client/discovered-clusters.ts";
-import type { Beacon } from "../../../src/discovery/beacon.ts";
-import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
+import type { Beacon } from "../../../src/network/discovery/beacon.ts";
+import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
 import { systemEntropy } from "../../../src/base/os/entropy.ts";
-import { WIRE_VERSION } from "../../../src/transport/datagram.ts";
-import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/transport/key.ts";
+import { WIRE_VERSION } from "../../../src/network/transport/datagram.ts";
+import { keyTagOf, generateKey, unauthenticatedKey } from "../../../src/network/transport/key.ts";
 import { discoveredNodeOf } from "../../support/client/sample-messages.ts";
 
 describe("groupByCluster", () => {

@@ -8,7 +8,7 @@ import {
   generateKey,
   withPreviousKey,
   type ClusterKey,
-} from "../../../src/transport/key.ts";
+} from "../../../src/network/transport/key.ts";
 
 const OLD_KEY = generateKey("raft", (count) => new Uint8Array(count).fill(1));
 const NEW_KEY = generateKey("raft", (count) => new Uint8Array(count).fill(2));

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/environment.ts";
-import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
 import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { KEY } from "../../support/client/sample-messages.ts";
 import { createClientWithEntry } from "../../support/client/connect-client.ts";

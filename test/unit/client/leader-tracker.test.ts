@@ -5,8 +5,8 @@ import type { Address } from "../../../src/base/hosts.ts";
 import { ClusterBinding } from "../../../src/client/binding.ts";
 import type { ClientNetwork } from "../../../src/client/environment.ts";
 import { LeaderTracker } from "../../../src/client/leader-tracker.ts";
-import type { DiscoveredNode } from "../../../src/discovery/discovered-nodes.ts";
-import { unauthenticatedKey } from "../../../src/transport/key.ts";
+import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
+import { unauthenticatedKey } from "../../../src/network/transport/key.ts";
 
 describe("LeaderTracker", () => {
   it("keeps trying to connect to a configured address, but tries a discovered address only once", () => {

@@ -9,8 +9,8 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, isRaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import type { AppendResult } from "../../../src/client/types.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
-import type { Rejection } from "../../../src/protocol/responses.ts";
+import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import type { Rejection } from "../../../src/network/protocol/responses.ts";
 import { type FakeCluster } from "../../support/client/fake-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import {

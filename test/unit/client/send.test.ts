@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { AppendResult } from "../../../src/client/types.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
 import { FakeCluster } from "../../support/client/fake-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import {

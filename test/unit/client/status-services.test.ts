@@ -7,8 +7,12 @@ import { mergeStatus } from "../../../src/client/status.ts";
 import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/http/readiness.ts";
-import type { NodeReport, ServiceReport, TlsReport } from "../../../src/protocol/status-report.ts";
-import { UNUSED_STORE } from "../../../src/protocol/store-log.ts";
+import type {
+  NodeReport,
+  ServiceReport,
+  TlsReport,
+} from "../../../src/network/protocol/status-report.ts";
+import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
 import { KEY, nodeReportOf, peerReportOf } from "../../support/client/sample-messages.ts";
 
 const USAGE = {

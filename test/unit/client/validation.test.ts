@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
-import { unauthenticatedKey } from "../../../src/transport/key.ts";
+import { unauthenticatedKey } from "../../../src/network/transport/key.ts";
 import { createClientWithEntry } from "../../support/client/connect-client.ts";
 
 /** Passes a value that the type checker would reject, as a JavaScript caller can. */

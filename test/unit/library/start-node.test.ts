@@ -8,7 +8,7 @@ import {
   unauthenticatedKey,
 } from "../../../src/index.ts";
 import { startNode } from "../../../src/server.ts";
-import { toClientKey } from "../../../src/transport/key.ts";
+import { toClientKey } from "../../../src/network/transport/key.ts";
 
 const key = generateKey("library");
 

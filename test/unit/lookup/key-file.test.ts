@@ -16,8 +16,8 @@ import { withLookupErrors } from "../../../src/cli/host/lookup-failure.ts";
 import { findKey, defaultKeyPaths } from "../../../src/lookup/key-file.ts";
 import { openAppend } from "../../../src/base/os/file-system.ts";
 import { isExposed } from "../../../src/base/os/key-file-access.ts";
-import { formatKeyFile } from "../../../src/transport/key-file.ts";
-import { generateKey } from "../../../src/transport/key.ts";
+import { formatKeyFile } from "../../../src/network/transport/key-file.ts";
+import { generateKey } from "../../../src/network/transport/key.ts";
 import { fakeHost } from "../../support/cli/fake-command-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

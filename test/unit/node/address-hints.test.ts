@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { formatAddress } from "../../../src/base/hosts.ts";
 import { AddressHints, type AddressHintsDependencies } from "../../../src/node/address-hints.ts";
-import type { NodeConnection } from "../../../src/transport/types.ts";
+import type { NodeConnection } from "../../../src/network/transport/types.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
 import { stub } from "../../support/stub.ts";
 

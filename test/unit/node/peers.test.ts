@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { peerReports, type PeerReportDependencies } from "../../../src/node/peer-reports.ts";
 import { Peers, type PeersDependencies } from "../../../src/node/peers.ts";
-import type { Endpoint } from "../../../src/transport/endpoint.ts";
-import type { Connection, NodeConnection } from "../../../src/transport/types.ts";
+import type { Endpoint } from "../../../src/network/transport/endpoint.ts";
+import type { Connection, NodeConnection } from "../../../src/network/transport/types.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
 import { leaderOfThree } from "../../support/node/fake-status.ts";
 import { stub, type Stub } from "../../support/stub.ts";

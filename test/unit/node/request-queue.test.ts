@@ -8,7 +8,7 @@ import {
   RequestQueue,
 } from "../../../src/node/request-queue.ts";
 import { TIME_SLICE_MS } from "../../../src/node/time-slice.ts";
-import type { Connection } from "../../../src/transport/types.ts";
+import type { Connection } from "../../../src/network/transport/types.ts";
 import { stub } from "../../support/stub.ts";
 
 const [greedy, modest] = [stub<Connection>({}), stub<Connection>({})];

@@ -3,9 +3,9 @@
 import { describe, expect, it } from "vitest";
 import type { StoreLink } from "../../../src/node/store/link.ts";
 import { StoreRelay } from "../../../src/node/store/relay.ts";
-import { encodeQueries } from "../../../src/protocol/kv/query-codec.ts";
-import type { Response } from "../../../src/protocol/responses.ts";
-import { UNUSED_STORE } from "../../../src/protocol/store-log.ts";
+import { encodeQueries } from "../../../src/network/protocol/kv/query-codec.ts";
+import type { Response } from "../../../src/network/protocol/responses.ts";
+import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
 import { stub } from "../../support/stub.ts";
 
 type Arguments = Parameters<StoreRelay["handleQueries"]>;

@@ -2,8 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { runToCompletion } from "../../../src/base/steps.ts";
-import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../../src/protocol/kv/import.ts";
-import { RECORD_KIND } from "../../../src/protocol/record.ts";
+import {
+  EMPTY_IMPORT,
+  encodeRecords,
+  IMPORT_STEP,
+} from "../../../src/network/protocol/kv/import.ts";
+import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
 import { findDeletion, loadStore, readAtRevision } from "../../../src/recovery/offline-store.ts";
 import { BackupWriter } from "../../../src/storage/offline/backup.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";

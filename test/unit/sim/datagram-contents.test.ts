@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
-import type { WireFrame } from "../../../src/protocol/frames.ts";
+import type { WireFrame } from "../../../src/network/protocol/frames.ts";
 import { type Contents, DatagramContents } from "../../../src/sim/datagram-contents.ts";
-import { encodeFrame } from "../../../src/transport/codec.ts";
+import { encodeFrame } from "../../../src/network/transport/codec.ts";
 
 const FROM = { host: "10.0.0.1", port: 7401 };
 const TO = { host: "10.0.0.2", port: 7402 };

@@ -14,9 +14,14 @@
  */
 
 import { type Clock, sleep } from "../../../base/os/clock.ts";
-import { Pool, type PoolUser } from "../../../service/pool.ts";
-import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../protocol/kv/commands.ts";
-import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../protocol/kv/errors.ts";
+import { Pool, type PoolUser } from "../../../network/service/pool.ts";
+import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../network/protocol/kv/commands.ts";
+import {
+  deadlineError,
+  EtcdError,
+  etcdError,
+  GRPC_STATUS,
+} from "../../../network/protocol/kv/errors.ts";
 import {
   compareBytes,
   contenderRange,
@@ -24,7 +29,7 @@ import {
   NO_BYTES,
   toInterval,
   withSuffix,
-} from "../../../protocol/kv/keys.ts";
+} from "../../../network/protocol/kv/keys.ts";
 import {
   type CampaignRequest,
   type CampaignResponse,
@@ -49,7 +54,7 @@ import {
   SORT_TARGET,
   type TxnResponse,
   type UnlockRequest,
-} from "../../../protocol/kv/messages.ts";
+} from "../../../network/protocol/kv/messages.ts";
 import type { ConcurrencyApi, EtcdApi, EtcdCall } from "../api.ts";
 import type { Store } from "../../store/store.ts";
 import type { RevisionEvents } from "../../store/writes.ts";

@@ -5,7 +5,7 @@
  */
 
 import { isIpv4, isLoopbackHost, nearestHosts } from "../../../base/hosts.ts";
-import type { MemberRegistration } from "../../../protocol/kv/members.ts";
+import type { MemberRegistration } from "../../../network/protocol/kv/members.ts";
 
 type Server = Pick<MemberRegistration, "loopbackId" | "clientUrls">;
 

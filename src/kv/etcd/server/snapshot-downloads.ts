@@ -1,8 +1,11 @@
 /** Serves the method Snapshot, which `etcdctl snapshot save` calls. */
 
 import type { Clock } from "../../../base/os/clock.ts";
-import { etcdError } from "../../../protocol/kv/errors.ts";
-import type { EtcdSnapshotResponse, ResponseHeader } from "../../../protocol/kv/messages.ts";
+import { etcdError } from "../../../network/protocol/kv/errors.ts";
+import type {
+  EtcdSnapshotResponse,
+  ResponseHeader,
+} from "../../../network/protocol/kv/messages.ts";
 import { writeSnapshotFile } from "../snapshot-file/writer.ts";
 import type { Store } from "../../store/store.ts";
 

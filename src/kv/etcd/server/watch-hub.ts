@@ -1,14 +1,14 @@
 /** Holds what the watch streams of one server share: the index of watches, and the timers. */
 
 import type { Clock } from "../../../base/os/clock.ts";
-import { Pool, type PoolUser } from "../../../service/pool.ts";
+import { Pool, type PoolUser } from "../../../network/service/pool.ts";
 import type {
   KeyRange,
   ResponseHeader,
   Revision,
   WatchCreateRequest,
-} from "../../../protocol/kv/messages.ts";
-import type { KeyInterval } from "../../../protocol/kv/keys.ts";
+} from "../../../network/protocol/kv/messages.ts";
+import type { KeyInterval } from "../../../network/protocol/kv/keys.ts";
 import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "../../server/watch-history.ts";
 import type { RevisionEvents } from "../../store/writes.ts";
 import { IntervalIndex } from "../../server/interval-index.ts";

@@ -8,11 +8,11 @@ import {
   isValidVersion,
   MAX_IMPORTED_REVISION,
   type RevisionRange,
-} from "../../../protocol/kv/import.ts";
-import { type KeyString, toKeyString } from "../../../protocol/kv/keys.ts";
-import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../protocol/kv/limits.ts";
-import type { KeyValue, Revision } from "../../../protocol/kv/messages.ts";
-import { EMPTY_REVISION } from "../../../protocol/kv/queries.ts";
+} from "../../../network/protocol/kv/import.ts";
+import { type KeyString, toKeyString } from "../../../network/protocol/kv/keys.ts";
+import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../network/protocol/kv/limits.ts";
+import type { KeyValue, Revision } from "../../../network/protocol/kv/messages.ts";
+import { EMPTY_REVISION } from "../../../network/protocol/kv/queries.ts";
 import { sizeOf } from "../../store/key-space.ts";
 import { BboltReader, type ReadableFile, readExactly } from "./bbolt-reader.ts";
 import {

@@ -8,8 +8,8 @@ import {
   etcdError,
   GRPC_STATUS,
   unsupportedError,
-} from "../../../protocol/kv/errors.ts";
-import { Election } from "../../../protocol/kv/proto/election_pb.ts";
+} from "../../../network/protocol/kv/errors.ts";
+import { Election } from "../../../network/protocol/kv/proto/election_pb.ts";
 import {
   Auth,
   Cluster,
@@ -17,9 +17,9 @@ import {
   Lease,
   Maintenance,
   Watch,
-} from "../../../protocol/kv/proto/etcd_pb.ts";
-import { Health, HealthResponse_Status } from "../../../protocol/kv/proto/health_pb.ts";
-import { Lock } from "../../../protocol/kv/proto/lock_pb.ts";
+} from "../../../network/protocol/kv/proto/etcd_pb.ts";
+import { Health, HealthResponse_Status } from "../../../network/protocol/kv/proto/health_pb.ts";
+import { Lock } from "../../../network/protocol/kv/proto/lock_pb.ts";
 import type { PlainOf } from "./codecs.ts";
 import { ServerStream } from "./server-stream.ts";
 

@@ -4,9 +4,9 @@
  */
 
 import { Counter, Gauge, Registry } from "prom-client";
-import type { StoreRequestStats } from "../../../protocol/status-report.ts";
-import { formatProcessMetrics } from "../../../service/process-metrics.ts";
-import { RecordedHistogram } from "../../../service/recorded-histogram.ts";
+import type { StoreRequestStats } from "../../../network/protocol/status-report.ts";
+import { formatProcessMetrics } from "../../../network/service/process-metrics.ts";
+import { RecordedHistogram } from "../../../network/service/recorded-histogram.ts";
 import { ETCD_VERSION, type ServerMetrics } from "../api.ts";
 import { type Method, METHODS } from "./methods.ts";
 

@@ -1,8 +1,8 @@
 /** Defines the invariants of this implementation that go beyond the Raft paper. */
 
 import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
-import { decodeCopyList } from "../../../../src/protocol/cleaning.ts";
-import { RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { decodeCopyList } from "../../../../src/network/protocol/cleaning.ts";
+import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
 import type { DurableRecord } from "../record-tree.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
 import { MAX_PENDING_RECORDS } from "../../../../src/node/replica/append-queue.ts";
@@ -14,7 +14,7 @@ import type { Role } from "../../../../src/raft/types.ts";
 import {
   MAX_CLIENT_CONNECTIONS,
   MAX_NODE_CONNECTIONS,
-} from "../../../../src/transport/connection-table.ts";
+} from "../../../../src/network/transport/connection-table.ts";
 import type { DurableDisk } from "../durable-disks.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import type { Invariant } from "./invariant.ts";

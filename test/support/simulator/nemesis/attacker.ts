@@ -3,16 +3,16 @@
  *
  * The attacker captures datagrams and replays them later, modified, to other nodes, back to their
  * sender, or from a spoofed address. The attacker also forges discovery beacons and relays traffic
- * between nodes. None of this may have any effect beyond what src/transport/WIRE.md allows.
+ * between nodes. None of this may have any effect beyond what src/network/transport/WIRE.md allows.
  */
 
 import { type Address, formatAddress, isSameAddress } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
-import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/discovery/beacon.ts";
+import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/network/discovery/beacon.ts";
 import type { RaftNode } from "../../../../src/node/node.ts";
 import { randomId } from "../../../../src/base/os/entropy.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
-import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/transport/datagram.ts";
+import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/network/transport/datagram.ts";
 import type { AddressedDatagram } from "../../transport/fake-network.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";

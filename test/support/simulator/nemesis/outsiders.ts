@@ -6,8 +6,8 @@
 import { type Address, DISCOVERY_PORT } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
 import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
-import { WIRE_VERSION } from "../../../../src/transport/datagram.ts";
-import { generateKey, unauthenticatedKey } from "../../../../src/transport/key.ts";
+import { WIRE_VERSION } from "../../../../src/network/transport/datagram.ts";
+import { generateKey, unauthenticatedKey } from "../../../../src/network/transport/key.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 import { faultBudgetOf } from "./fault-budget.ts";

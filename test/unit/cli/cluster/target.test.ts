@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import { readTarget } from "../../../../src/cli/cluster/target.ts";
-import { formatKeyFile } from "../../../../src/transport/key-file.ts";
-import { generateKey, toClientKey } from "../../../../src/transport/key.ts";
+import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";
+import { generateKey, toClientKey } from "../../../../src/network/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 

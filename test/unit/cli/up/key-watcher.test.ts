@@ -5,14 +5,14 @@ import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { KeyWatcher } from "../../../../src/cli/up/key-watcher.ts";
 import { systemClock } from "../../../../src/base/os/clock.ts";
-import { formatKeyFile } from "../../../../src/transport/key-file.ts";
+import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";
 import {
   type ClusterKey,
   generateKey,
   toClientKey,
   unauthenticatedKey,
   withPreviousKey,
-} from "../../../../src/transport/key.ts";
+} from "../../../../src/network/transport/key.ts";
 import { fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 import { seededEntropy } from "../../../support/transport/seeded-entropy.ts";

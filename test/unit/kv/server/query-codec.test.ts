@@ -3,13 +3,13 @@
 import { describe, expect, it } from "vitest";
 import { REVISION_QUERY } from "../../../../src/client/kv/conversions.ts";
 import { MISSING_KEY } from "../../../../src/kv/store/key-space.ts";
-import { BATCH_BYTES, MAX_BATCH_QUERIES } from "../../../../src/protocol/kv/queries.ts";
+import { BATCH_BYTES, MAX_BATCH_QUERIES } from "../../../../src/network/protocol/kv/queries.ts";
 import {
   decodeQueries,
   decodeReplies,
   encodeQueries,
   encodeReplies,
-} from "../../../../src/protocol/kv/query-codec.ts";
+} from "../../../../src/network/protocol/kv/query-codec.ts";
 
 describe("decodeQueries", () => {
   it("rejects a query that is cut at any byte", () => {

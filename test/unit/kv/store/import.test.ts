@@ -3,16 +3,16 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
-import { encodeCommand } from "../../../../src/protocol/kv/commands.ts";
+import { encodeCommand } from "../../../../src/network/protocol/kv/commands.ts";
 import {
   EMPTY_IMPORT,
   encodeRecords,
   IMPORT_STEP,
   type ImportRecord,
   type ImportRequest,
-} from "../../../../src/protocol/kv/import.ts";
-import { MAX_REQUEST_BYTES } from "../../../../src/protocol/kv/limits.ts";
-import { revisionFromClock } from "../../../../src/protocol/successor.ts";
+} from "../../../../src/network/protocol/kv/import.ts";
+import { MAX_REQUEST_BYTES } from "../../../../src/network/protocol/kv/limits.ts";
+import { revisionFromClock } from "../../../../src/network/protocol/successor.ts";
 import {
   clientOf,
   fileOf,

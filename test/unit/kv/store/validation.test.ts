@@ -1,14 +1,14 @@
 /** Tests the checks that need no state. */
 
 import { describe, expect, it } from "vitest";
-import type { RequestOp } from "../../../../src/protocol/kv/messages.ts";
+import type { RequestOp } from "../../../../src/network/protocol/kv/messages.ts";
 import {
   isReadOnlyTxn,
   isSerializableTxn,
   validateDeleteRange,
   validateRange,
   validateTxn,
-} from "../../../../src/protocol/kv/validation.ts";
+} from "../../../../src/network/protocol/kv/validation.ts";
 import {
   condition,
   deleteRequest,

@@ -1,7 +1,7 @@
 /** Tests how a node reacts to the hellos of its peers and to membership notices. */
 
 import { describe, expect, it } from "vitest";
-import type { DiscoveredNode } from "../../../../src/discovery/discovered-nodes.ts";
+import type { DiscoveredNode } from "../../../../src/network/discovery/discovered-nodes.ts";
 import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../../src/node/bootstrap/bootstrap-state.ts";
 import {
@@ -9,9 +9,9 @@ import {
   type BootstrapperDependencies,
 } from "../../../../src/node/bootstrap/bootstrapper.ts";
 import { DEFAULT_TIMINGS } from "../../../../src/node/types.ts";
-import type { NodeHello } from "../../../../src/protocol/hello.ts";
+import type { NodeHello } from "../../../../src/network/protocol/hello.ts";
 import type { Configuration } from "../../../../src/raft/types.ts";
-import { keyTagOf, unauthenticatedKey } from "../../../../src/transport/key.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../../src/network/transport/key.ts";
 import { beaconOf } from "../../../support/discovery/discovery-fixture.ts";
 import { CLUSTER, helloOf } from "../../../support/node/bootstrap-fixture.ts";
 import { stub } from "../../../support/stub.ts";

@@ -4,15 +4,15 @@
 
 import { describe, expect, it } from "vitest";
 import type { Diagnostic } from "../../../../src/diagnostics/diagnostics.ts";
-import type { DiscoveredNode } from "../../../../src/discovery/discovered-nodes.ts";
-import type { DiscoveryReport } from "../../../../src/discovery/discovery.ts";
+import type { DiscoveredNode } from "../../../../src/network/discovery/discovered-nodes.ts";
+import type { DiscoveryReport } from "../../../../src/network/discovery/discovery.ts";
 import {
   diagnoseBootstrap,
   diagnoseTimings,
 } from "../../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../../src/node/bootstrap/bootstrap-state.ts";
-import { keyTagOf, unauthenticatedKey } from "../../../../src/transport/key.ts";
+import { keyTagOf, unauthenticatedKey } from "../../../../src/network/transport/key.ts";
 import { beaconOf } from "../../../support/discovery/discovery-fixture.ts";
 import { CLUSTER, receiveHellos, helloOf } from "../../../support/node/bootstrap-fixture.ts";
 

@@ -6,9 +6,9 @@
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord, IndexGap } from "../../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/bootstrap/successors.ts";
-import type { NodeHello } from "../../../../src/protocol/hello.ts";
-import { clusterIdOf, logIdOf } from "../../../../src/protocol/cluster-id.ts";
-import { indexGaps } from "../../../../src/protocol/successor.ts";
+import type { NodeHello } from "../../../../src/network/protocol/hello.ts";
+import { clusterIdOf, logIdOf } from "../../../../src/network/protocol/cluster-id.ts";
+import { indexGaps } from "../../../../src/network/protocol/successor.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
 
 type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;

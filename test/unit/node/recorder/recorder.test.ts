@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { Recorder } from "../../../../src/node/recorder/recorder.ts";
 import { MAX_RECORDED_REPEATS } from "../../../../src/node/recorder/repeat-filter.ts";
 import { TOKENS_PER_PEER } from "../../../../src/node/recorder/sampler.ts";
-import { encodePayloads, NO_CLIENT, RECORD_KIND } from "../../../../src/protocol/record.ts";
+import { encodePayloads, NO_CLIENT, RECORD_KIND } from "../../../../src/network/protocol/record.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import { LogCache } from "../../../../src/storage/log/cache.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";

@@ -10,9 +10,9 @@ import {
   type LogTrimmerDependencies,
 } from "../../../../src/node/replica/log-trimmer.ts";
 import { firstRetainedBySegment } from "../../../../src/node/replica/trim-points.ts";
-import { encodeRetention, encodeTrim } from "../../../../src/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../../src/protocol/record.ts";
-import { UNUSED_STORE } from "../../../../src/protocol/store-log.ts";
+import { encodeRetention, encodeTrim } from "../../../../src/network/protocol/control-command.ts";
+import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
 import { NO_CLEANING } from "../../../../src/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 

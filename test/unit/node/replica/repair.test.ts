@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { PeerRepair } from "../../../../src/node/replica/repair.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
-import type { Connection } from "../../../../src/transport/types.ts";
+import type { Connection } from "../../../../src/network/transport/types.ts";
 
 const PEERS = [{}, {}] as unknown as readonly Connection[];
 const RESPONSE = { type: "repairResponse", firstIndex: 5, bytes: new Uint8Array(0) } as const;

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
-import type { RetentionRequest } from "../../../../src/protocol/requests.ts";
-import type { Response } from "../../../../src/protocol/responses.ts";
+import type { RetentionRequest } from "../../../../src/network/protocol/requests.ts";
+import type { Response } from "../../../../src/network/protocol/responses.ts";
 import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
 import { ReplicaFixture } from "../../../support/fuzz/replica-fixture.ts";
 

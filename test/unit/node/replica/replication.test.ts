@@ -9,20 +9,20 @@ import {
   Replication,
   type ReplicationDependencies,
 } from "../../../../src/node/replica/replication.ts";
-import { encodeMembers } from "../../../../src/protocol/control-command.ts";
-import type { Frame } from "../../../../src/protocol/frames.ts";
+import { encodeMembers } from "../../../../src/network/protocol/control-command.ts";
+import type { Frame } from "../../../../src/network/protocol/frames.ts";
 import {
   checksumSeed,
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
   RECORD_KIND,
-} from "../../../../src/protocol/record.ts";
+} from "../../../../src/network/protocol/record.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import type { AppendAction } from "../../../../src/raft/types.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
-import type { Connection } from "../../../../src/transport/types.ts";
+import type { Connection } from "../../../../src/network/transport/types.ts";
 import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
 import { ReplicaFixture, type SentFrame } from "../../../support/fuzz/replica-fixture.ts";
 import { append as appendMessage } from "../../../support/raft/core-fixture.ts";

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { Respond } from "../../../../src/node/responses.ts";
-import { encodePayloads } from "../../../../src/protocol/record.ts";
-import type { Response } from "../../../../src/protocol/responses.ts";
+import { encodePayloads } from "../../../../src/network/protocol/record.ts";
+import type { Response } from "../../../../src/network/protocol/responses.ts";
 import type { MembershipChange } from "../../../../src/raft/types.ts";
 import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
 import { ReplicaFixture } from "../../../support/fuzz/replica-fixture.ts";

@@ -12,7 +12,7 @@ import {
   snapshotTimeoutMs,
   snapshotHeadroomBytes,
 } from "../../../../src/node/replica/store-space.ts";
-import { type StoreState, UNUSED_STORE } from "../../../../src/protocol/store-log.ts";
+import { type StoreState, UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
 import { NO_CLEANING } from "../../../../src/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 

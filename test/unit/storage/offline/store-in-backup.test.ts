@@ -7,7 +7,7 @@ import {
   isStoreUsed,
   lastIncludedIndexOf,
   type StoreState,
-} from "../../../../src/protocol/store-log.ts";
+} from "../../../../src/network/protocol/store-log.ts";
 import { loadStore } from "../../../../src/recovery/offline-store.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";

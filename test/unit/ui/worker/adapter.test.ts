@@ -4,7 +4,7 @@ import * as native from "node:crypto";
 import * as zlib from "node:zlib";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { keyPairFrom, sharedSecret } from "../../../../src/transport/crypto.ts";
+import { keyPairFrom, sharedSecret } from "../../../../src/network/transport/crypto.ts";
 import * as adapter from "../../../../src/ui/worker/adapter/crypto.ts";
 import { inspect } from "../../../../src/ui/worker/adapter/inspect.ts";
 import { crc32 } from "../../../../src/ui/worker/adapter/zlib.ts";

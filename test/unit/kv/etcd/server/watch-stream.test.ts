@@ -4,7 +4,10 @@ import * as fc from "fast-check";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { runToCompletion, type Steps } from "../../../../../src/base/steps.ts";
 import type { ResponseStream } from "../../../../../src/kv/etcd/api.ts";
-import { WATCH_FILTER, type WatchResponse } from "../../../../../src/protocol/kv/messages.ts";
+import {
+  WATCH_FILTER,
+  type WatchResponse,
+} from "../../../../../src/network/protocol/kv/messages.ts";
 import {
   MAX_IMMEDIATE_EVENTS,
   MAX_WATCHES,
@@ -18,7 +21,7 @@ import {
 } from "../../../../../src/kv/etcd/server/watch-stream.ts";
 import { RESPONSE_BYTES } from "../../../../../src/kv/etcd/server/watch-events.ts";
 import { CATCH_UP_STEP_EVENTS } from "../../../../../src/kv/server/watch-history.ts";
-import { poolUserOf } from "../../../../../src/service/pool.ts";
+import { poolUserOf } from "../../../../../src/network/service/pool.ts";
 import { FakeTime } from "../../../../support/client/fake-time.ts";
 import {
   createWatch,

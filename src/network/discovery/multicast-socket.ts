@@ -1,0 +1,302 @@
+/**
+ * Manages the sockets that discovery uses.
+ *
+ * - One listening socket is bound to the discovery port and joins the multicast group on every
+ *   interface. All processes on a host share that port (`reuseAddr`). Each of them receives every
+ *   multicast and broadcast datagram, but only one receives a unicast datagram.
+ * - Each interface has its own sending socket, because a socket has only one outgoing multicast
+ *   interface. Replies return to that socket by unicast.
+ * - One more socket sends unicast queries, for which the kernel chooses the interface.
+ *
+ * Interfaces are always identified by IPv4 address, because a name would silently join the group on
+ * the wrong interface.
+ */
+
+import type { Socket } from "node:dgram";
+import { type Address, isLoopback } from "../../base/hosts.ts";
+import type { MonotonicMs } from "../../base/types.ts";
+import { ipv4Interfaces } from "../../base/os/host.ts";
+import { socketErrorCode, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
+
+/** The IPv4 multicast group to which queries and announcements are sent. */
+export const MULTICAST_GROUP = "239.255.82.70";
+/** The maximum number of interfaces to use. The kernel allows 20 group memberships per socket. */
+const MAX_INTERFACES = 20;
+const MULTICAST_TTL = 1;
+const ANY_ADDRESS = "0.0.0.0";
+/** The interval between checks for network interfaces that have appeared or disappeared. */
+export const SCAN_INTERVAL_MS = 5_000;
+/**
+ * The interval at which the socket leaves and rejoins the multicast group. A switch with IGMP
+ * snooping but no querier forgets a membership after about 260 seconds.
+ */
+export const REJOIN_INTERVAL_MS = 120_000;
+
+/** The addresses, callbacks and timers for the discovery sockets. */
+export interface LanOptions {
+  /**
+   * The address of the node's data socket, or 0.0.0.0 for all interfaces. Discovery datagrams are
+   * sent from this address, because receivers take their source as the node's address.
+   */
+  readonly host: string;
+  /** The discovery port, which is 7400 except in tests. */
+  readonly port: number;
+  /**
+   * Called for each received datagram. `sendReply` sends a datagram back to its source, from an
+   * address that matches `host`. If `host` is a loopback address, datagrams from other hosts are
+   * ignored.
+   */
+  readonly onDatagram: (
+    datagram: Uint8Array,
+    from: Address,
+    sendReply: (reply: Uint8Array) => void,
+  ) => void;
+  /** Called with the address of each newly usable network interface. */
+  readonly onInterface: (address: string) => void;
+  readonly now: () => MonotonicMs;
+  readonly after: (delayMs: number, run: () => void) => () => void;
+}
+
+/**
+ * The discovery sockets on all interfaces. Sending never throws: a datagram that the kernel rejects
+ * is treated as lost.
+ */
+export interface Lan {
+  /** Returns the addresses of the interfaces in use, with loopback last. */
+  interfaces(): readonly string[];
+  /**
+   * Sends a datagram to the multicast group on the interface `address`, and calls `onSent` if the
+   * kernel accepts it.
+   */
+  multicast(address: string, datagram: Uint8Array, onSent: () => void): void;
+  /**
+   * Broadcasts a datagram on the interface `address`. Returns false if the interface has no
+   * broadcast address.
+   */
+  broadcast(address: string, datagram: Uint8Array): boolean;
+  /** Sends a datagram to a single address. */
+  unicast(datagram: Uint8Array, to: Address): void;
+  /** A message that explains why the discovery port could not be opened, or null if it is open. */
+  readonly problem: string | null;
+  close(): Promise<void>;
+}
+
+/**
+ * Opens the discovery sockets. If another program holds the discovery port, this sets `problem`
+ * instead of failing, because sending queries still works.
+ */
+export async function openLan(options: LanOptions): Promise<Lan> {
+  const lan = new InterfaceSockets(options);
+  await lan.open();
+  return lan;
+}
+
+interface NetworkInterface {
+  readonly address: string;
+  readonly broadcast: string | null;
+}
+
+/** Returns the network interfaces to use for a node that listens on `host`, with loopback last. */
+function listInterfaces(host: string): readonly NetworkInterface[] {
+  const all = ipv4Interfaces();
+  const usesAllInterfaces = host === ANY_ADDRESS;
+  const loopback = all.filter(
+    ({ address }) => isLoopback(address) && (usesAllInterfaces || isLoopback(host)),
+  );
+  const others = all.filter(
+    ({ address, internal }) => !internal && (usesAllInterfaces || address === host),
+  );
+  return [...others.slice(0, MAX_INTERFACES - 1), ...loopback.slice(0, 1)].map(
+    ({ address, netmask, internal }) => ({
+      address,
+      broadcast: internal ? null : broadcastOf(address, netmask),
+    }),
+  );
+}
+
+/**
+ * Returns the directed broadcast address of a subnet, or null for a /31 or /32 subnet, which has
+ * none.
+ */
+export function broadcastOf(address: string, netmask: string): string | null {
+  const host = address.split(".").map(Number);
+  const mask = netmask.split(".").map(Number);
+  if (netmask === "255.255.255.255" || netmask === "255.255.255.254") return null;
+  return host.map((octet, index) => octet | (~(mask[index] ?? 255) & 255)).join(".");
+}
+
+class InterfaceSockets implements Lan {
+  readonly #options: LanOptions;
+  readonly #senders = new Map<
+    string,
+    { readonly socket: Socket; readonly broadcast: string | null }
+  >();
+  readonly #joined = new Set<string>();
+  #listener: Socket | null = null;
+  #unicastSocket: Socket | null = null;
+  #cancelScan: () => void = () => {};
+  #joinedMs: MonotonicMs = 0;
+  #closed = false;
+  problem: string | null = null;
+
+  constructor(options: LanOptions) {
+    this.#options = options;
+  }
+
+  async open(): Promise<void> {
+    const { port, host } = this.#options;
+    const listener = await this.#bind(ANY_ADDRESS, port, true);
+    if (typeof listener === "string") {
+      this.problem =
+        `cannot open UDP port ${port} for discovery (${listener})\n` +
+        "This process cannot receive discovery queries or announcements. Check whether another program is using the port.";
+    } else {
+      this.#listener = listener;
+    }
+    const unicastSocket = await this.#bind(host, 0, false);
+    if (typeof unicastSocket !== "string") this.#unicastSocket = unicastSocket;
+    await this.#scan();
+  }
+
+  interfaces(): readonly string[] {
+    return [...this.#senders.keys()].sort((a, b) => Number(isLoopback(a)) - Number(isLoopback(b)));
+  }
+
+  multicast(address: string, datagram: Uint8Array, onSent: () => void): void {
+    const sender = this.#senders.get(address);
+    if (sender === undefined) return;
+    const to = { host: MULTICAST_GROUP, port: this.#options.port };
+    // The send fails if the interface has lost its address. Rescan immediately, because the host
+    // may have a new address.
+    sendDatagram(sender.socket, datagram, to, (code) =>
+      code === null ? onSent() : this.#scheduleScan(0),
+    );
+  }
+
+  broadcast(address: string, datagram: Uint8Array): boolean {
+    const sender = this.#senders.get(address);
+    if (sender === undefined || sender.broadcast === null) return false;
+    const to = { host: sender.broadcast, port: this.#options.port };
+    sendDatagram(sender.socket, datagram, to, ignoreResult);
+    return true;
+  }
+
+  unicast(datagram: Uint8Array, to: Address): void {
+    if (this.#unicastSocket !== null) sendDatagram(this.#unicastSocket, datagram, to, ignoreResult);
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#cancelScan();
+    const senders = [...this.#senders.values()].map(({ socket }) => socket);
+    this.#senders.clear();
+    const open = [this.#listener, this.#unicastSocket, ...senders].filter(
+      (socket) => socket !== null,
+    );
+    await Promise.all(open.map(closeSocket));
+  }
+
+  /**
+   * Updates the sockets to match the current interfaces, which change when a cable is plugged in,
+   * Wi-Fi reconnects or a laptop wakes up.
+   */
+  async #scan(): Promise<void> {
+    const { host, now } = this.#options;
+    const found = listInterfaces(host);
+    const addresses = found.map(({ address }) => address);
+    for (const [address, { socket }] of this.#senders) {
+      if (addresses.includes(address)) continue;
+      this.#senders.delete(address);
+      void closeSocket(socket);
+    }
+    this.#join(addresses, now());
+    await Promise.all(
+      found.filter(({ address }) => !this.#senders.has(address)).map((nic) => this.#addSender(nic)),
+    );
+    this.#scheduleScan(SCAN_INTERVAL_MS);
+  }
+
+  #scheduleScan(delayMs: number): void {
+    this.#cancelScan();
+    if (!this.#closed) this.#cancelScan = this.#options.after(delayMs, () => void this.#scan());
+  }
+
+  #join(addresses: readonly string[], nowMs: MonotonicMs): void {
+    const isRejoinDue = nowMs - this.#joinedMs >= REJOIN_INTERVAL_MS;
+    if (isRejoinDue) this.#joinedMs = nowMs;
+    for (const address of this.#joined) {
+      if (!isRejoinDue && addresses.includes(address)) continue;
+      tryCall(() => this.#listener?.dropMembership(MULTICAST_GROUP, address));
+      this.#joined.delete(address);
+    }
+    for (const address of addresses) {
+      if (this.#joined.has(address)) continue;
+      if (tryCall(() => this.#listener?.addMembership(MULTICAST_GROUP, address)))
+        this.#joined.add(address);
+    }
+  }
+
+  async #addSender(nic: NetworkInterface): Promise<void> {
+    const { host } = this.#options;
+    const socket = await this.#bind(host === ANY_ADDRESS ? nic.address : host, 0, false);
+    if (typeof socket === "string") return;
+    if (this.#closed || this.#senders.has(nic.address)) return closeSocket(socket);
+    // Continue if the system rejects an option. For example, broadcast can work without multicast.
+    tryCall(() => socket.setMulticastTTL(MULTICAST_TTL));
+    tryCall(() => socket.setMulticastLoopback(true));
+    tryCall(() => socket.setMulticastInterface(nic.address));
+    if (nic.broadcast !== null) tryCall(() => socket.setBroadcast(true));
+    this.#senders.set(nic.address, { socket, broadcast: nic.broadcast });
+    this.#options.onInterface(nic.address);
+  }
+
+  /**
+   * Creates and binds a socket. Returns the socket, or the system's error code if binding fails.
+   */
+  #bind(address: string, port: number, shared: boolean): Promise<Socket | string> {
+    const { host, onDatagram } = this.#options;
+    const socket = createUdpSocket((datagram, from) => {
+      if (this.#closed || (isLoopback(host) && !isLoopback(from.host))) return;
+      const replySocket = shared && host !== ANY_ADDRESS ? (this.#unicastSocket ?? socket) : socket;
+      onDatagram(datagram, from, (reply) => sendDatagram(replySocket, reply, from, ignoreResult));
+    }, shared);
+    return new Promise((resolve) => {
+      let isBound = false;
+      const fail = (code: string): void => {
+        if (isBound) return;
+        void closeSocket(socket);
+        resolve(code);
+      };
+      const succeed = (): void => {
+        isBound = true;
+        resolve(socket);
+      };
+      socket.on("error", (error) => fail(socketErrorCode(error)));
+      // Without `exclusive`, the workers of `node:cluster` would share one socket, and each
+      // datagram would reach only one of them. The option does not affect `reuseAddr`.
+      if (!tryCall(() => socket.bind({ address, port, exclusive: true }, succeed))) fail("EINVAL");
+    });
+  }
+}
+
+/** Ignores the result of a send, because discovery treats a failed send like a lost datagram. */
+function ignoreResult(): void {}
+
+/**
+ * Runs a socket operation and returns false if it throws. It can throw at any time, because an
+ * interface may have disappeared or the socket may be closed.
+ */
+function tryCall(run: () => void): boolean {
+  try {
+    run();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function closeSocket(socket: Socket): Promise<void> {
+  return new Promise((resolve) => {
+    if (!tryCall(() => socket.close(() => resolve()))) resolve();
+  });
+}

@@ -1,0 +1,35 @@
+/** Converts the values of `--peers` into addresses to query. */
+
+import { type Address, defaultPort } from "../../base/hosts.ts";
+import { parsePeer, PEER_SYNTAX, type PeerSpec } from "../../base/peer-spec.ts";
+
+/** The node IDs whose default ports are tried if a `--peers` value has no port. */
+const BARE_HOST_IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9] as const;
+/**
+ * The maximum number of `--peers` values, and of the addresses of one name. The option is meant for
+ * a few hosts, not for scanning a network.
+ */
+export const MAX_PEERS = 64;
+
+/**
+ * Parses the values of `--peers`. Returns the valid peers, and a message for each invalid value.
+ */
+export function parsePeers(texts: readonly string[]): {
+  readonly peers: readonly PeerSpec[];
+  readonly problems: readonly string[];
+} {
+  const peers = texts.flatMap((text) => parsePeer(text) ?? []);
+  const invalid = texts.filter((text) => parsePeer(text) === null);
+  const problems = invalid.map((text) => `invalid peer "${text}": expected ${PEER_SYNTAX}`);
+  if (peers.length > MAX_PEERS)
+    problems.push(`${peers.length} peers are specified, but only the first ${MAX_PEERS} are used`);
+  return { peers: peers.slice(0, MAX_PEERS), problems };
+}
+
+/**
+ * Returns the addresses to try for a peer, given the IPv4 address `host` that its name resolved to.
+ */
+export function expandPeer(peer: PeerSpec, host: string): readonly Address[] {
+  const ports = peer.port === null ? BARE_HOST_IDS.map((id) => defaultPort(id)) : [peer.port];
+  return ports.map((port) => ({ host, port }));
+}
