@@ -24,27 +24,27 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "trace/": ["raft/", "base/"],
   "playground/": ["trace/", "base/"],
   "network/protocol/": ["trace/", "raft/", "base/"],
-  "state/": ["network/protocol/", "raft/", "base/"],
-  "storage/": ["state/", ...FOUNDATION],
+  "storage/state/": ["network/protocol/", "raft/", "base/"],
+  "storage/": ["storage/state/", ...FOUNDATION],
   "network/transport/": FOUNDATION,
   "network/discovery/": ["network/transport/", ...FOUNDATION],
   "bench/": FOUNDATION,
   "network/service/": ["network/transport/", ...FOUNDATION],
   "docs/": [],
   // The examples import the package by its name, as a user's program does.
-  "examples/": [],
+  "docs/examples/": [],
   "kv/": ["network/service/", "network/protocol/", "base/os/", "base/"],
   "diagnostics/": ["storage/", ...NETWORK, ...FOUNDATION],
-  "node/": ["diagnostics/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
-  "lookup/": ["storage/", "network/transport/", ...FOUNDATION],
-  "client/": ["lookup/", "diagnostics/", ...NETWORK, ...FOUNDATION],
+  "node/": ["diagnostics/", "storage/", "storage/state/", ...NETWORK, ...FOUNDATION],
+  "client/lookup/": ["storage/", "network/transport/", ...FOUNDATION],
+  "client/": ["client/lookup/", "diagnostics/", ...NETWORK, ...FOUNDATION],
   "supervisor/": ["client/", ...FOUNDATION],
-  "recovery/": ["kv/", "node/", "client/", "storage/", "state/", ...FOUNDATION],
+  "recovery/": ["kv/", "node/", "client/", "storage/", "storage/state/", ...FOUNDATION],
   "library/": [
     "network/service/",
     "node/",
     "client/",
-    "lookup/",
+    "client/lookup/",
     "network/transport/",
     ...FOUNDATION,
   ],
@@ -57,7 +57,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     ...FOUNDATION,
   ],
   "ui/": ["sim/", "playground/", "network/service/", "client/", ...FOUNDATION],
-  "sim/": ["playground/", "node/", "client/", "storage/", "state/", ...NETWORK, ...FOUNDATION],
+  "sim/": [
+    "playground/",
+    "node/",
+    "client/",
+    "storage/",
+    "storage/state/",
+    ...NETWORK,
+    ...FOUNDATION,
+  ],
   "testing/": ["sim/", "kv/", "node/", "client/", ...FOUNDATION],
   "tester/": ["trace/", "raft/", "base/os/", "base/"],
   "cli/": [
@@ -70,7 +78,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
       "docs/",
       "node/",
       "client/",
-      "lookup/",
+      "client/lookup/",
       "diagnostics/",
     ],
     ...[
@@ -81,7 +89,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
       "recovery/",
       "network/service/",
       "storage/",
-      "state/",
+      "storage/state/",
       ...NETWORK,
       ...FOUNDATION,
     ],
@@ -315,7 +323,8 @@ function overrideFor(path: string) {
   const glob = path.endsWith(".ts") ? path : `${path}*`;
   const isIn = (prefixes: readonly string[]) => prefixes.some((prefix) => path.startsWith(prefix));
   const restrictions = RESTRICTIONS.filter(
-    ({ within, except = [] }) => (within ? isIn(within) : !isIn(["examples/"])) && !isIn(except),
+    ({ within, except = [] }) =>
+      (within ? isIn(within) : !isIn(["docs/examples/"])) && !isIn(except),
   );
   const toPattern = (target: string) =>
     relative(dirname(`/src/${glob}`), `/src/${target}`).replace(/^(?!\.)/, "./") +

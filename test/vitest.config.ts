@@ -181,7 +181,7 @@ export default defineConfig({
     coverage: {
       provider: "istanbul",
       include: ["src/**/*.ts"],
-      exclude: ["src/examples/**", "**/*.d.ts"],
+      exclude: ["src/docs/examples/**", "**/*.d.ts"],
       reporter: ["text-summary", "html"],
       reportsDirectory: "build/out/coverage",
       reportOnFailure: true,

@@ -3,7 +3,7 @@
  */
 
 import { advice, shellQuote } from "../diagnostics/format.ts";
-import type { HostEnvironment } from "../lookup/paths.ts";
+import type { HostEnvironment } from "../client/lookup/paths.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { DiskFailure } from "../base/os/disk.ts";
 import type { TerminationSignal } from "../base/os/signals.ts";

@@ -6,13 +6,13 @@ import { type Parsed, parseFailure, parseInteger } from "../base/parse.ts";
 import { parsePeers } from "../base/peer-spec.ts";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice } from "../diagnostics/format.ts";
-import { chooseCluster, onlyInstalledCluster } from "../lookup/cluster-choice.ts";
-import { ENV_FILE_NAME, withEnvFile } from "../lookup/env-file.ts";
-import { KEY_FILE_NAME, programDirectory } from "../lookup/key-file.ts";
-import { LookupError, type LookupProblem } from "../lookup/lookup-error.ts";
-import { hasLiveHolder, savedPeerAddresses } from "../lookup/node-directories.ts";
-import { candidateClusters, listOwnNodes, ownLogIds } from "../lookup/own-nodes.ts";
-import { currentHost, type HostEnvironment } from "../lookup/paths.ts";
+import { chooseCluster, onlyInstalledCluster } from "./lookup/cluster-choice.ts";
+import { ENV_FILE_NAME, withEnvFile } from "./lookup/env-file.ts";
+import { KEY_FILE_NAME, programDirectory } from "./lookup/key-file.ts";
+import { LookupError, type LookupProblem } from "./lookup/lookup-error.ts";
+import { hasLiveHolder, savedPeerAddresses } from "./lookup/node-directories.ts";
+import { candidateClusters, listOwnNodes, ownLogIds } from "./lookup/own-nodes.ts";
+import { currentHost, type HostEnvironment } from "./lookup/paths.ts";
 import {
   CLUSTER_VARIABLE,
   formatVariable,
@@ -23,7 +23,7 @@ import {
   OFF,
   PEERS_VARIABLE,
   readVariable,
-} from "../lookup/variables.ts";
+} from "./lookup/variables.ts";
 import { DiskFailure } from "../base/os/disk.ts";
 import { userAtHost } from "../base/os/host.ts";
 import { RaftError } from "./errors.ts";

@@ -4,7 +4,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import { RaftError } from "../client/errors.ts";
-import { PROGRAM_VARIABLE } from "../lookup/variables.ts";
+import { PROGRAM_VARIABLE } from "../client/lookup/variables.ts";
 import type { NodeEnd, NodeEventListener } from "../node/events.ts";
 import { StartError } from "../node/start-error.ts";
 import type { NodeMetrics, NodeStats } from "../node/types.ts";

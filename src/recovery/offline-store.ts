@@ -32,7 +32,7 @@ import {
   loadedIndexOf,
   type StoreState,
 } from "../network/protocol/store-log.ts";
-import { decodeCommand } from "../state/replicated-state.ts";
+import { decodeCommand } from "../storage/state/replicated-state.ts";
 import { type OfflineLog, READ_CHUNK_BYTES } from "../storage/offline/offline-log.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import type { ClusterId, Incarnation, LogIndex, MonotonicMs, WallMs } from "../base/types.ts";
 import type { Disk, DiskError } from "../base/os/disk.ts";
-import { MAX_SESSIONS } from "../state/session-table.ts";
+import { MAX_SESSIONS } from "./state/session-table.ts";
 
 /** Consecutive records that were read from the log. */
 export interface LogRead {

@@ -15,7 +15,7 @@ describe("the example service", () => {
   it("follows its configuration, survives an outage, and passes leadership on SIGTERM", async () => {
     const fixture = await startCluster(1);
     const path = join(fixture.directory, "service.mjs");
-    const entrypoints = [join(root, "src/examples/service.ts")];
+    const entrypoints = [join(root, "src/docs/examples/service.ts")];
     await Bun.write(
       path,
       await (await Bun.build({ entrypoints, target: "node" })).outputs[0]!.text(),

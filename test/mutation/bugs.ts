@@ -137,7 +137,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "session-not-rolled-back",
     description: "A client session still records an entry after the entry was truncated.",
-    file: "src/state/replicated-state.ts",
+    file: "src/storage/state/replicated-state.ts",
     find: "      if (last.sessionUndo !== null) this.sessions.undo(last.sessionUndo);\n",
     replace: "",
     detectedBy: ["test/simulation/storage-corruption.test.ts"],
@@ -340,7 +340,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "store-not-rolled-back",
     description: "A node keeps a snapshot whose record was truncated from its log.",
-    file: "src/state/replicated-state.ts",
+    file: "src/storage/state/replicated-state.ts",
     find: "this.summary = this.applied.at(-1) ?? this.baseSummary;",
     replace: "this.summary = { ...(this.applied.at(-1) ?? this.baseSummary), store: last.store };",
     detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],

@@ -93,7 +93,7 @@ const VALID: readonly Files[] = [
   ...SIDE_EFFECTS.map(([path, code]) => ({
     [path]: code,
     "src/client/a.ts": `// ${code}`,
-    "src/examples/a.ts": code,
+    "src/docs/examples/a.ts": code,
   })),
 ];
 

@@ -26,7 +26,7 @@ describe("the example service", () => {
         signal?.addEventListener("abort", () => reject(new Error("aborted")));
         void cluster.sleep(ms).then(resolve);
       });
-    const exited = runSample(readDocument("src/examples/service.ts"), {
+    const exited = runSample(readDocument("src/docs/examples/service.ts"), {
       RaftClient: { connect: () => client },
       console: { log: (...words: string[]) => lines.push(words.join(" ")) },
       isRaftError,

@@ -3,7 +3,7 @@
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
 import { type Parsed, parseInteger } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import {
   formatVariable,
   LOOPBACK_VARIABLE,
@@ -11,7 +11,7 @@ import {
   OFF,
   OPTIONS_WITH_VARIABLES,
   readVariable,
-} from "../../lookup/variables.ts";
+} from "../../client/lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
 import { FLAG_VARIABLES, type FLAGS } from "./options.ts";
 import { parseSwitch } from "./values.ts";

@@ -21,7 +21,7 @@ import {
   KEY_FILE_VARIABLE,
   PEERS_VARIABLE,
   DEFAULT_CLUSTER,
-} from "../../lookup/variables.ts";
+} from "../../client/lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../base/os/host.ts";
 import { SCENARIO_NAMES } from "../../playground/lessons.ts";

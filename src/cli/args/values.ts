@@ -6,7 +6,7 @@ import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { OFF } from "../../lookup/variables.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import { DEFAULT_ETCD_PORT } from "./options.ts";
 
 const MAX_ADVERTISED_URLS = 8;

@@ -18,8 +18,12 @@ import { asSentences, lines, shellQuote } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { wordsFor } from "../../diagnostics/remedies.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
-import { CLUSTER_VARIABLE, formatVariable, inheritedClusterId } from "../../lookup/variables.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import {
+  CLUSTER_VARIABLE,
+  formatVariable,
+  inheritedClusterId,
+} from "../../client/lookup/variables.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
 import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";

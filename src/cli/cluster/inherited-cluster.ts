@@ -9,8 +9,8 @@
 import { parseInteger } from "../../base/parse.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { HeldLock } from "../../client/lock-keys.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
-import { parseClusterId } from "../../lookup/variables.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { parseClusterId } from "../../client/lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
 
 type Environment = HostEnvironment["environment"];

@@ -3,7 +3,7 @@
 import { X509Certificate } from "node:crypto";
 import { printable, quoted } from "../../base/text.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";
+import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import type { CertificateSummary } from "../../network/protocol/revocations.ts";
 import { authoritySecrets } from "../../network/service/tls/credentials.ts";
 import { parseCertificates } from "../../network/service/tls/files.ts";

@@ -5,11 +5,15 @@
 
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
-import { chooseCluster, LOCAL_CLUSTER, onlyInstalledCluster } from "../../lookup/cluster-choice.ts";
-import { findKey } from "../../lookup/key-file.ts";
-import { candidateClusters } from "../../lookup/own-nodes.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
+import {
+  chooseCluster,
+  LOCAL_CLUSTER,
+  onlyInstalledCluster,
+} from "../../client/lookup/cluster-choice.ts";
+import { findKey } from "../../client/lookup/key-file.ts";
+import { candidateClusters } from "../../client/lookup/own-nodes.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags } from "../args/options.ts";

@@ -2,7 +2,7 @@
 
 import { isLockName, LOCK_NAME_RULE } from "../../client/lock-keys.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import { OFF } from "../../lookup/variables.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
 import { ExecutableLookupError } from "../../base/os/posix/launch.ts";
 import { createDuplicateDetector } from "../../base/os/launcher-signals.ts";

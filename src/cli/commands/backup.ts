@@ -7,7 +7,7 @@ import { isRaftError, RaftError } from "../../client/errors.ts";
 import { formatCorruption, formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, labeled, lines, shortId, formatSize } from "../../diagnostics/format.ts";
-import { absolutePath } from "../../lookup/paths.ts";
+import { absolutePath } from "../../client/lookup/paths.ts";
 import {
   DiskFailure,
   isDiskFull,

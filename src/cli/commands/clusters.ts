@@ -5,7 +5,7 @@ import { formatNodes } from "../../base/lists.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
+import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";

@@ -8,16 +8,16 @@ import {
   findClusterKey,
   type KeySearch,
   onlyInstalledCluster,
-} from "../../lookup/cluster-choice.ts";
+} from "../../client/lookup/cluster-choice.ts";
 import {
   type FoundKey,
   installedClusters,
   MAX_KEY_FILE_BYTES,
   serviceKeyPath,
   defaultKeyPaths,
-} from "../../lookup/key-file.ts";
-import { candidateClusters, isDemoOrUnused } from "../../lookup/own-nodes.ts";
-import { absolutePath, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
+} from "../../client/lookup/key-file.ts";
+import { candidateClusters, isDemoOrUnused } from "../../client/lookup/own-nodes.ts";
+import { absolutePath, type HostEnvironment, platformPath } from "../../client/lookup/paths.ts";
 import { DiskFailure } from "../../base/os/disk.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import {

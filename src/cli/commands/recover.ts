@@ -19,7 +19,7 @@ import {
   onHost,
   shortId,
 } from "../../diagnostics/format.ts";
-import { absolutePath } from "../../lookup/paths.ts";
+import { absolutePath } from "../../client/lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../base/os/host.ts";

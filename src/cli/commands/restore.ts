@@ -15,9 +15,13 @@ import {
   shellQuote,
   shortId,
 } from "../../diagnostics/format.ts";
-import { installedClusters } from "../../lookup/key-file.ts";
-import { absolutePath, type HostEnvironment, serviceDataDirectory } from "../../lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
+import { installedClusters } from "../../client/lookup/key-file.ts";
+import {
+  absolutePath,
+  type HostEnvironment,
+  serviceDataDirectory,
+} from "../../client/lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { type Disk, orNull } from "../../base/os/disk.ts";
 import { randomId, systemEntropy } from "../../base/os/entropy.ts";
 import { isRegularFile, isSameFile } from "../../base/os/file-system.ts";

@@ -10,7 +10,7 @@ import { type SendOptions } from "../../client/options.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { AppendResult } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";
+import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { type SenderClient, StdinSender } from "../cluster/stdin-sender.ts";

@@ -2,7 +2,7 @@
  *  name a command or option that does not exist. Performs no I/O. */
 
 import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
-import { ENV_FILE_VARIABLE, variableOf } from "../../lookup/variables.ts";
+import { ENV_FILE_VARIABLE, variableOf } from "../../client/lookup/variables.ts";
 import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../args/options.ts";
 import type { JsonHelp, ListedCommand, Subcommand } from "../command.ts";
 import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";

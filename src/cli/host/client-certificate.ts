@@ -8,8 +8,8 @@ import { quoted, shellQuote } from "../../base/text.ts";
 import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { advice } from "../../diagnostics/format.ts";
-import type { FoundKey } from "../../lookup/key-file.ts";
-import { absolutePath, platformPath } from "../../lookup/paths.ts";
+import type { FoundKey } from "../../client/lookup/key-file.ts";
+import { absolutePath, platformPath } from "../../client/lookup/paths.ts";
 import {
   fileIdentity,
   makeDirectory,

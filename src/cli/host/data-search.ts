@@ -2,8 +2,12 @@
 
 import { join } from "node:path";
 import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
-import { absolutePath, type HostEnvironment, findStateDirectory } from "../../lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../lookup/variables.ts";
+import {
+  absolutePath,
+  type HostEnvironment,
+  findStateDirectory,
+} from "../../client/lookup/paths.ts";
+import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { isDirectory, isRegularFile, listDirectories } from "../../base/os/file-system.ts";
 import { inspect } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";

@@ -4,7 +4,7 @@ import { diagnoseKeyRotation, listMemberKeys } from "../../client/status-keys.ts
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, lines } from "../../diagnostics/format.ts";
-import { findKey, serviceKeyPath } from "../../lookup/key-file.ts";
+import { findKey, serviceKeyPath } from "../../client/lookup/key-file.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { rewriteKeyFile } from "../../base/os/key-file.ts";
 import { formatKeyFile, parseKeyFile } from "../../network/transport/key-file.ts";

@@ -19,15 +19,15 @@ import {
   formatSuspended,
 } from "../../diagnostics/lock-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { listCustomDirectories } from "../../lookup/custom-directories.ts";
-import { listNodeDirectories } from "../../lookup/node-directories.ts";
-import { listOwnNodes, type OwnNode } from "../../lookup/own-nodes.ts";
+import { listCustomDirectories } from "../../client/lookup/custom-directories.ts";
+import { listNodeDirectories } from "../../client/lookup/node-directories.ts";
+import { listOwnNodes, type OwnNode } from "../../client/lookup/own-nodes.ts";
 import {
   findStateDirectory,
   platformPath,
   type HostEnvironment,
   serviceDataDirectory,
-} from "../../lookup/paths.ts";
+} from "../../client/lookup/paths.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
 import { type Clock, sleep, systemClock, formatHourAndMinute } from "../../base/os/clock.ts";
 import { orNull, toDiskError } from "../../base/os/disk.ts";

@@ -2,7 +2,7 @@
 
 import { formatList } from "../../base/lists.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import { LookupError, type LookupProblem } from "../../lookup/lookup-error.ts";
+import { LookupError, type LookupProblem } from "../../client/lookup/lookup-error.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /** Adds the advice and the exit code, which is 8 for an insecure file and otherwise 2. */

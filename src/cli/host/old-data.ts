@@ -1,7 +1,7 @@
 /** Implements `--save-old`, which copies a node's data before a wipe or restore deletes it. */
 
 import { sep } from "node:path";
-import { absolutePath } from "../../lookup/paths.ts";
+import { absolutePath } from "../../client/lookup/paths.ts";
 import { DiskFailure } from "../../base/os/disk.ts";
 import {
   listNames,

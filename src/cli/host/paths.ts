@@ -4,7 +4,11 @@ import { dirname as directoryOf, sep } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
-import { findStateDirectory, type HostEnvironment, platformPath } from "../../lookup/paths.ts";
+import {
+  findStateDirectory,
+  type HostEnvironment,
+  platformPath,
+} from "../../client/lookup/paths.ts";
 import { realPath } from "../../base/os/file-system.ts";
 import { NPX_COMMAND } from "../../base/os/npm.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

@@ -1,7 +1,7 @@
 /** Reads the bearer token of the HTTP gateway from `--http-token-file`. */
 
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import { absolutePath, type HostEnvironment } from "../../lookup/paths.ts";
+import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { readUserFile } from "./user-file.ts";

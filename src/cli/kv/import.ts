@@ -9,7 +9,7 @@ import { advice, formatCount, formatSize, labeled } from "../../diagnostics/form
 import type { ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";
 import type { ImportPhase } from "../../kv/etcd/snapshot-file/importer.ts";
 import type { SnapshotSummary } from "../../kv/etcd/snapshot-file/reader.ts";
-import { absolutePath } from "../../lookup/paths.ts";
+import { absolutePath } from "../../client/lookup/paths.ts";
 import type { DiskFile } from "../../base/os/disk.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { isDirectory, isRegularFile, realPath, checkAccess } from "../../base/os/file-system.ts";

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { splitUserHost } from "../../base/hosts.ts";
 import { messageOf } from "../../base/text.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { isReadable, writeTemporaryFile } from "../../base/os/file-system.ts";
 
 const DEFAULT_SSH_PORT = "22";

@@ -3,9 +3,9 @@
 import { dirname, join } from "node:path";
 import { shellQuote } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
-import { isUnmounted, listOwnRecords } from "../../lookup/custom-directories.ts";
-import { type HostEnvironment, serviceDataDirectory } from "../../lookup/paths.ts";
+import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { isUnmounted, listOwnRecords } from "../../client/lookup/custom-directories.ts";
+import { type HostEnvironment, serviceDataDirectory } from "../../client/lookup/paths.ts";
 import type { NodeOptions } from "../../node/types.ts";
 import { isSameFile, listDirectories } from "../../base/os/file-system.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

@@ -8,7 +8,11 @@
 
 import { messageOf } from "../../base/text.ts";
 import type { KeyFileDiagnostic } from "../../diagnostics/messages/keys.ts";
-import { defaultKeyPaths, MAX_KEY_FILE_BYTES, serviceKeyPath } from "../../lookup/key-file.ts";
+import {
+  defaultKeyPaths,
+  MAX_KEY_FILE_BYTES,
+  serviceKeyPath,
+} from "../../client/lookup/key-file.ts";
 import type { KeyFileState } from "../../node/types.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { untrustedOwnerOf } from "../../base/os/file-system.ts";

@@ -8,15 +8,15 @@ import type { NodeId } from "../../base/types.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { type CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
-import { defaultKeyPaths, KEY_FILE_NAME, serviceKeyPath } from "../../lookup/key-file.ts";
+import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { defaultKeyPaths, KEY_FILE_NAME, serviceKeyPath } from "../../client/lookup/key-file.ts";
 import {
   absolutePath,
   type HostEnvironment,
   platformPath,
   serviceDataDirectory,
-} from "../../lookup/paths.ts";
-import { DEFAULT_CLUSTER, OFF } from "../../lookup/variables.ts";
+} from "../../client/lookup/paths.ts";
+import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
 import { DEFAULT_TIMINGS, type NodeOptions } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { localHosts } from "../../base/os/host.ts";

@@ -4,7 +4,7 @@ import type { ChildProcess } from "node:child_process";
 import { createInterface } from "node:readline";
 import { messageOf } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { ENV_FILE_VARIABLE, OFF } from "../../lookup/variables.ts";
+import { ENV_FILE_VARIABLE, OFF } from "../../client/lookup/variables.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
 import type { LocalClusterControl } from "../../network/service/pipe.ts";
 import type { CommandContext } from "../command.ts";

@@ -3,8 +3,8 @@
  * `FLAG_VARIABLES`, because options such as `--port` and `--id` mean something else to them.
  */
 
-import type { HostEnvironment } from "../../lookup/paths.ts";
-import { formatVariable, readVariable, variableOf } from "../../lookup/variables.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { formatVariable, readVariable, variableOf } from "../../client/lookup/variables.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAG_VARIABLES, type FLAGS } from "../args/options.ts";
 import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";

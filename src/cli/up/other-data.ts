@@ -3,9 +3,9 @@
 import { formatNodes } from "../../base/lists.ts";
 import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
-import { LOCAL_CLUSTER } from "../../lookup/cluster-choice.ts";
-import type { HostEnvironment } from "../../lookup/paths.ts";
-import { variableOf } from "../../lookup/variables.ts";
+import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { variableOf } from "../../client/lookup/variables.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
 import type { LocalMember } from "../../node/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

@@ -3,7 +3,7 @@
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { absolutePath } from "../../lookup/paths.ts";
+import { absolutePath } from "../../client/lookup/paths.ts";
 import type { ServiceEndpoint } from "../../network/service/endpoint.ts";
 import { authoritySecrets, CredentialsError } from "../../network/service/tls/credentials.ts";
 import { type CredentialPaths, fileCredentials } from "../../network/service/tls/files.ts";

@@ -3,19 +3,19 @@
 
 import { dirname, join } from "node:path/posix";
 import { printable, shellQuote } from "../../base/text.ts";
-import { KEY_FILE_NAME } from "../../lookup/key-file.ts";
+import { KEY_FILE_NAME } from "../../client/lookup/key-file.ts";
 import {
   absolutePath,
   type HostEnvironment,
   serviceConfigDirectory,
   serviceDataDirectory,
-} from "../../lookup/paths.ts";
+} from "../../client/lookup/paths.ts";
 import {
   LOOPBACK_VARIABLE,
   MULTICAST_PORT_VARIABLE,
   OFF,
   readVariable,
-} from "../../lookup/variables.ts";
+} from "../../client/lookup/variables.ts";
 import { orNull } from "../../base/os/disk.ts";
 import {
   inaccessibleParentOf,

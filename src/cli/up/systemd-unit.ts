@@ -4,7 +4,7 @@ import { dirname } from "node:path/posix";
 import { shellQuote } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { serviceName } from "../../diagnostics/command-suggestions.ts";
-import { ENV_FILE_VARIABLE, OFF } from "../../lookup/variables.ts";
+import { ENV_FILE_VARIABLE, OFF } from "../../client/lookup/variables.ts";
 import { SERVICE_USER } from "../host/paths.ts";
 
 /** The settings from which a node's systemd unit is generated. All paths are absolute. */

@@ -32,7 +32,7 @@ import { PAYLOADS_OFFSET, RECORD_KIND, type RecordHeader } from "../../network/p
 import { appendKindOf, type AppendRequest } from "../../network/protocol/requests.ts";
 import type { Response } from "../../network/protocol/responses.ts";
 import type { Core } from "../../raft/core.ts";
-import { checkSequence } from "../../state/duplicate-detection.ts";
+import { checkSequence } from "../../storage/state/duplicate-detection.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";

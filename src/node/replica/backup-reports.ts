@@ -11,7 +11,7 @@ import { encodeBackup } from "../../network/protocol/control-command.ts";
 import { RECORD_KIND } from "../../network/protocol/record.ts";
 import type { LastBackup } from "../../network/protocol/status-report.ts";
 import type { Core } from "../../raft/core.ts";
-import type { LogSummary } from "../../state/summary.ts";
+import type { LogSummary } from "../../storage/state/summary.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import {

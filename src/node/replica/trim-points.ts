@@ -6,7 +6,7 @@
 import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
 import { isStoreUsed, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
 import type { Core } from "../../raft/core.ts";
-import type { TrimState } from "../../state/retention.ts";
+import type { TrimState } from "../../storage/state/retention.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { ClosedSegment } from "../../storage/types.ts";
 import { lastClientIndexNear } from "./user-entry-search.ts";

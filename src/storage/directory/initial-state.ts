@@ -5,8 +5,8 @@ import { FIRST_FORMAT } from "../../network/protocol/format.ts";
 import { NO_REVOCATIONS } from "../../network/protocol/revocations.ts";
 import { UNUSED_STORE } from "../../network/protocol/store-log.ts";
 import type { Member } from "../../raft/types.ts";
-import type { StateSnapshot } from "../../state/replicated-state.ts";
-import { INITIAL_RETENTION, NO_CLEANING } from "../../state/retention.ts";
+import type { StateSnapshot } from "../state/replicated-state.ts";
+import { INITIAL_RETENTION, NO_CLEANING } from "../state/retention.ts";
 
 /**
  * Returns the replicated state before the first log entry, in which all initial members vote.

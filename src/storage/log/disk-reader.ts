@@ -9,7 +9,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { type DiskError, toDiskError } from "../../base/os/disk.ts";
-import type { StateSnapshot } from "../../state/replicated-state.ts";
+import type { StateSnapshot } from "../state/replicated-state.ts";
 import type { LogRead } from "../types.ts";
 import { ReadBufferPool } from "./read-buffers.ts";
 import type { SegmentFile } from "./segment-file.ts";

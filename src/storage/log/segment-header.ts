@@ -29,9 +29,9 @@ import {
 } from "../../network/protocol/revocations.ts";
 import { type StoreState, storeState } from "../../network/protocol/store-log.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
-import type { StateSnapshot } from "../../state/replicated-state.ts";
-import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../../state/session-table.ts";
-import type { LogSummary } from "../../state/summary.ts";
+import type { StateSnapshot } from "../state/replicated-state.ts";
+import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../state/session-table.ts";
+import type { LogSummary } from "../state/summary.ts";
 
 const MAGIC = new TextEncoder().encode("RAFTSEG1");
 /** The size of the fields that precede the variable-length lists of a segment header. */

@@ -9,8 +9,8 @@ import {
   readControlCommand,
   NO_COMMAND,
 } from "../../network/protocol/control-command.ts";
-import { ReplicatedState } from "../../state/replicated-state.ts";
-import { termAtIndex } from "../../state/terms.ts";
+import { ReplicatedState } from "../state/replicated-state.ts";
+import { termAtIndex } from "../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import type { SegmentScan } from "./segment-scan.ts";
 

@@ -24,14 +24,14 @@ import {
   recordHeadersOf,
 } from "../../network/protocol/record.ts";
 import type { WriteId } from "../../raft/types.ts";
-import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
+import { decodeCommand, ReplicatedState } from "../state/replicated-state.ts";
 import {
   type CleaningState,
   firstRetainedIndexOf,
   firstUntrimmedIndexOf,
   NO_CLEANING,
-} from "../../state/retention.ts";
-import { termAtIndex } from "../../state/terms.ts";
+} from "../state/retention.ts";
+import { termAtIndex } from "../state/terms.ts";
 import type { ClosedSegment, LogLimits, LogRead } from "../types.ts";
 import { LogCache } from "./cache.ts";
 import { CopyReader } from "./copy-reader.ts";

@@ -19,8 +19,8 @@ import {
 } from "../../network/protocol/record.ts";
 import type { RevocationList } from "../../network/protocol/revocations.ts";
 import { seedStoreState, type StoreState } from "../../network/protocol/store-log.ts";
-import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
-import { sessionsBefore } from "../../state/session-table.ts";
+import { ReplicatedState, type StateSnapshot } from "../state/replicated-state.ts";
+import { sessionsBefore } from "../state/session-table.ts";
 import { logIdOf } from "../../network/protocol/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 import { BACKUP_INCARNATION } from "../log/batch-header.ts";

@@ -14,14 +14,14 @@ import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../network/p
 import type { RevocationList } from "../../network/protocol/revocations.ts";
 import { type StoreState } from "../../network/protocol/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { ReplicatedState, type StateSnapshot } from "../../state/replicated-state.ts";
+import { ReplicatedState, type StateSnapshot } from "../state/replicated-state.ts";
 import {
   type CleaningState,
   firstRetainedIndexOf,
   firstUntrimmedIndexOf,
   NO_CLEANING,
-} from "../../state/retention.ts";
-import { MAX_SESSIONS, SessionTable } from "../../state/session-table.ts";
+} from "../state/retention.ts";
+import { MAX_SESSIONS, SessionTable } from "../state/session-table.ts";
 import { logIdOf } from "../../network/protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";

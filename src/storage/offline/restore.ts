@@ -49,7 +49,7 @@ import {
   gapEndWithoutClock,
   indexGaps,
 } from "../../network/protocol/successor.ts";
-import { decodeCommand, ReplicatedState } from "../../state/replicated-state.ts";
+import { decodeCommand, ReplicatedState } from "../state/replicated-state.ts";
 import { logIdOf } from "../../network/protocol/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
 import { syncFiles } from "../directory/files.ts";

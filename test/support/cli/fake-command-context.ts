@@ -1,7 +1,7 @@
 /** Provides a fake host and a fake terminal, so that commands can run in the test process. */
 
 import type { CommandContext } from "../../../src/cli/command.ts";
-import type { HostEnvironment } from "../../../src/lookup/paths.ts";
+import type { HostEnvironment } from "../../../src/client/lookup/paths.ts";
 import { systemClock } from "../../../src/base/os/clock.ts";
 
 /** Returns a fake Linux host whose user is ana, with `changes` applied. */

@@ -14,7 +14,7 @@ import {
 } from "../../../src/network/protocol/record.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Role } from "../../../src/raft/types.ts";
-import type { ClientSession } from "../../../src/state/session-table.ts";
+import type { ClientSession } from "../../../src/storage/state/session-table.ts";
 import type { LogRead } from "../../../src/storage/types.ts";
 import type { Connection } from "../../../src/network/transport/types.ts";
 import { stub } from "../stub.ts";

@@ -82,7 +82,7 @@ export class ProjectFixture {
     return directory;
   }
 
-  /** Copies a folder of the repository, such as `src/examples`, to `folder` in the project. */
+  /** Copies a folder of the repository, such as `src/docs/examples`, to `folder` in the project. */
   copy(source: string, folder: string): void {
     cpSync(join(root, source), join(this.directory, folder), { recursive: true });
   }

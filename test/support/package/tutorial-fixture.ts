@@ -40,7 +40,7 @@ export class TutorialFixture {
     this.#steps = codeBlocks
       .filter(({ language }) => language === "console")
       .flatMap(({ lines }) => parseSteps(lines));
-    project.copy("src/examples", FOLDER);
+    project.copy("src/docs/examples", FOLDER);
     project.write(FOLDER, { "tsconfig.json": settings.lines.join("\n") });
     // This link takes the place of `npm install @types/node`, which would need the network.
     project.write(`${FOLDER}/node_modules`, {});

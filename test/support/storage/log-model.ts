@@ -30,9 +30,9 @@ import {
 } from "../../../src/network/protocol/record.ts";
 import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
-import { ReplicatedState } from "../../../src/state/replicated-state.ts";
-import type { ClientSession } from "../../../src/state/session-table.ts";
-import type { LogSummary } from "../../../src/state/summary.ts";
+import { ReplicatedState } from "../../../src/storage/state/replicated-state.ts";
+import type { ClientSession } from "../../../src/storage/state/session-table.ts";
+import type { LogSummary } from "../../../src/storage/state/summary.ts";
 import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
 import {
   decodeSegmentHeader,

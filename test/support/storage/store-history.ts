@@ -19,7 +19,7 @@ import {
   snapshotPayload,
   type StoreState,
 } from "../../../src/network/protocol/store-log.ts";
-import { ReplicatedState } from "../../../src/state/replicated-state.ts";
+import { ReplicatedState } from "../../../src/storage/state/replicated-state.ts";
 import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
 import type { LogRead } from "../../../src/storage/types.ts";
 import {

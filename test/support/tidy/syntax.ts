@@ -26,8 +26,9 @@ export const SYNTAX_RULES: readonly Rule[] = [
   },
   {
     title: "code that the simulator runs does not read the clock with new Date()",
-    check: forEachFile(/^src\/(?!examples\/|ui\/page\/|base\/os\/clock\.ts).*\.tsx?$/, (text) =>
-      findAll(stripCommentsAndStrings(text), /\bnew Date\(\)/g),
+    check: forEachFile(
+      /^src\/(?!docs\/examples\/|ui\/page\/|base\/os\/clock\.ts).*\.tsx?$/,
+      (text) => findAll(stripCommentsAndStrings(text), /\bnew Date\(\)/g),
     ),
     invalid: [{ "src/client/a.ts": "const now = new Date();" }],
     valid: [{ "src/client/a.ts": "const time = new Date(timeMs);" }],

@@ -12,7 +12,7 @@ import {
   generateKey,
   unauthenticatedKey,
 } from "../../../src/index.ts";
-import { programDirectory } from "../../../src/lookup/key-file.ts";
+import { programDirectory } from "../../../src/client/lookup/key-file.ts";
 import { machineBootId } from "../../../src/base/os/host.ts";
 import { acquireLock } from "../../../src/storage/directory/lock.ts";
 import { fakeHost } from "../../support/cli/fake-command-context.ts";

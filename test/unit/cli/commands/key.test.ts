@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync 
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { keyCommand } from "../../../../src/cli/commands/key.ts";
-import { findKey } from "../../../../src/lookup/key-file.ts";
+import { findKey } from "../../../../src/client/lookup/key-file.ts";
 import { acquireLock } from "../../../../src/storage/directory/lock.ts";
 import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";
 import { generateKey } from "../../../../src/network/transport/key.ts";

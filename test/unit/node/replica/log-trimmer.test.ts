@@ -13,7 +13,7 @@ import { firstRetainedBySegment } from "../../../../src/node/replica/trim-points
 import { encodeRetention, encodeTrim } from "../../../../src/network/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
 import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
-import { NO_CLEANING } from "../../../../src/state/retention.ts";
+import { NO_CLEANING } from "../../../../src/storage/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 
 const RETAIN_ALL: RetentionPolicy = { bytes: null, ageMs: null };

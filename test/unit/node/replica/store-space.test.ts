@@ -13,7 +13,7 @@ import {
   snapshotHeadroomBytes,
 } from "../../../../src/node/replica/store-space.ts";
 import { type StoreState, UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
-import { NO_CLEANING } from "../../../../src/state/retention.ts";
+import { NO_CLEANING } from "../../../../src/storage/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 
 const SEGMENT_BYTES = 10e6;

@@ -5,7 +5,7 @@
  * segments once the trim entry is committed and durable (storage/log/writer.ts).
  */
 
-import type { RetentionPolicy, LogIndex, Predecessor } from "../base/types.ts";
+import type { RetentionPolicy, LogIndex, Predecessor } from "../../base/types.ts";
 
 /** The latest trim entry in the log. */
 export interface TrimState {

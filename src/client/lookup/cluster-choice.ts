@@ -1,8 +1,8 @@
 /** Chooses the cluster and its key, from what the user specified and the files on this machine. */
 
-import { orNull } from "../base/os/disk.ts";
-import { checkAccess, isReadable } from "../base/os/file-system.ts";
-import { type ClusterKey, unauthenticatedKey } from "../network/transport/key.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { checkAccess, isReadable } from "../../base/os/file-system.ts";
+import { type ClusterKey, unauthenticatedKey } from "../../network/transport/key.ts";
 import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";

@@ -3,9 +3,9 @@
 import { chmodSync, chownSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { withEnvFile } from "../../../src/lookup/env-file.ts";
-import { fakeHost } from "../../support/cli/fake-command-context.ts";
-import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { withEnvFile } from "../../../../src/client/lookup/env-file.ts";
+import { fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 /** Creates a machine that has `text` in a raft.env next to its executable. */
 function createMachine(text: string, environment: Record<string, string> = {}) {

@@ -8,8 +8,8 @@
  * every request and acts on the result.
  */
 
-import type { LogIndex } from "../base/types.ts";
-import type { AppendRequest } from "../network/protocol/requests.ts";
+import type { LogIndex } from "../../base/types.ts";
+import type { AppendRequest } from "../../network/protocol/requests.ts";
 import type { ClientSession } from "./session-table.ts";
 
 /**

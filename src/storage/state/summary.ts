@@ -1,15 +1,15 @@
 /** The fixed-size part of the replicated state, and how each record changes it. */
 
-import type { LogIndex, WallMs } from "../base/types.ts";
-import type { Cleaning } from "../network/protocol/cleaning.ts";
-import type { ControlCommand } from "../network/protocol/control-command.ts";
+import type { LogIndex, WallMs } from "../../base/types.ts";
+import type { Cleaning } from "../../network/protocol/cleaning.ts";
+import type { ControlCommand } from "../../network/protocol/control-command.ts";
 import {
   RECORD_KIND,
   startsSuccessorCluster,
   type RecordHeader,
-} from "../network/protocol/record.ts";
-import { applyRevocationChange, type RevocationList } from "../network/protocol/revocations.ts";
-import { applyStoreRecord, type StoreState } from "../network/protocol/store-log.ts";
+} from "../../network/protocol/record.ts";
+import { applyRevocationChange, type RevocationList } from "../../network/protocol/revocations.ts";
+import { applyStoreRecord, type StoreState } from "../../network/protocol/store-log.ts";
 import {
   applyTrim,
   type CleaningState,

@@ -1,18 +1,18 @@
 /** Finds and reads the cluster key file. */
 
 import { dirname } from "node:path";
-import { isClusterName } from "../base/limits.ts";
-import { capitalize, messageOf } from "../base/text.ts";
+import { isClusterName } from "../../base/limits.ts";
+import { capitalize, messageOf } from "../../base/text.ts";
 import {
   isDirectory,
   listDirectories,
   readSmallFile,
   realPath,
   untrustedOwnerOf,
-} from "../base/os/file-system.ts";
-import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../base/os/key-file-access.ts";
-import { parseKeyFile } from "../network/transport/key-file.ts";
-import type { ClusterKey } from "../network/transport/key.ts";
+} from "../../base/os/file-system.ts";
+import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../../base/os/key-file-access.ts";
+import { parseKeyFile } from "../../network/transport/key-file.ts";
+import type { ClusterKey } from "../../network/transport/key.ts";
 import { LookupError } from "./lookup-error.ts";
 import {
   absolutePath,

@@ -11,15 +11,15 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { CommandError } from "../../../src/cli/exit-codes.ts";
-import { withLookupErrors } from "../../../src/cli/host/lookup-failure.ts";
-import { findKey, defaultKeyPaths } from "../../../src/lookup/key-file.ts";
-import { openAppend } from "../../../src/base/os/file-system.ts";
-import { isExposed } from "../../../src/base/os/key-file-access.ts";
-import { formatKeyFile } from "../../../src/network/transport/key-file.ts";
-import { generateKey } from "../../../src/network/transport/key.ts";
-import { fakeHost } from "../../support/cli/fake-command-context.ts";
-import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { CommandError } from "../../../../src/cli/exit-codes.ts";
+import { withLookupErrors } from "../../../../src/cli/host/lookup-failure.ts";
+import { findKey, defaultKeyPaths } from "../../../../src/client/lookup/key-file.ts";
+import { openAppend } from "../../../../src/base/os/file-system.ts";
+import { isExposed } from "../../../../src/base/os/key-file-access.ts";
+import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";
+import { generateKey } from "../../../../src/network/transport/key.ts";
+import { fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 /** A user ID that belongs to no account on this machine. */
 const OTHER_USER_ID = 60_001;

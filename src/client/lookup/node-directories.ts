@@ -2,20 +2,20 @@
 
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { type Address, parseAddress } from "../base/hosts.ts";
-import { isClusterName, MAX_NODE_ID } from "../base/limits.ts";
-import { parseInteger } from "../base/parse.ts";
-import type { NodeId } from "../base/types.ts";
-import { orNull, toDiskError } from "../base/os/disk.ts";
-import { listDirectories, readSmallFile } from "../base/os/file-system.ts";
-import { machineBootId } from "../base/os/host.ts";
-import { IDENTITY_FILE } from "../storage/directory/files.ts";
+import { type Address, parseAddress } from "../../base/hosts.ts";
+import { isClusterName, MAX_NODE_ID } from "../../base/limits.ts";
+import { parseInteger } from "../../base/parse.ts";
+import type { NodeId } from "../../base/types.ts";
+import { orNull, toDiskError } from "../../base/os/disk.ts";
+import { listDirectories, readSmallFile } from "../../base/os/file-system.ts";
+import { machineBootId } from "../../base/os/host.ts";
+import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import {
   decodeIdentityFile,
   type Identity,
   MAX_IDENTITY_BYTES,
-} from "../storage/directory/identity-file.ts";
-import { readStoredHolder } from "../storage/directory/lock-holder.ts";
+} from "../../storage/directory/identity-file.ts";
+import { readStoredHolder } from "../../storage/directory/lock-holder.ts";
 import {
   findStateDirectory,
   type HostEnvironment,

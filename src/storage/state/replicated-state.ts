@@ -6,13 +6,17 @@
  * not when it commits, and it is rolled back if the entry is truncated. README.md explains why.
  */
 
-import { assert } from "../base/assert.ts";
-import { buggify } from "../base/buggify.ts";
-import { partitionPoint } from "../base/lists.ts";
-import type { LogIndex } from "../base/types.ts";
-import { type ControlCommand, readControlCommand } from "../network/protocol/control-command.ts";
-import { isSessionKind, type RecordHeader, recordHeadersOf } from "../network/protocol/record.ts";
-import type { Configuration, TermRun } from "../raft/types.ts";
+import { assert } from "../../base/assert.ts";
+import { buggify } from "../../base/buggify.ts";
+import { partitionPoint } from "../../base/lists.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { type ControlCommand, readControlCommand } from "../../network/protocol/control-command.ts";
+import {
+  isSessionKind,
+  type RecordHeader,
+  recordHeadersOf,
+} from "../../network/protocol/record.ts";
+import type { Configuration, TermRun } from "../../raft/types.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
 import { type AppliedRecord, copySummary, type LogSummary, summarizeRecord } from "./summary.ts";
 

@@ -1,10 +1,10 @@
 /** Finds and reads `raft.env`, which holds defaults for the environment variables. */
 
 import { dirname } from "node:path";
-import { messageOf, quoted } from "../base/text.ts";
-import { isDirectory, readSmallFile, untrustedOwnerOf } from "../base/os/file-system.ts";
-import { fileSystemTypeOf, isExposed } from "../base/os/key-file-access.ts";
-import { OFFLOAD_VARIABLE } from "../base/os/host.ts";
+import { messageOf, quoted } from "../../base/text.ts";
+import { isDirectory, readSmallFile, untrustedOwnerOf } from "../../base/os/file-system.ts";
+import { fileSystemTypeOf, isExposed } from "../../base/os/key-file-access.ts";
+import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
 import { LookupError } from "./lookup-error.ts";
 import { type HostEnvironment, platformPath, searchPaths } from "./paths.ts";
 import {

@@ -1,6 +1,6 @@
 /** Defines the environment variables that select a cluster and say how to reach it. */
 
-import type { ClusterId } from "../base/types.ts";
+import type { ClusterId } from "../../base/types.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
 

@@ -3,10 +3,10 @@
 import { copyFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { recordCustomDirectory } from "../../../src/lookup/custom-directories.ts";
-import { fakeHost } from "../../support/cli/fake-command-context.ts";
-import { createNodeDirectory } from "../../support/cli/node-directory.ts";
-import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { recordCustomDirectory } from "../../../../src/client/lookup/custom-directories.ts";
+import { fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 describe("recordCustomDirectory", () => {
   it("forgets a deleted directory, but not that of another machine with a similar name", () => {

@@ -3,9 +3,9 @@
  * each term starts.
  */
 
-import { partitionPoint } from "../base/lists.ts";
-import type { LogIndex, Term } from "../base/types.ts";
-import type { TermRun } from "../raft/types.ts";
+import { partitionPoint } from "../../base/lists.ts";
+import type { LogIndex, Term } from "../../base/types.ts";
+import type { TermRun } from "../../raft/types.ts";
 
 /**
  * Returns the term of the entry at `index`, or `termBefore` if that entry precedes the first of

@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import { hostname } from "node:os";
 import { basename, join } from "node:path";
-import { orNull } from "../base/os/disk.ts";
+import { orNull } from "../../base/os/disk.ts";
 import {
   isDirectory,
   isSameFile,
@@ -18,7 +18,7 @@ import {
   readSmallFile,
   removeFile,
   writeFileAtomically,
-} from "../base/os/file-system.ts";
+} from "../../base/os/file-system.ts";
 import { type NodeDirectory, readStoredIdentity } from "./node-directories.ts";
 import { findStateDirectory, type HostEnvironment } from "./paths.ts";
 

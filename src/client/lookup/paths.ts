@@ -1,9 +1,9 @@
 /** Computes the default locations of data, configuration and key files for each platform. */
 
 import { posix, win32 } from "node:path";
-import type { NodeId } from "../base/types.ts";
-import { orNull } from "../base/os/disk.ts";
-import { homeDirectoryOf } from "../base/os/host.ts";
+import type { NodeId } from "../../base/types.ts";
+import { orNull } from "../../base/os/disk.ts";
+import { homeDirectoryOf } from "../../base/os/host.ts";
 
 /** The properties of the machine and the process that determine the default paths. */
 export interface HostEnvironment {

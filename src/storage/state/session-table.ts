@@ -10,10 +10,10 @@
  * is mostly one copy, which is fast enough for the event loop.
  */
 
-import { assert } from "../base/assert.ts";
-import { readId, writeId } from "../base/ids.ts";
-import type { LogIndex } from "../base/types.ts";
-import { readU64, writeU64 } from "../network/protocol/bytes.ts";
+import { assert } from "../../base/assert.ts";
+import { readId, writeId } from "../../base/ids.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { readU64, writeU64 } from "../../network/protocol/bytes.ts";
 
 /** The last entry that one client has appended. */
 export interface ClientSession {
