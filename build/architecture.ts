@@ -28,7 +28,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "storage/": ["storage/state/", ...FOUNDATION],
   "network/transport/": FOUNDATION,
   "network/discovery/": ["network/transport/", ...FOUNDATION],
-  "bench/": FOUNDATION,
+  "tools/bench/": FOUNDATION,
   "network/service/": ["network/transport/", ...FOUNDATION],
   "docs/": [],
   // The examples import the package by its name, as a user's program does.
@@ -38,9 +38,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "node/": ["diagnostics/", "storage/", "storage/state/", ...NETWORK, ...FOUNDATION],
   "client/lookup/": ["storage/", "network/transport/", ...FOUNDATION],
   "client/": ["client/lookup/", "diagnostics/", ...NETWORK, ...FOUNDATION],
-  "supervisor/": ["client/", ...FOUNDATION],
-  "recovery/": ["kv/", "node/", "client/", "storage/", "storage/state/", ...FOUNDATION],
-  "library/": [
+  "tools/lock-runner/": ["client/", ...FOUNDATION],
+  "tools/recovery/": ["kv/", "node/", "client/", "storage/", "storage/state/", ...FOUNDATION],
+  "tools/npm/": [
     "network/service/",
     "node/",
     "client/",
@@ -48,7 +48,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "network/transport/",
     ...FOUNDATION,
   ],
-  "http/": [
+  "tools/http/": [
     "network/service/",
     "node/",
     "client/",
@@ -71,10 +71,10 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "cli/": [
     ...[
       "tester/",
-      "http/",
-      "supervisor/",
+      "tools/http/",
+      "tools/lock-runner/",
       "sim/",
-      "bench/",
+      "tools/bench/",
       "docs/",
       "node/",
       "client/",
@@ -83,10 +83,10 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     ],
     ...[
       "playground/",
-      "library/",
+      "tools/npm/",
       "kv/",
       "ui/",
-      "recovery/",
+      "tools/recovery/",
       "network/service/",
       "storage/",
       "storage/state/",
@@ -157,7 +157,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
   {
     message: "Only the servers may use HTTP or TCP.",
     except: [
-      "http/gateway.ts",
+      "tools/http/gateway.ts",
       "ui/server.ts",
       "kv/etcd/transport/",
       "network/service/listen.ts",
@@ -233,7 +233,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Take the version as a parameter.",
-    except: ["cli/", "library/", "playground/link.ts"],
+    except: ["cli/", "tools/npm/", "playground/link.ts"],
     paths: ["../package.json"],
   },
   {
@@ -288,10 +288,10 @@ const RESTRICTIONS: readonly Restriction[] = [
     within: [""],
     except: [
       "cli/",
-      "http/",
-      "bench/",
+      "tools/http/",
+      "tools/bench/",
       "network/service/",
-      "supervisor/",
+      "tools/lock-runner/",
       "base/os/posix/",
       "kv/etcd/transport/",
     ],

@@ -76,7 +76,7 @@ async function bundleServer(): Promise<void> {
   const file = join(SERVER_DIRECTORY, "raft.cjs");
   await build({
     ...INPUT,
-    input: "src/library/launcher.ts",
+    input: "src/tools/npm/launcher.ts",
     output: { file, format: "cjs", strict: true, postBanner: "#!/usr/bin/env node" },
   });
 }

@@ -23,7 +23,7 @@ import {
   onTerminationSignal,
 } from "../base/os/signals.ts";
 import { ListenError } from "../network/service/listen.ts";
-import { WATCHDOG_ARGUMENT } from "../supervisor/watchdog-protocol.ts";
+import { WATCHDOG_ARGUMENT } from "../tools/lock-runner/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { FLAG_VARIABLES } from "./args/options.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
@@ -147,7 +147,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
 
 /** Runs the watchdog process that `raft lock` starts. */
 async function runAsWatchdog(): Promise<ExitCode> {
-  const { refuseCommands, runWatchdog } = await import("../supervisor/watchdog.ts");
+  const { refuseCommands, runWatchdog } = await import("../tools/lock-runner/watchdog.ts");
   if (process.send === undefined)
     throw new UsageError(
       `the watchdog is an internal process of "${context.executable} lock" and cannot be run directly`,

@@ -359,10 +359,10 @@ export const BUGS: readonly Bug[] = [
   {
     name: "command-outlives-lost-lock",
     description: "A command is not stopped when the cluster reports that its lock is lost.",
-    file: "src/supervisor/lock.ts",
+    file: "src/tools/lock-runner/lock.ts",
     find: "        command.handleLeaseLost();\n",
     replace: "",
-    detectedBy: ["test/unit/supervisor/lock.test.ts"],
+    detectedBy: ["test/unit/tools/lock-runner/lock.test.ts"],
   },
   {
     name: "http-proxy-counts-as-local",
@@ -370,24 +370,24 @@ export const BUGS: readonly Bug[] = [
     file: "src/network/service/access.ts",
     find: ".some((client) => !loopback.test(client))",
     replace: ".slice(0, 1).some((client) => !loopback.test(client))",
-    detectedBy: ["test/unit/http/access.test.ts"],
+    detectedBy: ["test/unit/tools/http/access.test.ts"],
   },
   {
     name: "http-ready-without-quorum",
     description: "/readyz reports a node as ready although it is cut off from the quorum.",
-    file: "src/http/monitoring-routes.ts",
+    file: "src/tools/http/monitoring-routes.ts",
     find: "{ from: MAX_INDEX, node:",
     replace: "{ stale: true, from: MAX_INDEX, node:",
-    detectedBy: ["test/unit/http/routes.test.ts"],
+    detectedBy: ["test/unit/tools/http/routes.test.ts"],
   },
   {
     name: "http-follow-resumes-too-early",
     description:
       "A stream that fails tells its client to resume at entries that it has already sent.",
-    file: "src/http/follow-stream.ts",
+    file: "src/tools/http/follow-stream.ts",
     find: "      ({ next } = page);\n",
     replace: "",
-    detectedBy: ["test/unit/http/routes.test.ts"],
+    detectedBy: ["test/unit/tools/http/routes.test.ts"],
   },
   {
     name: "backup-not-synced",

@@ -143,7 +143,7 @@ describe("the pointers to guides in messages and help texts", () => {
       "src/cli/commands/up.ts: logging",
       "src/cli/help/usage.ts: getting-started",
       "src/client/diagnosis.ts: getting-started",
-      "src/http/routes.ts: http",
+      "src/tools/http/routes.ts: http",
     ]);
   });
 

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import { runToCompletion } from "../../src/base/steps.ts";
 import type { Disk } from "../../src/base/os/disk.ts";
-import { findUnfinishedRun } from "../../src/recovery/completeness.ts";
+import { findUnfinishedRun } from "../../src/tools/recovery/completeness.ts";
 import { isRestorable } from "../../src/storage/offline/inspect.ts";
 import { readIndexGaps } from "../../src/storage/offline/manifest.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";

@@ -18,7 +18,7 @@ import { randomId, systemEntropy } from "../../base/os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../base/os/file-system.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { isStoreUsed } from "../../network/protocol/store-log.ts";
-import { backUp, type BackupRefusal, type BackupResult } from "../../recovery/backup.ts";
+import { backUp, type BackupRefusal, type BackupResult } from "../../tools/recovery/backup.ts";
 import { isIncomplete } from "../../storage/offline/inspect.ts";
 import { ConcurrentBackupError } from "../../storage/offline/pending-segment.ts";
 import { FLAGS } from "../args/options.ts";

@@ -5,10 +5,10 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { capitalize } from "../../base/text.ts";
-import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../bench/entry-format.ts";
-import type { Verification } from "../../bench/entry-tracker.ts";
-import { LoadGenerator } from "../../bench/load-generator.ts";
-import type { LoadStats } from "../../bench/types.ts";
+import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../tools/bench/entry-format.ts";
+import type { Verification } from "../../tools/bench/entry-tracker.ts";
+import { LoadGenerator } from "../../tools/bench/load-generator.ts";
+import type { LoadStats } from "../../tools/bench/types.ts";
 import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";

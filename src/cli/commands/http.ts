@@ -4,9 +4,9 @@
 import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import { MAX_MEMORY_BYTES, openGateway } from "../../http/gateway.ts";
-import type { ParentNode, ParentStatus } from "../../http/parent-node.ts";
-import { Problem } from "../../http/problem.ts";
+import { MAX_MEMORY_BYTES, openGateway } from "../../tools/http/gateway.ts";
+import type { ParentNode, ParentStatus } from "../../tools/http/parent-node.ts";
+import { Problem } from "../../tools/http/problem.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { type ParentLink, runService } from "../../network/service/child.ts";
 import { endpointUrls } from "../../network/service/endpoint.ts";

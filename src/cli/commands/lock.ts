@@ -1,10 +1,10 @@
-/** `raft lock` runs a program on one machine at a time. src/supervisor runs the program. */
+/** `raft lock` runs a program on one machine at a time. src/tools/lock-runner runs the program. */
 
 import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { printableJson } from "../../base/text.ts";
 import type { LockInfo } from "../../client/lock-keys.ts";
-import { runWithLock } from "../../supervisor/lock.ts";
+import { runWithLock } from "../../tools/lock-runner/lock.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";

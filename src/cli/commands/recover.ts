@@ -26,8 +26,8 @@ import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf, logIdOf } from "../../network/protocol/cluster-id.ts";
 import { successorStartIndex } from "../../network/protocol/successor.ts";
-import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../recovery/checks.ts";
-import { runRecovery } from "../../recovery/recover.ts";
+import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../tools/recovery/checks.ts";
+import { runRecovery } from "../../tools/recovery/recover.ts";
 import type {
   LogCorruption,
   RecoveryHost,
@@ -35,7 +35,7 @@ import type {
   RecoveryRefusal,
   RemainingNodes,
   Survivor,
-} from "../../recovery/types.ts";
+} from "../../tools/recovery/types.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";

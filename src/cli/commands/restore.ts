@@ -29,7 +29,7 @@ import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
 import { startsSuccessorCluster } from "../../network/protocol/record.ts";
-import { checkCompleteness, findUnfinishedRun } from "../../recovery/completeness.ts";
+import { checkCompleteness, findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";

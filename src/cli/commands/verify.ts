@@ -10,7 +10,7 @@ import { formatCorruption, rejoinAdvice } from "../../diagnostics/directory-erro
 import { advice, labeled } from "../../diagnostics/format.ts";
 import { CorruptionError, type Disk } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { checkCompleteness, type Completeness } from "../../recovery/completeness.ts";
+import { checkCompleteness, type Completeness } from "../../tools/recovery/completeness.ts";
 import { CORRUPTION_MARKER_FILE } from "../../storage/directory/corruption-marker.ts";
 import { findMissingCopies } from "../../storage/offline/inspect.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";

@@ -3,7 +3,7 @@
 import { advice } from "../../diagnostics/format.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { findClockProblem } from "../../recovery/successor-clock.ts";
+import { findClockProblem } from "../../tools/recovery/successor-clock.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 

@@ -10,7 +10,7 @@ import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { EMPTY_RANGE } from "../../network/protocol/kv/commands.ts";
 import type { RangeRequest, RangeResponse, Revision } from "../../network/protocol/kv/messages.ts";
 import { incompleteReasonOf } from "../../network/protocol/store-log.ts";
-import { findUnfinishedRun } from "../../recovery/completeness.ts";
+import { findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import {
   type Deletion,
   findDeletion,
@@ -19,7 +19,7 @@ import {
   mergeIntervals,
   readAtRevision,
   type RevisionInterval,
-} from "../../recovery/offline-store.ts";
+} from "../../tools/recovery/offline-store.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";

@@ -6,7 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import type { PortSharing } from "../../kv/etcd/port.ts";
 import type { StoreEvent } from "../../kv/run.ts";
-import type { ParentStatus } from "../../http/parent-node.ts";
+import type { ParentStatus } from "../../tools/http/parent-node.ts";
 import { FileLock } from "../../base/os/file-lock.ts";
 import { loopbackId } from "../../base/os/loopback-id.ts";
 import { type ParentLink, runService } from "../../network/service/child.ts";

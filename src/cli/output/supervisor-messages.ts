@@ -7,7 +7,7 @@ import { formatHolder, type HeldLock } from "../../client/lock-keys.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { ExecutableLookupError } from "../../base/os/posix/launch.ts";
-import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../supervisor/types.ts";
+import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../tools/lock-runner/types.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatClientError } from "./client-errors.ts";
 

@@ -2,7 +2,7 @@
  * Runs etcd for a comparison, with default settings. Like raft, etcd syncs
  * its log before it acknowledges a write. Unlike raft, it does not encrypt its traffic.
  */
-import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/tools/bench/entry-format.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";
 import { noGoClientReason } from "../../support/etcd/go-build.ts";

@@ -2,9 +2,9 @@
  * Measures proposals and linearizable reads beside `send`. The three take turns in short rounds on
  * one cluster, so that a change in the speed of the machine affects all of them.
  */
-import { EntryFormat, MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
-import { LoadGenerator } from "../../../src/bench/load-generator.ts";
-import type { LoadStats, LoadTarget } from "../../../src/bench/types.ts";
+import { EntryFormat, MIN_BENCH_ENTRY_BYTES } from "../../../src/tools/bench/entry-format.ts";
+import { LoadGenerator } from "../../../src/tools/bench/load-generator.ts";
+import type { LoadStats, LoadTarget } from "../../../src/tools/bench/types.ts";
 import type { SavedState } from "../../../src/index.ts";
 import { systemClock } from "../../../src/base/os/clock.ts";
 import { median } from "../../support/quantile.ts";

@@ -1,13 +1,13 @@
 /** Runs the production code of `raft recover` and `raft backup` in a simulated cluster. */
 
 import type { Disk } from "../../../src/base/os/disk.ts";
-import { backUp, type BackupOptions } from "../../../src/recovery/backup.ts";
-import { runRecovery } from "../../../src/recovery/recover.ts";
+import { backUp, type BackupOptions } from "../../../src/tools/recovery/backup.ts";
+import { runRecovery } from "../../../src/tools/recovery/recover.ts";
 import type {
   RecoveryHost,
   RecoveryOptions,
   RecoveryOutcome,
-} from "../../../src/recovery/types.ts";
+} from "../../../src/tools/recovery/types.ts";
 import { entropyOf } from "../../../src/sim/random-streams.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";

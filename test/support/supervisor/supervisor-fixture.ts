@@ -5,13 +5,13 @@ import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../src/cli/output/supervisor-messages.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { HoldOptions } from "../../../src/client/lock-contender.ts";
-import { type Contender, Supervisor } from "../../../src/supervisor/supervisor.ts";
+import { type Contender, Supervisor } from "../../../src/tools/lock-runner/supervisor.ts";
 import type {
   ReceivedSignal,
   RunOptions,
   RunResult,
   SupervisorOutcome,
-} from "../../../src/supervisor/types.ts";
+} from "../../../src/tools/lock-runner/types.ts";
 import { FakeTime } from "../client/fake-time.ts";
 
 /** The TTL of the leases in the supervisor tests. */

@@ -6,7 +6,7 @@ import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
 import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
-import { clusterReadiness, nodeReadiness } from "../../../src/http/readiness.ts";
+import { clusterReadiness, nodeReadiness } from "../../../src/tools/http/readiness.ts";
 import type {
   NodeReport,
   ServiceReport,

@@ -1,6 +1,6 @@
 /** Tests the text and JSON reports of `raft bench`. */
 import { describe, expect, it } from "vitest";
-import type { LoadStats } from "../../../../src/bench/types.ts";
+import type { LoadStats } from "../../../../src/tools/bench/types.ts";
 import {
   benchJson,
   type BenchResult,

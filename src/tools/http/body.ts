@@ -1,0 +1,177 @@
+/**
+ * Turns the body of `POST /log` into entries. The log stores bytes and no headers, so a request is
+ * rejected if its headers give the bytes a meaning that would be lost (RFC 9110).
+ */
+
+import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../../base/limits.ts";
+import { splitLines } from "../../base/lines.ts";
+import { decodeUtf8 } from "../../client/json.ts";
+import { validateEntries } from "../../client/send-queue.ts";
+import { Problem } from "./problem.ts";
+import { type HttpExchange, SMALL_BODY_BYTES, type TransferBudget } from "./transfer-budget.ts";
+
+/** The media types whose bodies hold one entry per line. */
+const LINE_MEDIA_TYPES: ReadonlySet<string> = new Set([
+  "application/x-ndjson",
+  "application/ndjson",
+  "application/jsonl",
+]);
+
+/**
+ * Reads the body of an append request and returns its entries.
+ *
+ * @throws {Problem} 400, 412, 413, 415 or 417 if the request cannot be stored as the client
+ *   intended, or 503 if `budget` is exhausted.
+ */
+export async function readEntries(
+  request: Request,
+  exchange: HttpExchange,
+  budget: TransferBudget,
+): Promise<readonly Uint8Array[]> {
+  const { headers } = request;
+  checkHeaders(headers);
+  const contentType = headers.get("content-type")?.toLowerCase() ?? "";
+  // A comma separates the values of a repeated header.
+  const mediaType = contentType.split(/[;,]/, 1)[0]!.trim();
+  if (mediaType.startsWith("multipart/")) {
+    throw new Problem(
+      415,
+      "Nothing was appended, because multipart bodies are not supported. Send the entry itself as the request body, for example with 'curl --data-binary @FILE'.",
+    );
+  }
+  const body = await readBody(request, exchange, budget);
+  if (body.length === 0)
+    throw new Problem(
+      400,
+      "Nothing was appended, because the request body is empty. Send the entry as the request body.",
+    );
+  checkCharset(contentType, body);
+  const entries = LINE_MEDIA_TYPES.has(mediaType) ? splitEntries(body) : [body];
+  try {
+    validateEntries(entries);
+  } catch {
+    throw tooLargeProblem();
+  }
+  return entries;
+}
+
+/** Rejects a request with a header whose meaning the gateway cannot honor, such as If-Match. */
+function checkHeaders(headers: Headers): void {
+  const encoding = headers.get("content-encoding") ?? "";
+  if (!/^(identity)?$/i.test(encoding)) {
+    const detail = `Nothing was appended, because the Content-Encoding "${encoding}" is not supported. Send the body uncompressed, or omit the header to store the compressed bytes as one entry.`;
+    throw new Problem(415, detail, {}, { "accept-encoding": "identity" });
+  }
+  if (headers.has("content-range"))
+    throw new Problem(
+      400,
+      "Nothing was appended, because the Content-Range header is not supported. Send the complete entry in one request.",
+    );
+  if (!/^(100-continue)?$/i.test(headers.get("expect") ?? ""))
+    throw new Problem(
+      417,
+      "Nothing was appended, because the Expect header has an unsupported value. Omit the header, or send 'Expect: 100-continue'.",
+    );
+  // Evaluate the HTTP preconditions for a resource that always exists, but has neither an entity
+  // tag nor a modification date.
+  const isConditionUnmet =
+    (headers.get("if-match") ?? "*") !== "*" ||
+    headers.get("if-none-match") === "*" ||
+    headers.has("if-unmodified-since");
+  if (isConditionUnmet) {
+    throw new Problem(
+      412,
+      "Nothing was appended, because the If-Match, If-None-Match and If-Unmodified-Since headers are not supported. For a conditional append, use 'POST /log?if-last=INDEX'.",
+    );
+  }
+}
+
+/**
+ * Rejects a body whose declared charset gives a different text than UTF-8, because readers decode
+ * all entries as UTF-8.
+ */
+function checkCharset(contentType: string, body: Uint8Array): void {
+  const charset = /;\s*charset\s*=\s*"?([^";,\s]+)/.exec(contentType)?.[1] ?? "utf-8";
+  if (charset === "utf-8" || charset === "utf8" || charset === "binary") return;
+  if (decodeAs(charset, body) === decodeUtf8(body)) return;
+  throw new Problem(
+    415,
+    `Nothing was appended, because the body uses the charset "${charset}", but readers decode entries as UTF-8. Convert the body to UTF-8, or send 'Content-Type: application/octet-stream' to store the bytes unchanged.`,
+  );
+}
+
+/** Decodes `bytes` in the given charset. Returns undefined if the charset is unknown. */
+function decodeAs(charset: string, bytes: Uint8Array): string | undefined {
+  try {
+    return new TextDecoder(charset as Bun.Encoding).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Reads the complete request body, and counts it against `budget` while it arrives. Rejects if the
+ * connection closes before the body is complete.
+ */
+async function readBody(
+  request: Request,
+  exchange: HttpExchange,
+  budget: TransferBudget,
+): Promise<Uint8Array> {
+  const declared = request.headers.get("content-length");
+  try {
+    if (declared === null) return await readChunkedBody(request, exchange, budget);
+    // A repeated Content-Length header arrives as "5, 5". Bun has checked that the values are
+    // equal.
+    const length = Number.parseInt(declared, 10);
+    if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLargeProblem();
+    budget.reserve(exchange, length);
+    // `request.bytes()` is several times as fast as reading the body as a stream.
+    return await request.bytes();
+  } finally {
+    // The body no longer counts against the budget, because the Raft client has its own limit on
+    // pending entries.
+    budget.release(exchange);
+  }
+}
+
+async function readChunkedBody(
+  request: Request,
+  exchange: HttpExchange,
+  budget: TransferBudget,
+): Promise<Uint8Array> {
+  // Copy all chunks into one buffer, because a list of a million one-byte chunks would occupy far
+  // more memory than their total size.
+  let buffer = new Uint8Array(0);
+  let length = 0;
+  for await (const chunk of request.body ?? []) {
+    const end = length + chunk.length;
+    if (end > MAX_PAYLOADS_BYTES) throw tooLargeProblem();
+    if (end > buffer.length) {
+      const limit = end > SMALL_BODY_BYTES ? MAX_PAYLOADS_BYTES : SMALL_BODY_BYTES;
+      const capacity = Math.min(2 * end, limit);
+      budget.release(exchange);
+      budget.reserve(exchange, capacity);
+      const larger = new Uint8Array(capacity);
+      larger.set(buffer);
+      buffer = larger;
+    }
+    buffer.set(chunk, length);
+    length = end;
+  }
+  return buffer.subarray(0, length);
+}
+
+function tooLargeProblem(): Problem {
+  return new Problem(
+    413,
+    "Nothing was appended, because the request is too large. One entry can be at most 2 MiB, and one request can contain at most 16,384 entries of about 2 MiB in total. Split the data into several requests.",
+  );
+}
+
+/** Splits a body into one entry per line. An empty line is an entry too, as in `raft send -`. */
+function splitEntries(body: Uint8Array): readonly Uint8Array[] {
+  // The rest of a body with too many lines becomes one more entry, so the request is rejected.
+  const { lines, rest } = splitLines(body, MAX_ENTRIES_PER_RECORD);
+  return rest.length > 0 ? [...lines, rest] : lines;
+}

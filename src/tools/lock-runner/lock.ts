@@ -1,0 +1,97 @@
+/** Runs a command while holding a cluster-wide lock, for `raft lock`. */
+
+import { KILL_FRACTION, TERMINATE_FRACTION } from "../../client/lease-deadlines.ts";
+import type { AcquiredLock } from "../../client/lock-contender.ts";
+import type { Contender, Supervisor } from "./supervisor.ts";
+import type { RunResult, SupervisorOutcome } from "./types.ts";
+
+/** The options of {@link runWithLock}. */
+export interface RunWithLockOptions {
+  /** The TTL to request for the lock's lease. The cluster may grant a longer one. */
+  readonly ttlMs: number;
+  /** True to wait while another client holds the lock or the cluster is unavailable. */
+  readonly shouldWait: boolean;
+  /** True to acquire the lock again and restart the command after the lock was lost. */
+  readonly shouldRestart: boolean;
+}
+
+/**
+ * Acquires the lock called `name`, runs the command, and releases the lock when the command and all
+ * of its descendants have exited.
+ *
+ * @returns The outcome "exited", "lock busy", "lock lost", "start failed" or "interrupted".
+ * @throws {RaftError} If the cluster rejects the request, or is unavailable and `shouldWait` is
+ *   false.
+ */
+export function runWithLock(
+  supervisor: Supervisor,
+  name: string,
+  { ttlMs, shouldWait, shouldRestart }: RunWithLockOptions,
+): Promise<SupervisorOutcome> {
+  const { createContender, onEvent } = supervisor.dependencies;
+  return supervisor.untilInterrupted(async () => {
+    for (;;) {
+      const contender = createContender(name, ttlMs);
+      let lock: AcquiredLock;
+      let result: RunResult;
+      try {
+        const acquisition = await supervisor.acquire(contender, shouldWait);
+        if (acquisition.type === "busy") return { type: "lock busy", lock: acquisition.lock };
+        ({ lock } = acquisition);
+        onEvent({ type: "lock acquired", lock });
+        result = await runUnderLock(supervisor, contender, lock);
+        if (result.isLost) onEvent({ type: "lock lost", lock, isRestartEnabled: shouldRestart });
+      } finally {
+        await contender.release();
+      }
+      const { wasStarted, exitCode, isLost, startError } = result;
+      if (isLost) {
+        if (!shouldRestart || supervisor.stopping.aborted) return { type: "lock lost" };
+        onEvent({ type: "reacquiring", lock });
+        continue;
+      }
+      if (wasStarted) return { type: "exited", exitCode };
+      if (startError !== null) return { type: "start failed", reason: startError, exitCode };
+      // Unless a signal canceled the start, the lock was lost before the command could start. The
+      // next iteration then acquires the lock again.
+      supervisor.throwIfStopping();
+    }
+  });
+}
+
+/**
+ * Runs the command for as long as renewals of the lock are confirmed. The command receives the lock
+ * in RAFT_LOCK and RAFT_LOCK_TOKEN, which `raft kv` uses to fence its writes.
+ */
+async function runUnderLock(
+  supervisor: Supervisor,
+  contender: Contender,
+  lock: AcquiredLock,
+): Promise<RunResult> {
+  const { onEvent } = supervisor.dependencies;
+  const { name, token, ttlMs, confirmedMs } = lock;
+  const renewals = new AbortController();
+  const handleExpiring = (): void => {
+    // The command is stopped even if a later renewal succeeds, so renewing would only delay the
+    // next holder.
+    renewals.abort();
+    const unrenewedMs = ttlMs * TERMINATE_FRACTION;
+    const killInMs = ttlMs * (KILL_FRACTION - TERMINATE_FRACTION);
+    onEvent({ type: "lease expiring", lock, unrenewedMs, killInMs });
+  };
+  const environment = { RAFT_LOCK: name, RAFT_LOCK_TOKEN: String(token) };
+  const result = await supervisor.runCommand({ ttlMs, environment }, (command) => {
+    command.recordRenewal(confirmedMs);
+    void command.leaseExpiring.then(handleExpiring);
+    contender.hold(lock, {
+      signal: renewals.signal,
+      onRenewed: (sentMs) => command.recordRenewal(sentMs),
+      onLost(replacement) {
+        if (replacement !== null) onEvent({ type: "cluster replaced", error: replacement });
+        command.handleLeaseLost();
+      },
+    });
+  });
+  renewals.abort();
+  return result;
+}

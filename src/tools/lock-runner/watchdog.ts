@@ -1,0 +1,247 @@
+/**
+ * The watchdog process of `raft lock`. It starts the command and enforces the lease deadlines by
+ * itself, so the command stops in time even if the process that renews the lease is suspended or
+ * killed. command-runner.ts is the other end of its IPC channel.
+ *
+ * Nothing that can block may run here. The watchdog's own standard streams are /dev/null, it never
+ * writes to the command's descriptors, and it leaves all messages for the user to its parent.
+ */
+
+import { constants } from "node:os";
+import { LeaseDeadlines } from "../../client/lease-deadlines.ts";
+import type { Clock } from "../../base/os/clock.ts";
+import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
+import {
+  adoptOrphans,
+  listChildren,
+  listDescendants,
+  reapChildren,
+  setProcessName,
+} from "../../base/os/posix/process-tree.ts";
+import {
+  catchSignals,
+  ignoreSignals,
+  isInOwnProcessGroup,
+  sendSignal,
+} from "../../base/os/posix/signals.ts";
+import { killWhenThisProcessDies, spawnCommand } from "../../base/os/posix/spawn.ts";
+import type { RunResult } from "./types.ts";
+import {
+  KILL_INTERVAL_MS,
+  type MessageFromWatchdog,
+  type MessageToWatchdog,
+  type RunMessage,
+  WATCHDOG_NAME,
+} from "./watchdog-protocol.ts";
+
+/**
+ * The delay before a signal is forwarded. If the signal was sent to the whole process group, the
+ * watchdog receives its own copy within this time and does not deliver the signal twice.
+ */
+const GROUP_SIGNAL_DELAY_MS = 20;
+/** The time after the command has exited at which its background processes are reported. */
+const BACKGROUND_NOTICE_DELAY_MS = 2_000;
+
+/**
+ * Runs the watchdog until its parent disconnects and no process under a lease is left. This process
+ * must have been started by `CommandRunner`, which provides the IPC channel.
+ */
+export async function runWatchdog(clock: Clock): Promise<void> {
+  setProcessName(WATCHDOG_NAME);
+  const { SIGTSTP, SIGTTIN, SIGTTOU } = constants.signals;
+  ignoreSignals([SIGTSTP, SIGTTIN, SIGTTOU]);
+  const receivedSignals = new Set<number>();
+  catchSignals((signal) => void receivedSignals.add(signal));
+
+  let run: SupervisedRun | undefined;
+  process.on("SIGCHLD", () => run?.reap());
+  process.on("message", (message: MessageToWatchdog) => {
+    if (message.type === "run") run = new SupervisedRun(message, clock, receivedSignals);
+    else run?.handleMessage(message);
+  });
+  await serveUntilDisconnected();
+  await run?.abandon();
+}
+
+/**
+ * Takes the place of {@link runWatchdog} if the parent is another build. It runs nothing, and fails
+ * each request with `startError`, which the parent prints. Parents of every release understand
+ * this one exchange, so it must not change.
+ */
+export async function refuseCommands(startError: string): Promise<void> {
+  process.on("message", (message: object) => {
+    if ("launch" in message)
+      send({ type: "finished", wasStarted: false, exitCode: 125, isLost: false, startError });
+  });
+  await serveUntilDisconnected();
+}
+
+async function serveUntilDisconnected(): Promise<void> {
+  const disconnected = new Promise((resolve) => void process.on("disconnect", resolve));
+  send({ type: "ready" });
+  if (process.connected) await disconnected;
+}
+
+function send(message: MessageFromWatchdog): void {
+  if (process.connected) process.send?.(message, () => undefined);
+}
+
+/**
+ * One run of a command. The run lasts until all of the command's descendants have exited.
+ * They may finish their work if the command succeeded; otherwise they are terminated.
+ */
+class SupervisedRun {
+  readonly #request: RunMessage;
+  readonly #clock: Clock;
+  /** The signals that the watchdog has received itself since the command started. */
+  readonly #receivedSignals: Set<number>;
+  readonly #deadlines: LeaseDeadlines;
+  readonly #finished = Promise.withResolvers<void>();
+  /** Signals that arrived before the command started. */
+  readonly #earlySignals: number[] = [];
+  /** The process ID of the command, or null before the command has started. */
+  #pid: number | null = null;
+  /** The command's exit code, once it has been reaped. */
+  #exitCode: number | null = null;
+  #isLost = false;
+  #isStopping = false;
+  #areDescendantsTerminated = false;
+  #isFinished = false;
+  #cancelTimer = (): void => {};
+
+  constructor(request: RunMessage, clock: Clock, receivedSignals: Set<number>) {
+    this.#request = request;
+    this.#clock = clock;
+    this.#receivedSignals = receivedSignals;
+    this.#deadlines = new LeaseDeadlines(request.ttlMs);
+  }
+
+  handleMessage(message: Exclude<MessageToWatchdog, RunMessage>): void {
+    if (this.#isFinished) return;
+    if (message.type === "renewed") {
+      this.#deadlines.recordRenewal(message.sentMs);
+      this.#checkDeadlines();
+    } else if (message.type === "signal") this.#handleSignal(message.signal, message.isStop);
+    else if (this.#pid === null) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
+    else {
+      this.#isLost = true;
+      this.#kill();
+    }
+  }
+
+  /** Kills all processes under the lease, because the process that renewed the lease is gone. */
+  async abandon(): Promise<void> {
+    this.handleMessage({ type: "lease lost" });
+    await this.#finished.promise;
+  }
+
+  /** Reaps exited children, and finishes the run if the command and all other children are gone. */
+  reap(): void {
+    if (this.#pid === null || this.#isFinished) return;
+    const { exits, hasChildren } = reapChildren();
+    const wasRunning = this.#exitCode === null;
+    const exitCode = (this.#exitCode ??= exits.get(this.#pid) ?? null);
+    if (exitCode === null) return;
+    if (!hasChildren) this.#finish({ wasStarted: true, exitCode, startError: null });
+    else if (wasRunning) this.#handleBackgroundProcesses(exitCode);
+  }
+
+  #handleBackgroundProcesses(exitCode: number): void {
+    if (this.#isStopping || this.#isLost) this.#terminateDescendants();
+    else if (exitCode !== 0) {
+      this.#terminateDescendants();
+      send({ type: "background terminated" });
+    } else {
+      this.#clock.after(BACKGROUND_NOTICE_DELAY_MS, () => {
+        if (!this.#isFinished) send({ type: "background running", pids: listChildren() });
+      });
+    }
+  }
+
+  #handleSignal(signal: number, isStop: boolean): void {
+    this.#isStopping ||= isStop;
+    if (this.#pid === null) {
+      if (isStop) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
+      else this.#earlySignals.push(signal);
+    } else if (isStop && this.#exitCode !== null) this.#terminateDescendants();
+    else this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#forward(signal));
+  }
+
+  /** Forwards a signal, except to processes that already got it as members of the group. */
+  #forward(signal: number): void {
+    if (this.#isFinished || this.#pid === null) return;
+    const wasSentToGroup = this.#receivedSignals.delete(signal);
+    for (const pid of this.#exitCode === null ? [this.#pid] : listChildren()) {
+      if (!wasSentToGroup || !isInOwnProcessGroup(pid)) sendSignal(pid, signal);
+    }
+  }
+
+  /** Performs the actions that the lease deadlines require, and schedules the next check. */
+  #checkDeadlines(): void {
+    this.#cancelTimer();
+    while (!this.#isFinished) {
+      const action = this.#deadlines.takeAction(sinceBootMs());
+      if (action === null) break;
+      if (action === "start") this.#start();
+      else if (action === "terminate") this.#handleLeaseExpiring();
+      else this.#kill();
+    }
+    const delayMs = this.#deadlines.nextCheckDelayMs(sinceBootMs());
+    if (delayMs !== null && !this.#isFinished)
+      this.#cancelTimer = this.#clock.after(delayMs, () => this.#checkDeadlines());
+  }
+
+  #start(): void {
+    adoptOrphans();
+    this.#receivedSignals.clear();
+    const spawned = spawnCommand(this.#request.launch);
+    if ("error" in spawned)
+      return this.#finish({
+        wasStarted: false,
+        exitCode: spawned.exitCode,
+        startError: spawned.error,
+      });
+    this.#pid = spawned.pid;
+    killWhenThisProcessDies(spawned.pid);
+    for (const signal of this.#earlySignals) sendSignal(spawned.pid, signal);
+  }
+
+  /** Asks the command to stop, because its lease has not been renewed in time. */
+  #handleLeaseExpiring(): void {
+    this.#isLost = true;
+    if (this.#exitCode !== null) this.#terminateDescendants();
+    else if (this.#pid !== null) terminate(this.#pid);
+    send({ type: "lease expiring" });
+  }
+
+  /** Sends SIGTERM to the command's descendants. SIGKILL follows before the lease can expire. */
+  #terminateDescendants(): void {
+    if (this.#areDescendantsTerminated) return;
+    this.#areDescendantsTerminated = true;
+    for (const pid of listDescendants()) terminate(pid);
+    this.#deadlines.markStopping();
+  }
+
+  /** Sends SIGKILL to the command and its descendants repeatedly, until the run has finished. */
+  #kill(): void {
+    if (this.#isFinished) return;
+    const { SIGKILL } = constants.signals;
+    if (this.#pid !== null && this.#exitCode === null) sendSignal(this.#pid, SIGKILL);
+    for (const pid of listDescendants()) sendSignal(pid, SIGKILL);
+    this.#clock.after(KILL_INTERVAL_MS, () => this.#kill());
+  }
+
+  #finish(result: Omit<RunResult, "isLost">): void {
+    this.#isFinished = true;
+    this.#cancelTimer();
+    send({ type: "finished", isLost: this.#isLost, ...result });
+    this.#finished.resolve();
+  }
+}
+
+/** Sends SIGTERM to a process, and resumes the process if it is suspended. */
+function terminate(pid: number): void {
+  sendSignal(pid, constants.signals.SIGTERM);
+  // A process that Ctrl-Z has suspended cannot handle SIGTERM.
+  sendSignal(pid, constants.signals.SIGCONT);
+}

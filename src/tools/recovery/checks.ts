@@ -1,0 +1,146 @@
+/** The checks that decide whether a recovery may proceed. None of them changes anything. */
+
+import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { ClusterStatus } from "../../client/types.ts";
+import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
+import type { NodeReport } from "../../network/protocol/status-report.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import { logIdOf } from "../../network/protocol/cluster-id.ts";
+import type { Identity } from "../../storage/directory/identity-file.ts";
+import type { Inspection } from "../../storage/offline/inspect.ts";
+import { verifyDisk } from "../../storage/offline/verify.ts";
+import type { LogLimits } from "../../storage/types.ts";
+import type {
+  HostNetwork,
+  LogCorruption,
+  RecoveryRefusal,
+  RemainingNodes,
+  Survivor,
+} from "./types.ts";
+
+/** Reports whether a node has already been recovered, and has not run since. */
+export function isJustRecovered({ identity, data }: Survivor): boolean {
+  const { bootstrapRecord } = identity;
+  const isInitialMember = bootstrapRecord?.initialMembers.some(
+    (member) => member.incarnation === identity.incarnation,
+  );
+  return isInitialMember === true && bootstrapRecord?.predecessor?.index === data.lastIndex;
+}
+
+/**
+ * Rejects a recovery if the other members may be unreachable only because this machine is not
+ * connected to their network. Returns null otherwise.
+ */
+export function checkNetwork(
+  { best, survivors, status }: RemainingNodes,
+  { localAddresses, connected }: HostNetwork,
+): RecoveryRefusal<never> | null {
+  const isRemote = ({ host }: Address): boolean =>
+    !isLoopback(host) && !localAddresses.includes(host);
+  const responders = (status?.reports ?? []).filter(({ id }) => !isSurvivor(id, survivors));
+  if (responders.some(({ address }) => isRemote(address))) return null;
+  const known = [
+    ...Object.entries(best.identity.addresses ?? {}).map(([id, text]) => ({
+      id: Number(id),
+      address: parseAddress(text),
+    })),
+    ...(status?.nodes ?? []),
+  ];
+  const hosts = known.flatMap(({ id, address }) =>
+    address !== null && isRemote(address) && !isSurvivor(id, survivors) ? address.host : [],
+  );
+  const isOnLink = (host: string): boolean =>
+    connected.some(({ address, netmask }) => isSameSubnet(host, address, netmask));
+  if (hosts.length === 0 || hosts.some(isOnLink)) return null;
+  const addresses = connected.map(({ address }) => address);
+  return { type: "off network", hosts: [...new Set(hosts)], addresses };
+}
+
+/** Reports whether two IPv4 addresses are in the same subnet. */
+function isSameSubnet(first: string, second: string, netmask: string): boolean {
+  const mask = netmask.split(".").map(Number);
+  const subnetOf = (address: string): string =>
+    address
+      .split(".")
+      .map((octet, index) => Number(octet) & (mask[index] ?? 0))
+      .join(".");
+  return subnetOf(first) === subnetOf(second);
+}
+
+/**
+ * Rejects a recovery that is unnecessary or would lose entries needlessly. There are two cases:
+ *
+ * - A quorum of voters is reachable, so they will eventually elect a leader. The exception is when
+ *   they have stopped voting because of a successor cluster, which the user may consider a mistake.
+ * - Another reachable node has a more up-to-date log, even if that node cannot vote.
+ *
+ * @returns Null if neither applies.
+ */
+export function checkRecoveryIsNeeded<Node>({
+  best,
+  status,
+}: RemainingNodes<Node>): RecoveryRefusal<Node> | null {
+  if (status === null) return null;
+  const isAbstaining = awaitedSuccessorOf(best.identity.successors) !== undefined;
+  if (!isAbstaining && status.reachableVoters >= majorityOf(status.voters))
+    return { type: "has quorum", status };
+  const [newest] = reportsWithSameLog(status, best.identity).toSorted(compareLogs);
+  if (newest === undefined || compareLogs(newest, best.data) >= 0) return null;
+  return { type: "newer log", best, newest };
+}
+
+/**
+ * Verifies the surviving node's entire log, of which a starting node reads only the end.
+ *
+ * Corruption must be found before the recovery, because the new cluster cannot repair its log from
+ * nodes of the old cluster. Those nodes also compare only the ends of the logs before they advise a
+ * wipe, so the user could delete the last intact copy.
+ *
+ * @returns Null if the log is intact.
+ */
+export function findCorruption(
+  { disk, isRunning }: Survivor,
+  limits: LogLimits,
+): LogCorruption | null {
+  const { files } = verifyDisk(disk, limits, isRunning);
+  const corruptFiles = files.filter(({ state }) => state === "corrupt");
+  const last = corruptFiles.at(-1);
+  if (last === undefined) return null;
+  // Recovery is impossible if a segment header or the newest segment is corrupt, because the end of
+  // the log is then unknown.
+  const newest = files.findLast(({ state, entries }) => state === "in use" || entries > 0);
+  const isRecoverable =
+    last !== newest && corruptFiles.every(({ lastIndex }) => lastIndex !== null);
+  const nextFileFrom = (last.lastIndex ?? 0) + 1;
+  const intactFrom = last.corruptRange === undefined ? nextFileFrom : last.corruptRange.to + 1;
+  return { files: corruptFiles, isRecoverable, intactFrom, nextFileFrom };
+}
+
+/** The term and index of the last entry of a log. */
+export type LogEnd = Pick<Inspection, "lastTerm" | "lastIndex">;
+
+/** Compares two logs as voters do (§5.4.1), so that the more up-to-date log sorts first. */
+export function compareLogs(a: LogEnd, b: LogEnd): number {
+  return (b.lastTerm ?? 0) - (a.lastTerm ?? 0) || (b.lastIndex ?? 0) - (a.lastIndex ?? 0);
+}
+
+/**
+ * Returns the reports of the reachable nodes that have a copy of this node's log. That includes
+ * nodes of a cluster that was restored or recovered from the log, whose terms are higher.
+ */
+export function reportsWithSameLog(
+  status: ClusterStatus | null,
+  { bootstrapRecord }: Identity,
+): readonly NodeReport[] {
+  const logId = bootstrapRecord === null ? null : logIdOf(bootstrapRecord);
+  return (status?.reports ?? []).filter(
+    ({ clusterId, predecessor, lastIndex }) =>
+      (predecessor?.clusterId ?? clusterId) === logId && lastIndex > 0,
+  );
+}
+
+/** Reports whether node `id` is one of the survivors on this machine. */
+export function isSurvivor(id: NodeId, survivors: readonly Survivor[]): boolean {
+  return survivors.some(({ identity }) => identity.id === id);
+}

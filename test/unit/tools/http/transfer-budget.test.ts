@@ -1,0 +1,44 @@
+/** Tests the limit on the memory that large request and response bodies occupy. */
+
+import { describe, expect, it } from "vitest";
+import { TransferBudget } from "../../../../src/tools/http/transfer-budget.ts";
+
+function createExchange() {
+  const state = {
+    active: true,
+    timeouts: [] as number[],
+    isActive: () => state.active,
+    setIdleTimeout: (seconds: number) => void state.timeouts.push(seconds),
+  };
+  return state;
+}
+
+describe("TransferBudget (the memory limit for HTTP bodies)", () => {
+  function createExhaustedBudget() {
+    const budget = new TransferBudget();
+    const holders = Array.from({ length: 64 }, createExchange);
+    for (const holder of holders) budget.reserve(holder, 1 << 20);
+    return { budget, holder: holders[0]! };
+  }
+
+  it("rejects large bodies but still accepts small ones when the limit is reached", () => {
+    const { budget } = createExhaustedBudget();
+    expect(() => budget.reserve(createExchange(), 16_385)).toThrow(/in flight/);
+    expect(() => budget.reserve(createExchange(), 16_384)).not.toThrow();
+  });
+
+  it("accepts large bodies again once an earlier request has released its memory", () => {
+    const { budget, holder } = createExhaustedBudget();
+    holder.active = false;
+    expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
+  });
+
+  it("shortens the timeout for stalled connections while memory is exhausted", () => {
+    const { budget, holder } = createExhaustedBudget();
+    expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
+    budget.track(createExchange(), 1 << 20);
+    expect([budget.reclaim(), budget.reclaim()]).toEqual([false, false]);
+    budget.release(holder);
+    expect(holder.timeouts).toEqual([5, 20]);
+  });
+});
