@@ -10,7 +10,7 @@ import { readdirSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
-const FOUNDATION = ["network/protocol/", "trace/", "raft/", "base/os/", "base/"];
+const FOUNDATION = ["network/protocol/", "network/protocol/trace/", "raft/", "base/os/", "base/"];
 const NETWORK = ["network/discovery/", "network/transport/"];
 
 /**
@@ -21,9 +21,10 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "base/": [],
   "base/os/": ["base/"],
   "raft/": ["base/"],
-  "trace/": ["raft/", "base/"],
-  "playground/": ["trace/", "base/"],
-  "network/protocol/": ["trace/", "raft/", "base/"],
+  "network/protocol/trace/": ["raft/", "base/"],
+  "trace/": ["network/protocol/trace/", "raft/", "base/"],
+  "playground/": ["trace/", "network/protocol/trace/", "base/"],
+  "network/protocol/": ["network/protocol/trace/", "raft/", "base/"],
   "storage/state/": ["network/protocol/", "raft/", "base/"],
   "storage/": ["storage/state/", ...FOUNDATION],
   "network/transport/": FOUNDATION,
@@ -56,8 +57,9 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "network/transport/",
     ...FOUNDATION,
   ],
-  "ui/": ["sim/", "playground/", "network/service/", "client/", ...FOUNDATION],
+  "ui/": ["trace/", "sim/", "playground/", "network/service/", "client/", ...FOUNDATION],
   "sim/": [
+    "trace/",
     "playground/",
     "node/",
     "client/",
@@ -67,9 +69,10 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     ...FOUNDATION,
   ],
   "testing/": ["sim/", "kv/", "node/", "client/", ...FOUNDATION],
-  "tester/": ["trace/", "raft/", "base/os/", "base/"],
+  "tester/": ["trace/", "network/protocol/trace/", "raft/", "base/os/", "base/"],
   "cli/": [
     ...[
+      "trace/",
       "tester/",
       "tools/http/",
       "tools/lock-runner/",
@@ -117,6 +120,7 @@ const PURE = [
   "raft/",
   "base/",
   "trace/",
+  "network/protocol/trace/",
   "playground/",
   "ui/portable/",
   "kv/store/",
@@ -245,7 +249,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "The core must not import a package.",
-    within: ["raft/", "trace/"],
+    within: ["raft/", "trace/", "network/protocol/trace/"],
     modules: packagesExcept(),
   },
   {
@@ -258,7 +262,17 @@ const RESTRICTIONS: readonly Restriction[] = [
   {
     message: "The web page may import only code that runs in a browser.",
     within: BROWSER,
-    paths: [...pathsOutside([...BROWSER, "playground/", "trace/", "base/", "raft/"]), "base/os/"],
+    paths: [
+      ...pathsOutside([
+        ...BROWSER,
+        "playground/",
+        "trace/",
+        "network/protocol/trace/",
+        "base/",
+        "raft/",
+      ]),
+      "base/os/",
+    ],
     modules: packagesExcept("preact", "preact/hooks"),
   },
   {

@@ -14,7 +14,7 @@ import {
   type RevocationList,
   type RevocationReport,
 } from "../network/protocol/revocations.ts";
-import type { TraceReport } from "../trace/events.ts";
+import type { TraceReport } from "../network/protocol/trace/events.ts";
 import { unauthenticatedKey } from "../network/transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { resolveConnectOptions } from "./connect-options.ts";

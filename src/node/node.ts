@@ -16,7 +16,7 @@ import type { Discovery } from "../network/discovery/discovery.ts";
 import type { LogPoint, RevocationReport } from "../network/protocol/revocations.ts";
 import type { NodeReport } from "../network/protocol/status-report.ts";
 import type { CoreEvent } from "../raft/ready.ts";
-import { formatNodeEvent } from "../trace/format.ts";
+import { formatNodeEvent } from "../network/protocol/trace/format.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
 import { type Components, createComponents, type NodeResources } from "./components.ts";
 import type { Dispatcher } from "./dispatcher.ts";

@@ -4,7 +4,12 @@ import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { RuleName } from "../playground/rules.ts";
 import { RUN_LIMITS, type SentMessage } from "../playground/run.ts";
 import type { SafetyCounts } from "../playground/safety.ts";
-import type { EntryLabel, NodeState, NodeTraceEvent, TraceEvent } from "../trace/events.ts";
+import type {
+  EntryLabel,
+  NodeState,
+  NodeTraceEvent,
+  TraceEvent,
+} from "../network/protocol/trace/events.ts";
 import { hasChanged } from "../trace/node-state.ts";
 import { isSameMessage } from "../trace/order/causes.ts";
 import type { Moment } from "../trace/steps.ts";

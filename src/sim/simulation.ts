@@ -10,7 +10,12 @@ import { RaftError } from "../client/errors.ts";
 import type { CheckCounts, SafetyProperty } from "../playground/safety.ts";
 import { payloadsOf } from "../network/protocol/record.ts";
 import { isCut } from "../trace/cuts.ts";
-import type { ObserverEvent, PartitionChange, TracedMessage, TraceEvent } from "../trace/events.ts";
+import type {
+  ObserverEvent,
+  PartitionChange,
+  TracedMessage,
+  TraceEvent,
+} from "../network/protocol/trace/events.ts";
 import { SimCluster, type ClusterPlan, SMALL_CLUSTER_SETTINGS } from "./cluster.ts";
 import { type Contents, DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";

@@ -6,7 +6,12 @@
  * causal order, because it never takes a receipt whose send has not been shown.
  */
 
-import type { NodeTraceEvent, ObserverEvent, TracedMessage, TraceEvent } from "./events.ts";
+import type {
+  NodeTraceEvent,
+  ObserverEvent,
+  TracedMessage,
+  TraceEvent,
+} from "../network/protocol/trace/events.ts";
 import { isNodeEvent, type LinkedEvent, type LinkedNodeEvent } from "./order/lanes.ts";
 import { changeOf, isEarlyAck, type Topic, topicOf } from "./topics.ts";
 

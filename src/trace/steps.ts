@@ -2,7 +2,12 @@
 
 import type { LogIndex, NodeId, Term } from "../base/types.ts";
 import type { TermRun } from "../raft/types.ts";
-import type { DownCause, EntryLabel, NodeState, TracedMessage } from "./events.ts";
+import type {
+  DownCause,
+  EntryLabel,
+  NodeState,
+  TracedMessage,
+} from "../network/protocol/trace/events.ts";
 
 /** A recording whose events are ordered by cause and grouped into steps. */
 export interface Replay {

@@ -7,7 +7,13 @@
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../network/protocol/status-report.ts";
-import type { DownCause, EntryLabel, NodeState, TraceEvent, TraceReport } from "../trace/events.ts";
+import type {
+  DownCause,
+  EntryLabel,
+  NodeState,
+  TraceEvent,
+  TraceReport,
+} from "../network/protocol/trace/events.ts";
 import type { LiveNode } from "./portable/api.ts";
 
 /**

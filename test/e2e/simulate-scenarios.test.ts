@@ -8,7 +8,7 @@ import { describe, expect, it } from "vitest";
 import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
 import type { Run } from "../../src/playground/run.ts";
 import { simulate as simulateRun } from "../../src/sim/simulate.ts";
-import type { TraceEvent } from "../../src/trace/events.ts";
+import type { TraceEvent } from "../../src/network/protocol/trace/events.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { Player } from "../support/playground.ts";
 

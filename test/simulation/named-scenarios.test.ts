@@ -5,7 +5,11 @@ import type { NodeId } from "../../src/base/types.ts";
 import { SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
 import { Script } from "../../src/sim/script.ts";
 import type { DetailedOutcome } from "../../src/sim/simulate.ts";
-import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/trace/events.ts";
+import type {
+  NodeState,
+  NodeTraceEvent,
+  TraceEvent,
+} from "../../src/network/protocol/trace/events.ts";
 import { foldPreVotes } from "../../src/trace/folding.ts";
 import { termAt } from "../../src/trace/node-state.ts";
 import { buildReplay, formatNote } from "../../src/trace/replay.ts";

@@ -3,7 +3,11 @@
 import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 import { groupBy } from "../../src/base/lists.ts";
-import type { NodeTraceEvent, Recording, TraceEvent } from "../../src/trace/events.ts";
+import type {
+  NodeTraceEvent,
+  Recording,
+  TraceEvent,
+} from "../../src/network/protocol/trace/events.ts";
 import { groupEvents } from "../../src/trace/groups.ts";
 import { orderEvents } from "../../src/trace/order/causal-order.ts";
 import { buildReplay } from "../../src/trace/replay.ts";

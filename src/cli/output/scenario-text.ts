@@ -4,7 +4,7 @@ import type { LogIndex, NodeId } from "../../base/types.ts";
 import { type RuleName, RULES } from "../../playground/rules.ts";
 import type { ChallengeState } from "../../playground/run.ts";
 import { formatEntryText } from "../../trace/entry-text.ts";
-import type { DownCause, NodeState, Recording } from "../../trace/events.ts";
+import type { DownCause, NodeState, Recording } from "../../network/protocol/trace/events.ts";
 import { isOldLeader, latestLeaderTerm, termAt } from "../../trace/node-state.ts";
 import { buildReplay, formatNote, indexLabels } from "../../trace/replay.ts";
 import type { Replay } from "../../trace/steps.ts";

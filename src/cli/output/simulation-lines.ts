@@ -3,8 +3,12 @@
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { MessageFault, SimulationEvent } from "../../sim/simulation.ts";
-import type { NodeTraceEvent, ObserverEvent, PartitionChange } from "../../trace/events.ts";
-import { formatMessage, formatNodeEvent } from "../../trace/format.ts";
+import type {
+  NodeTraceEvent,
+  ObserverEvent,
+  PartitionChange,
+} from "../../network/protocol/trace/events.ts";
+import { formatMessage, formatNodeEvent } from "../../network/protocol/trace/format.ts";
 
 const FAULT_LABELS: Readonly<Record<MessageFault, string>> = {
   lost: "DROPPED (packet loss)",

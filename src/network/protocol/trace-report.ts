@@ -34,7 +34,7 @@ import {
   type NodeTraceEvent,
   type TracedMessage,
   type TraceReport,
-} from "../../trace/events.ts";
+} from "./trace/events.ts";
 import { configuration } from "./schemas.ts";
 import { messageText } from "./status-report.ts";
 

@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
-import type { TracedMessage } from "../../trace/events.ts";
+import type { TracedMessage } from "./trace/events.ts";
 import { readRecordHeader } from "./record.ts";
 
 /**

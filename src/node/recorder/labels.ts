@@ -11,7 +11,7 @@ import {
   recordHeadersOf,
 } from "../../network/protocol/record.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { type EntryLabel, MAX_LABEL_BYTES } from "../../trace/events.ts";
+import { type EntryLabel, MAX_LABEL_BYTES } from "../../network/protocol/trace/events.ts";
 
 /**
  * Returns the labels of the entries from `firstIndex` to the end of the log, oldest first. Never

@@ -19,7 +19,7 @@ import {
   type NodeState,
   type NodeTraceEvent,
   type TraceReport,
-} from "../../trace/events.ts";
+} from "../../network/protocol/trace/events.ts";
 import { EventBuffer } from "./event-buffer.ts";
 import { labelsFrom } from "./labels.ts";
 import { captureState } from "./node-state.ts";

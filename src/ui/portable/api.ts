@@ -8,7 +8,12 @@
 
 import type { NodeId, Term } from "../../base/types.ts";
 import type { Flip, FlippedRun, Outcome, Run } from "../../playground/run.ts";
-import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../trace/events.ts";
+import type {
+  DownCause,
+  EntryLabel,
+  NodeState,
+  TraceEvent,
+} from "../../network/protocol/trace/events.ts";
 import type { FinishedReplay } from "../../trace/steps.ts";
 
 /**

@@ -1,7 +1,11 @@
 /** Builds node states, scenes and recordings by hand, for cases that no scenario produces. */
 
 import type { NodeId } from "../../../src/base/types.ts";
-import type { NodeState, NodeTraceEvent, Recording } from "../../../src/trace/events.ts";
+import type {
+  NodeState,
+  NodeTraceEvent,
+  Recording,
+} from "../../../src/network/protocol/trace/events.ts";
 import type { NodeView, Scene } from "../../../src/trace/steps.ts";
 
 /** Returns the IDs from 1 to `count`. */

@@ -4,7 +4,11 @@
  * the text.
  */
 
-import type { NodeState, NodeTraceEvent, Recording } from "../../../src/trace/events.ts";
+import type {
+  NodeState,
+  NodeTraceEvent,
+  Recording,
+} from "../../../src/network/protocol/trace/events.ts";
 import { buildReplay } from "../../../src/trace/replay.ts";
 import type { Step } from "../../../src/trace/steps.ts";
 

@@ -5,7 +5,7 @@ import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import { demonstrate } from "../../../src/sim/demonstration.ts";
 import { HEALTHY_LINK } from "../../../src/sim/network.ts";
 import { isTraceEvent, Simulation, type SimulationEvent } from "../../../src/sim/simulation.ts";
-import type { Recording, TraceEvent } from "../../../src/trace/events.ts";
+import type { Recording, TraceEvent } from "../../../src/network/protocol/trace/events.ts";
 import { buildReplay } from "../../../src/trace/replay.ts";
 import { recordingOf } from "./sample-events.ts";
 

@@ -1,6 +1,6 @@
 /** Formats a command of the key-value store as one line of text. */
 
-import { MAX_LABEL_BYTES } from "../../../trace/events.ts";
+import { MAX_LABEL_BYTES } from "../trace/events.ts";
 import { formatStoreCommand } from "./store-command.ts";
 
 /** The default limit on the text of a command, in UTF-16 code units. */

@@ -15,7 +15,7 @@ import type {
   RangeRequest,
   TxnRequest,
 } from "../../../../src/network/protocol/kv/messages.ts";
-import { MAX_LABEL_BYTES } from "../../../../src/trace/events.ts";
+import { MAX_LABEL_BYTES } from "../../../../src/network/protocol/trace/events.ts";
 
 const range = (key: string, end = "") => ({
   key: Buffer.from(key),

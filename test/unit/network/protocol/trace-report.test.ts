@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../../src/base/msgpack.ts";
 import { decodeResponse } from "../../../../src/network/protocol/request-codec.ts";
-import { MAX_LABEL_BYTES, MAX_TERM_RUNS } from "../../../../src/trace/events.ts";
+import { MAX_LABEL_BYTES, MAX_TERM_RUNS } from "../../../../src/network/protocol/trace/events.ts";
 import { TRACE_REPORT } from "../../../support/fuzz/sample-trace.ts";
 
 const event = TRACE_REPORT.events[0]!;

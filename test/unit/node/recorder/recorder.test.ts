@@ -8,7 +8,11 @@ import { encodePayloads, NO_CLIENT, RECORD_KIND } from "../../../../src/network/
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import { LogCache } from "../../../../src/storage/log/cache.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
-import { MAX_LABELS, MAX_TERM_RUNS, type NodeTraceEvent } from "../../../../src/trace/events.ts";
+import {
+  MAX_LABELS,
+  MAX_TERM_RUNS,
+  type NodeTraceEvent,
+} from "../../../../src/network/protocol/trace/events.ts";
 import { createLogFixture } from "../../../support/storage/log-fixture.ts";
 import {
   CoreFixture,

@@ -1,7 +1,11 @@
 /** Tests the pure parts of the live view: its history, leader, first step and numbers. */
 
 import { describe, expect, it } from "vitest";
-import type { EntryLabel, NodeState, TraceEvent } from "../../../../src/trace/events.ts";
+import type {
+  EntryLabel,
+  NodeState,
+  TraceEvent,
+} from "../../../../src/network/protocol/trace/events.ts";
 import { findPeriods } from "../../../../src/trace/periods.ts";
 import type { Step } from "../../../../src/trace/steps.ts";
 import type { LiveNode } from "../../../../src/ui/portable/api.ts";

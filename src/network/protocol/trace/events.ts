@@ -10,10 +10,10 @@
  *   (§5.3, Log Matching), so the text of an entry is reported separately, as an `EntryLabel`.
  */
 
-import type { LogIndex, NodeId, Term } from "../base/types.ts";
-import type { RaftMessage } from "../raft/messages.ts";
-import type { CoreEvent } from "../raft/ready.ts";
-import type { Role, TermRun } from "../raft/types.ts";
+import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
+import type { RaftMessage } from "../../../raft/messages.ts";
+import type { CoreEvent } from "../../../raft/ready.ts";
+import type { Role, TermRun } from "../../../raft/types.ts";
 
 /** The maximum number of log entries that one trace event or `TraceReport.tail` describes. */
 export const MAX_LABELS = 32;

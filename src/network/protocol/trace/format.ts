@@ -5,9 +5,9 @@
  * dissertation for PreVote and TimeoutNow.
  */
 
-import type { LogIndex } from "../base/types.ts";
-import type { AppendEntriesReply, RaftMessage } from "../raft/messages.ts";
-import type { CoreEvent, VoteDecision } from "../raft/ready.ts";
+import type { LogIndex } from "../../../base/types.ts";
+import type { AppendEntriesReply, RaftMessage } from "../../../raft/messages.ts";
+import type { CoreEvent, VoteDecision } from "../../../raft/ready.ts";
 import type { NodeTraceEvent, TracedMessage } from "./events.ts";
 
 /** The name of each type of message. */

@@ -1,9 +1,13 @@
 /** Tests the lines that `raft up --verbose` and `raft simulate --trace` print. */
 
 import { describe, expect, it } from "vitest";
-import { formatCoreEvent, formatMessage, formatNodeEvent } from "../../../src/trace/format.ts";
-import type { TracedMessage } from "../../../src/trace/events.ts";
-import { TRACE_REPORT, VOTE_DECISIONS } from "../../support/fuzz/sample-trace.ts";
+import {
+  formatCoreEvent,
+  formatMessage,
+  formatNodeEvent,
+} from "../../../../../src/network/protocol/trace/format.ts";
+import type { TracedMessage } from "../../../../../src/network/protocol/trace/events.ts";
+import { TRACE_REPORT, VOTE_DECISIONS } from "../../../../support/fuzz/sample-trace.ts";
 
 const common = { term: 3, round: 1 } as const;
 
