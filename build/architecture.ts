@@ -22,8 +22,8 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "base/os/": ["base/"],
   "raft/": ["base/"],
   "network/protocol/trace/": ["raft/", "base/"],
-  "trace/": ["network/protocol/trace/", "raft/", "base/"],
-  "playground/": ["trace/", "network/protocol/trace/", "base/"],
+  "teaching/trace/": ["network/protocol/trace/", "raft/", "base/"],
+  "teaching/playground/": ["teaching/trace/", "network/protocol/trace/", "base/"],
   "network/protocol/": ["network/protocol/trace/", "raft/", "base/"],
   "storage/state/": ["network/protocol/", "raft/", "base/"],
   "storage/": ["storage/state/", ...FOUNDATION],
@@ -57,10 +57,17 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "network/transport/",
     ...FOUNDATION,
   ],
-  "ui/": ["trace/", "sim/", "playground/", "network/service/", "client/", ...FOUNDATION],
-  "sim/": [
-    "trace/",
-    "playground/",
+  "teaching/ui/": [
+    "teaching/trace/",
+    "teaching/simulator/",
+    "teaching/playground/",
+    "network/service/",
+    "client/",
+    ...FOUNDATION,
+  ],
+  "teaching/simulator/": [
+    "teaching/trace/",
+    "teaching/playground/",
     "node/",
     "client/",
     "storage/",
@@ -68,15 +75,15 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     ...NETWORK,
     ...FOUNDATION,
   ],
-  "testing/": ["sim/", "kv/", "node/", "client/", ...FOUNDATION],
-  "tester/": ["trace/", "network/protocol/trace/", "raft/", "base/os/", "base/"],
+  "teaching/test-cluster/": ["teaching/simulator/", "kv/", "node/", "client/", ...FOUNDATION],
+  "teaching/tester/": ["teaching/trace/", "network/protocol/trace/", "raft/", "base/os/", "base/"],
   "cli/": [
     ...[
-      "trace/",
-      "tester/",
+      "teaching/trace/",
+      "teaching/tester/",
       "tools/http/",
       "tools/lock-runner/",
-      "sim/",
+      "teaching/simulator/",
       "tools/bench/",
       "docs/",
       "node/",
@@ -85,10 +92,10 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
       "diagnostics/",
     ],
     ...[
-      "playground/",
+      "teaching/playground/",
       "tools/npm/",
       "kv/",
-      "ui/",
+      "teaching/ui/",
       "tools/recovery/",
       "network/service/",
       "storage/",
@@ -119,14 +126,14 @@ const ALLOWED_ETCD_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 const PURE = [
   "raft/",
   "base/",
-  "trace/",
+  "teaching/trace/",
   "network/protocol/trace/",
-  "playground/",
-  "ui/portable/",
+  "teaching/playground/",
+  "teaching/ui/portable/",
   "kv/store/",
   "network/protocol/kv/",
 ];
-const BROWSER = ["ui/page/", "ui/portable/"];
+const BROWSER = ["teaching/ui/page/", "teaching/ui/portable/"];
 
 const RUNTIME_GLOBALS = [
   ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],
@@ -162,7 +169,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
     message: "Only the servers may use HTTP or TCP.",
     except: [
       "tools/http/gateway.ts",
-      "ui/server.ts",
+      "teaching/ui/server.ts",
       "kv/etcd/transport/",
       "network/service/listen.ts",
       "network/service/tls/",
@@ -184,7 +191,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
   {
     message: "Take a Clock as a parameter.",
     // The web page runs in a browser, so the simulator never runs it.
-    except: ["base/os/clock.ts", "ui/page/"],
+    except: ["base/os/clock.ts", "teaching/ui/page/"],
     properties: ["Date.now", "performance.now", "process.hrtime", "Bun.nanoseconds"],
   },
   {
@@ -237,7 +244,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Take the version as a parameter.",
-    except: ["cli/", "tools/npm/", "playground/link.ts"],
+    except: ["cli/", "tools/npm/", "teaching/playground/link.ts"],
     paths: ["../package.json"],
   },
   {
@@ -249,7 +256,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "The core must not import a package.",
-    within: ["raft/", "trace/", "network/protocol/trace/"],
+    within: ["raft/", "teaching/trace/", "network/protocol/trace/"],
     modules: packagesExcept(),
   },
   {
@@ -265,8 +272,8 @@ const RESTRICTIONS: readonly Restriction[] = [
     paths: [
       ...pathsOutside([
         ...BROWSER,
-        "playground/",
-        "trace/",
+        "teaching/playground/",
+        "teaching/trace/",
         "network/protocol/trace/",
         "base/",
         "raft/",
@@ -282,20 +289,20 @@ const RESTRICTIONS: readonly Restriction[] = [
     allowTypeImports: true,
   },
   {
-    message: "Of src/ui, only the worker may load the simulator.",
-    within: ["ui/"],
-    except: ["ui/worker/"],
-    paths: ["sim/"],
+    message: "Of src/teaching/ui, only the worker may load the simulator.",
+    within: ["teaching/ui/"],
+    except: ["teaching/ui/worker/"],
+    paths: ["teaching/simulator/"],
   },
   {
     message: "Only the bundler may select the browser adapter.",
-    except: ["ui/worker/"],
-    paths: ["ui/worker/"],
+    except: ["teaching/ui/worker/"],
+    paths: ["teaching/ui/worker/"],
   },
   {
     message: "Only the page and `raft simulate` may load the copy of the simulator with switches.",
-    except: ["ui/html.ts", "ui/bundled-simulator.ts", "cli/commands/simulate.ts"],
-    paths: ["ui/bundled-simulator.ts", "ui/browser-code.ts"],
+    except: ["teaching/ui/html.ts", "teaching/ui/bundled-simulator.ts", "cli/commands/simulate.ts"],
+    paths: ["teaching/ui/bundled-simulator.ts", "teaching/ui/browser-code.ts"],
   },
   {
     message: "Node 20 lacks this function.",

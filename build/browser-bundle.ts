@@ -1,22 +1,24 @@
 /**
  * Bundles one file for a browser, and prints the code and the licenses of its libraries as JSON.
  *
- *     bun build/browser-bundle.ts src/ui/worker/main.ts
+ *     bun build/browser-bundle.ts src/teaching/ui/worker/main.ts
  *
- * src/ui/bundle.ts runs this script during the build. It is a separate process, because src must
- * not import from this folder, and because the build needs the result while its own bundler runs.
+ * src/teaching/ui/bundle.ts runs this script during the build. It is a separate process, because
+ * src must not import from this folder, and because the build needs the result while its own
+ * bundler runs.
  *
- * The worker's bundle is the only build in which the rules of src/playground/rules.ts get switches.
+ * The worker's bundle is the only build in which the rules of src/teaching/playground/rules.ts get
+ * switches.
  */
 import { isBuiltin } from "node:module";
 import { basename, dirname, join, relative, resolve } from "node:path";
-import type { Bundle } from "../src/ui/bundle.ts";
-import { REPLACEMENTS } from "../src/ui/worker/adapter/replacements.ts";
+import type { Bundle } from "../src/teaching/ui/bundle.ts";
+import { REPLACEMENTS } from "../src/teaching/ui/worker/adapter/replacements.ts";
 import { readLicenses } from "./licenses.ts";
 import { editingPlugin, insertSwitches, SWITCHED_FILES } from "./source-edits.ts";
 
 const root = resolve(import.meta.dir, "..");
-const ADAPTER = "src/ui/worker/adapter";
+const ADAPTER = "src/teaching/ui/worker/adapter";
 
 /**
  * Applies the adapter's replacements. It rejects every other runtime module, because Bun would

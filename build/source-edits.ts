@@ -3,10 +3,15 @@
  * the mutation tests both use this.
  */
 import { readFileSync } from "node:fs";
-import { type Edit, editsOfRule, RULE_NAMES, type RuleName } from "../src/playground/rules.ts";
+import {
+  type Edit,
+  editsOfRule,
+  RULE_NAMES,
+  type RuleName,
+} from "../src/teaching/playground/rules.ts";
 
 /** The module that says which rules are off. Only edited files and the bundler refer to it. */
-const SWITCHES_MODULE = "src/ui/worker/adapter/switches.ts";
+const SWITCHES_MODULE = "src/teaching/ui/worker/adapter/switches.ts";
 
 /**
  * Returns `source` with the given edits, in their order.
@@ -19,7 +24,7 @@ export function applyEdits(source: string, edits: readonly Edit[]): string {
     if (parts.length === 2) return parts.join(replace);
     throw new Error(
       `cannot edit ${file}, because this code occurs ${parts.length - 1} times instead of once:\n${find}\n` +
-        "Update the edit in src/playground/rules.ts or in test/mutation.",
+        "Update the edit in src/teaching/playground/rules.ts or in test/mutation.",
     );
   }, source);
 }

@@ -3,4 +3,8 @@
  * calling process. It runs on Node.js and Bun, and needs no executable, sockets or files.
  */
 
-export { type TestCluster, type TestClusterOptions, withTestCluster } from "./testing/cluster.ts";
+export {
+  type TestCluster,
+  type TestClusterOptions,
+  withTestCluster,
+} from "./teaching/test-cluster/cluster.ts";

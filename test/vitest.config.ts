@@ -59,7 +59,7 @@ const longUnits = [
   "test/unit/node/replica/responses.test.ts",
   "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/store-in-backup}.test.ts",
   "test/unit/network/transport/{codec,endpoint}.test.ts",
-  "test/unit/ui/collector.test.ts",
+  "test/unit/teaching/ui/collector.test.ts",
 ];
 
 /** Checks of the project that need a program from conda-forge. `npm test` omits them. */

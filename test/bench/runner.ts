@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../src/base/random.ts";
-import { shuffled } from "../../src/sim/random-streams.ts";
+import { shuffled } from "../../src/teaching/simulator/random-streams.ts";
 import { BenchCluster, type BenchClusterOptions } from "./cluster.ts";
 import { waitForIdleMachine } from "./idle-machine.ts";
 import { addHost, LOOPBACK_HOST } from "./network.ts";

@@ -1,6 +1,6 @@
 /** Draws requests to the key-value store, for the `kv` campaign and for the simulator. */
 import type { Random } from "../../src/base/random.ts";
-import { pick, shuffled } from "../../src/sim/random-streams.ts";
+import { pick, shuffled } from "../../src/teaching/simulator/random-streams.ts";
 import type { KvRequest, KvResponse, KvStep } from "./kv-history.ts";
 
 /** The keys of the operations. They are few, so that operations conflict. */

@@ -1,6 +1,6 @@
 /** Runs clients of the key-value store, and records what they see for kv-history.ts. */
 import type { Random } from "../../src/base/random.ts";
-import { between, pick } from "../../src/sim/random-streams.ts";
+import { between, pick } from "../../src/teaching/simulator/random-streams.ts";
 import { sleep, until } from "../support/e2e/wait.ts";
 import { type CampaignClient, LeaseMissing, NotApplied, Outage } from "./kv-client.ts";
 import type { EtcdCampaignClient } from "./kv-etcd-client.ts";

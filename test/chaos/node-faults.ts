@@ -1,5 +1,5 @@
 /** Kills, shuts down and pauses the nodes of a cluster. Every fault ends with all nodes started. */
-import { pick } from "../../src/sim/random-streams.ts";
+import { pick } from "../../src/teaching/simulator/random-streams.ts";
 import { lastReportedLeader } from "../support/e2e/process-fixture.ts";
 import { sleep } from "../support/e2e/wait.ts";
 import type { RoundContext } from "./round.ts";

@@ -3,9 +3,9 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { TestedProgram } from "../../src/tester/processes.ts";
-import { search } from "../../src/tester/search.ts";
-import { formatStory, tellStory } from "../../src/tester/story.ts";
+import type { TestedProgram } from "../../src/teaching/tester/processes.ts";
+import { search } from "../../src/teaching/tester/search.ts";
+import { formatStory, tellStory } from "../../src/teaching/tester/story.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { EXTENDED, PLAIN, writeProgram } from "../support/tester/solutions.ts";

@@ -3,9 +3,9 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { describe, expect, it } from "vitest";
-import type { ScenarioName } from "../../src/playground/lessons.ts";
-import { RULES } from "../../src/playground/rules.ts";
-import { STATEMENTS } from "../../src/playground/safety.ts";
+import type { ScenarioName } from "../../src/teaching/playground/lessons.ts";
+import { RULES } from "../../src/teaching/playground/rules.ts";
+import { STATEMENTS } from "../../src/teaching/playground/safety.ts";
 import {
   BrowserFixture,
   expectPresentable,

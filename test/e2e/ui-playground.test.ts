@@ -6,8 +6,12 @@ import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { version } from "../../package.json";
-import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
+import {
+  LESSONS,
+  SCENARIO_NAMES,
+  type ScenarioName,
+} from "../../src/teaching/playground/lessons.ts";
+import { buildReplay } from "../../src/teaching/trace/replay.ts";
 import {
   BrowserFixture,
   expectPresentable,

@@ -6,9 +6,9 @@ import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { version } from "../../package.json";
-import type { ScenarioName } from "../../src/playground/lessons.ts";
-import { editsOfRule, RULE_NAMES, RULES } from "../../src/playground/rules.ts";
-import { createRandomStream, pick } from "../../src/sim/random-streams.ts";
+import type { ScenarioName } from "../../src/teaching/playground/lessons.ts";
+import { editsOfRule, RULE_NAMES, RULES } from "../../src/teaching/playground/rules.ts";
+import { createRandomStream, pick } from "../../src/teaching/simulator/random-streams.ts";
 import {
   BrowserFixture,
   expectPresentable,

@@ -1,6 +1,6 @@
 /** Defines how mutation testing describes a bug. */
 
-import type { Edit } from "../../src/playground/rules.ts";
+import type { Edit } from "../../src/teaching/playground/rules.ts";
 
 /** A bug, together with the edit that inserts it into the source code. */
 export interface Bug extends Edit {

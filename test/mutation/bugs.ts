@@ -3,7 +3,7 @@
  * plausibly make, written as a patch of the source code, with the suites that must detect it.
  */
 
-import { RULES } from "../../src/playground/rules.ts";
+import { RULES } from "../../src/teaching/playground/rules.ts";
 import { type Bug, withoutAssertion } from "./bug.ts";
 import { CLEANING_BUGS } from "./cleaning-bugs.ts";
 import { STORE_BUGS } from "./store-bugs.ts";

@@ -4,8 +4,8 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { simulate } from "../../src/sim/simulate.ts";
-import { bundle } from "../../src/ui/bundle.ts";
+import { simulate } from "../../src/teaching/simulator/simulate.ts";
+import { bundle } from "../../src/teaching/ui/bundle.ts";
 import { root } from "../support/guides.ts";
 import { PATH } from "../support/package/project-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -41,7 +41,7 @@ describe("the simulator", () => {
   it("gives the same fingerprint on Node.js, without the adapter", async () => {
     const run = { scenario: "election", seed: 1, rulesOff: [], actions: [] } as const;
     const entry = writeProgram(`
-      import { simulate } from ${JSON.stringify(join(root, "src/sim/simulate.ts"))};
+      import { simulate } from ${JSON.stringify(join(root, "src/teaching/simulator/simulate.ts"))};
       console.log(typeof Bun, (await simulate(${JSON.stringify(run)})).fingerprint);`);
     const out = `${entry}.out.mjs`;
     execFileSync(process.execPath, ["build", "--target=node", entry, `--outfile=${out}`]);

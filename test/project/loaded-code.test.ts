@@ -17,10 +17,10 @@ const PARTS = {
   node: /^src\/(node\/node|raft\/core|storage\/log\/writer)\.ts/,
   logger: /consola/,
   store: /^src\/kv\//,
-  servers: /^src\/(tools\/http|ui|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
+  servers: /^src\/(tools\/http|teaching\/ui|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
   tls: /@peculiar|^node:tls/,
   metrics: /prom-client/,
-  simulator: /^src\/sim\/(?!scenarios\/names)/,
+  simulator: /^src\/teaching\/simulator\/(?!scenarios\/names)/,
   supervisor: /^src\/tools\/lock-runner\/(?!watchdog-protocol)/,
   terminal: /^node:(readline|worker_threads)/,
 };

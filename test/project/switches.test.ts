@@ -8,11 +8,11 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { applyEdits, insertSwitches, SWITCHED_FILES } from "../../build/source-edits.ts";
-import { editsOfRule, RULE_NAMES } from "../../src/playground/rules.ts";
+import { editsOfRule, RULE_NAMES } from "../../src/teaching/playground/rules.ts";
 import { root } from "../support/guides.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
-const SWITCHES = "src/ui/worker/adapter/switches.ts";
+const SWITCHES = "src/teaching/ui/worker/adapter/switches.ts";
 const ENTRY_POINTS = ["src/cli/main.ts", "src/index.ts", "src/server.ts", "src/testing.ts"];
 
 const read = (file: string): string => readFileSync(join(root, file), "utf8");
@@ -37,14 +37,18 @@ function moduleGraphOf(entries: readonly string[]): string[] {
 describe("a real node", () => {
   it("is built from no file of the worker, and from no code that edits sources", () => {
     const files = moduleGraphOf(ENTRY_POINTS);
-    expect(files).toEqual(expect.arrayContaining([...SWITCHED_FILES, "src/sim/switches.ts"]));
-    expect(files.filter((file) => /^(src\/ui\/worker|build|test)\//.test(file))).toEqual([]);
+    expect(files).toEqual(
+      expect.arrayContaining([...SWITCHED_FILES, "src/teaching/simulator/switches.ts"]),
+    );
+    expect(files.filter((file) => /^(src\/teaching\/ui\/worker|build|test)\//.test(file))).toEqual(
+      [],
+    );
   });
 
   it("does not even load the list of rules, or the worker's code as text", () => {
     const files = moduleGraphOf(["src/node/start.ts", "src/index.ts", "src/server.ts"]);
     expect(files).toEqual(expect.arrayContaining([...SWITCHED_FILES]));
-    expect(files.filter((file) => /^src\/(playground|sim|ui)\//.test(file))).toEqual([]);
+    expect(files.filter((file) => file.startsWith("src/teaching/"))).toEqual([]);
   });
 
   it("has no source line that asks for a switch, or that installs a loader plugin", () => {

@@ -1,7 +1,7 @@
 /** Pins the datagrams and syncs of one append, which src/network/transport/TRAFFIC.md explains. */
 
 import { describe, expect, it } from "vitest";
-import { HEALTHY_LINK } from "../../src/sim/network.ts";
+import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 

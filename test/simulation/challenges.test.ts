@@ -1,9 +1,13 @@
 /** Plays the challenges and the first lessons of the playground, as students would. */
 
 import { describe, expect, it } from "vitest";
-import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
-import { RULE_NAMES } from "../../src/playground/rules.ts";
-import { initialRunOf, type UserAction, type Verdict } from "../../src/playground/run.ts";
+import {
+  LESSONS,
+  SCENARIO_NAMES,
+  type ScenarioName,
+} from "../../src/teaching/playground/lessons.ts";
+import { RULE_NAMES } from "../../src/teaching/playground/rules.ts";
+import { initialRunOf, type UserAction, type Verdict } from "../../src/teaching/playground/run.ts";
 import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { Player } from "../support/playground.ts";
 

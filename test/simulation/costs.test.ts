@@ -8,7 +8,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { HEALTHY_LINK } from "../../src/sim/network.ts";
+import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 

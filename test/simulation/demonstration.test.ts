@@ -1,8 +1,11 @@
 /** Tests the entries and the first crash of a `raft simulate` run without a scenario. */
 
 import { describe, expect, it } from "vitest";
-import { demonstrate, type DemonstrationOptions } from "../../src/sim/demonstration.ts";
-import type { SimulationEvent } from "../../src/sim/simulation.ts";
+import {
+  demonstrate,
+  type DemonstrationOptions,
+} from "../../src/teaching/simulator/demonstration.ts";
+import type { SimulationEvent } from "../../src/teaching/simulator/simulation.ts";
 
 async function eventsOf(options: Partial<DemonstrationOptions>): Promise<SimulationEvent[]> {
   const events: SimulationEvent[] = [];

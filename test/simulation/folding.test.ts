@@ -1,9 +1,9 @@
 /** Tests the replay that the playground shows while it folds pre-votes away. */
 
 import { describe, expect, it } from "vitest";
-import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
-import { foldPreVotes } from "../../src/trace/folding.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
+import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
+import { foldPreVotes } from "../../src/teaching/trace/folding.ts";
+import { buildReplay } from "../../src/teaching/trace/replay.ts";
 import { Player, playRandomly } from "../support/playground.ts";
 
 const fold = ({ outcome }: Player) => foldPreVotes(buildReplay(outcome.recording));

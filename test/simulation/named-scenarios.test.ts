@@ -2,17 +2,17 @@
 
 import { describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import { SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
-import { Script } from "../../src/sim/script.ts";
-import type { DetailedOutcome } from "../../src/sim/simulate.ts";
+import { SCENARIO_NAMES, type ScenarioName } from "../../src/teaching/playground/lessons.ts";
+import { Script } from "../../src/teaching/simulator/script.ts";
+import type { DetailedOutcome } from "../../src/teaching/simulator/simulate.ts";
 import type {
   NodeState,
   NodeTraceEvent,
   TraceEvent,
 } from "../../src/network/protocol/trace/events.ts";
-import { foldPreVotes } from "../../src/trace/folding.ts";
-import { termAt } from "../../src/trace/node-state.ts";
-import { buildReplay, formatNote } from "../../src/trace/replay.ts";
+import { foldPreVotes } from "../../src/teaching/trace/folding.ts";
+import { termAt } from "../../src/teaching/trace/node-state.ts";
+import { buildReplay, formatNote } from "../../src/teaching/trace/replay.ts";
 import { NO_INPUT, Player, runScenario } from "../support/playground.ts";
 
 const runs = new Map<ScenarioName, Promise<DetailedOutcome>>();

@@ -1,17 +1,17 @@
 /** Tests the actions of the playground and its branches, by the steps that the page would show. */
 
 import { describe, expect, it } from "vitest";
-import { messagesInFlight, sentMessageOf } from "../../src/playground/branch.ts";
-import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
-import { parseLink } from "../../src/playground/link.ts";
+import { messagesInFlight, sentMessageOf } from "../../src/teaching/playground/branch.ts";
+import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
+import { parseLink } from "../../src/teaching/playground/link.ts";
 import {
   InvalidRun,
   RUN_LIMITS,
   type TimedAction,
   type UserAction,
-} from "../../src/playground/run.ts";
-import { safetyAt } from "../../src/playground/safety.ts";
-import { simulate } from "../../src/sim/simulate.ts";
+} from "../../src/teaching/playground/run.ts";
+import { safetyAt } from "../../src/teaching/playground/safety.ts";
+import { simulate } from "../../src/teaching/simulator/simulate.ts";
 import { Player, playRandomly } from "../support/playground.ts";
 
 const NO_FAULTS = { crashes: 0, partitions: 0, loss: 0, duplicate: 0, reorder: 0 };

@@ -8,9 +8,9 @@ import type {
   Recording,
   TraceEvent,
 } from "../../src/network/protocol/trace/events.ts";
-import { groupEvents } from "../../src/trace/groups.ts";
-import { orderEvents } from "../../src/trace/order/causal-order.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
+import { groupEvents } from "../../src/teaching/trace/groups.ts";
+import { orderEvents } from "../../src/teaching/trace/order/causal-order.ts";
+import { buildReplay } from "../../src/teaching/trace/replay.ts";
 import { recordingOf } from "../support/trace/sample-events.ts";
 import { recordFaultyRun } from "../support/trace/simulated-recordings.ts";
 

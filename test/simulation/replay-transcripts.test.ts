@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { runScenario } from "../support/playground.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
+import { buildReplay } from "../../src/teaching/trace/replay.ts";
 import { formatTranscript, recordAdministration } from "../support/trace/simulated-recordings.ts";
 
 describe("the replay of a simulation", () => {

@@ -6,8 +6,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import type { LeaseId } from "../../src/network/protocol/kv/messages.ts";
-import type { SimMachine } from "../../src/sim/machine.ts";
-import { pick } from "../../src/sim/random-streams.ts";
+import type { SimMachine } from "../../src/teaching/simulator/machine.ts";
+import { pick } from "../../src/teaching/simulator/random-streams.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { putRequest } from "../support/etcd/store-fixture.ts";
 

@@ -10,8 +10,8 @@ import {
   nodeMessages,
 } from "../../src/network/protocol/kv/pipe-messages.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../src/network/protocol/record.ts";
-import type { SimMachine } from "../../src/sim/machine.ts";
-import type { SimStoreService } from "../../src/testing/store-service.ts";
+import type { SimMachine } from "../../src/teaching/simulator/machine.ts";
+import type { SimStoreService } from "../../src/teaching/test-cluster/store-service.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { putRequest } from "../support/etcd/store-fixture.ts";
 

@@ -5,7 +5,7 @@ import type { RaftClient } from "../../src/client/client.ts";
 import type { KvTransaction } from "../../src/client/kv/types.ts";
 import type { AcquiredLock, LockContender } from "../../src/client/lock-contender.ts";
 import { SIZE_LIMITS } from "../../src/network/protocol/kv/limits.ts";
-import type { SimClient } from "../../src/sim/client.ts";
+import type { SimClient } from "../../src/teaching/simulator/client.ts";
 import { INVARIANTS } from "../support/simulator/invariants/index.ts";
 import { diskWithSyncsOf } from "../support/simulator/nemesis/slowness.ts";
 import { type RunPlan, timingsOf } from "../support/simulator/plan.ts";

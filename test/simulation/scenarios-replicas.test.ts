@@ -4,7 +4,7 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftError } from "../../src/client/errors.ts";
 import type { StateMachine } from "../../src/client/state-machine/types.ts";
-import { HEALTHY_LINK } from "../../src/sim/network.ts";
+import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import {
   JOURNAL,
   type Journal,

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { DELAY_MEMORY_MS } from "../../src/raft/adaptive-timeout.ts";
-import { HEALTHY_LINK } from "../../src/sim/network.ts";
+import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import { connectProposer } from "../support/etcd/raw-appends.ts";
 import { diskWithSyncsOf, SLOW_CONDITIONS } from "../support/simulator/nemesis/slowness.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";

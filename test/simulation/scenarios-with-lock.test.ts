@@ -8,8 +8,8 @@ import type { LockCallback, WithLockOptions } from "../../src/client/with-lock.t
 import { type LockInfo, describeLocks } from "../../src/client/lock-keys.ts";
 import { sleep } from "../../src/base/os/clock.ts";
 import { SIZE_LIMITS } from "../../src/network/protocol/kv/limits.ts";
-import type { SimClient } from "../../src/sim/client.ts";
-import { between, pick } from "../../src/sim/random-streams.ts";
+import type { SimClient } from "../../src/teaching/simulator/client.ts";
+import { between, pick } from "../../src/teaching/simulator/random-streams.ts";
 import { unauthenticatedKey } from "../../src/network/transport/key.ts";
 import { rangeRequest, succeeded } from "../support/etcd/store-fixture.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";

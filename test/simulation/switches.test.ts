@@ -4,10 +4,10 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { RULE_NAMES } from "../../src/playground/rules.ts";
-import { InvalidRun } from "../../src/playground/run.ts";
-import { safetyAt } from "../../src/playground/safety.ts";
-import { simulate } from "../../src/sim/simulate.ts";
+import { RULE_NAMES } from "../../src/teaching/playground/rules.ts";
+import { InvalidRun } from "../../src/teaching/playground/run.ts";
+import { safetyAt } from "../../src/teaching/playground/safety.ts";
+import { simulate } from "../../src/teaching/simulator/simulate.ts";
 import { simulateInWorker } from "../support/bundled-simulator.ts";
 import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { Player, playRandomly } from "../support/playground.ts";

@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { formatStory, tellStory } from "../../src/tester/story.ts";
+import { formatStory, tellStory } from "../../src/teaching/tester/story.ts";
 import { CoreAdapter } from "../support/tester/core-adapter.ts";
 import { type NodeFactory, searchInProcess } from "../support/tester/in-process.ts";
 import {

@@ -1,9 +1,9 @@
 /** Runs the worker's copy of the simulator, in which rules can be switched off, under Bun. */
 
-import type { Flip, FlippedRun, Run } from "../../src/playground/run.ts";
-import type { DetailedOutcome } from "../../src/sim/simulate.ts";
-import type { BundledSimulator } from "../../src/ui/bundled-simulator.ts";
-import type { WorkerRequest } from "../../src/ui/portable/api.ts";
+import type { Flip, FlippedRun, Run } from "../../src/teaching/playground/run.ts";
+import type { DetailedOutcome } from "../../src/teaching/simulator/simulate.ts";
+import type { BundledSimulator } from "../../src/teaching/ui/bundled-simulator.ts";
+import type { WorkerRequest } from "../../src/teaching/ui/portable/api.ts";
 
 /** The time without a request after which the worker ends, so that the process can exit. */
 const IDLE_MS = 1_000;
@@ -26,7 +26,9 @@ function enqueue(request: WorkerRequest): ReturnType<BundledSimulator["request"]
   const reply = lastRequest.then(async () => {
     clearTimeout(idleTimer);
     // The import builds the bundle, which most tests of the playground do not need.
-    simulator ??= new (await import("../../src/ui/bundled-simulator.ts")).BundledSimulator();
+    simulator ??= new (
+      await import("../../src/teaching/ui/bundled-simulator.ts")
+    ).BundledSimulator();
     return simulator.request(request).finally(() => {
       idleTimer = setTimeout(() => {
         simulator?.close();

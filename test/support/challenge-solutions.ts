@@ -1,9 +1,9 @@
 /** Lists the solutions of the rules' challenges, which tests replay with and without a browser. */
 
-import type { ScenarioName } from "../../src/playground/lessons.ts";
-import type { RuleName } from "../../src/playground/rules.ts";
-import type { UserAction } from "../../src/playground/run.ts";
-import type { SafetyProperty } from "../../src/playground/safety.ts";
+import type { ScenarioName } from "../../src/teaching/playground/lessons.ts";
+import type { RuleName } from "../../src/teaching/playground/rules.ts";
+import type { UserAction } from "../../src/teaching/playground/run.ts";
+import type { SafetyProperty } from "../../src/teaching/playground/safety.ts";
 import { Player } from "./playground.ts";
 
 /** An action at the current step, or a move forward to the next step whose sentence matches. */

@@ -5,23 +5,27 @@ import {
   messagesInFlight,
   obstacleTo,
   sentMessageOf,
-} from "../../src/playground/branch.ts";
-import { DEFAULT_SEED, SCENARIO_NAMES, type ScenarioName } from "../../src/playground/lessons.ts";
-import { formatFragment } from "../../src/playground/link.ts";
-import type { RuleName } from "../../src/playground/rules.ts";
+} from "../../src/teaching/playground/branch.ts";
+import {
+  DEFAULT_SEED,
+  SCENARIO_NAMES,
+  type ScenarioName,
+} from "../../src/teaching/playground/lessons.ts";
+import { formatFragment } from "../../src/teaching/playground/link.ts";
+import type { RuleName } from "../../src/teaching/playground/rules.ts";
 import {
   type FlippedRun,
   initialRunOf,
   type Run,
   type SentMessage,
   type UserAction,
-} from "../../src/playground/run.ts";
+} from "../../src/teaching/playground/run.ts";
 import type { Random } from "../../src/base/random.ts";
-import { exactActions } from "../../src/sim/action-queue.ts";
-import { createRandomStream, pick } from "../../src/sim/random-streams.ts";
-import { type DetailedOutcome, simulate } from "../../src/sim/simulate.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
-import type { Step } from "../../src/trace/steps.ts";
+import { exactActions } from "../../src/teaching/simulator/action-queue.ts";
+import { createRandomStream, pick } from "../../src/teaching/simulator/random-streams.ts";
+import { type DetailedOutcome, simulate } from "../../src/teaching/simulator/simulate.ts";
+import { buildReplay } from "../../src/teaching/trace/replay.ts";
+import type { Step } from "../../src/teaching/trace/steps.ts";
 import { flipInWorker, simulateInWorker } from "./bundled-simulator.ts";
 
 /** The input of a user who only watches, for `Script.run`. */

@@ -2,22 +2,22 @@
 
 import { strict as assert } from "node:assert";
 import type { Random } from "../../src/base/random.ts";
-import { obstacleTo } from "../../src/playground/branch.ts";
-import { SCENARIO_NAMES } from "../../src/playground/lessons.ts";
-import { formatCommand } from "../../src/playground/link.ts";
-import { RULE_NAMES, type RuleName } from "../../src/playground/rules.ts";
+import { obstacleTo } from "../../src/teaching/playground/branch.ts";
+import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
+import { formatCommand } from "../../src/teaching/playground/link.ts";
+import { RULE_NAMES, type RuleName } from "../../src/teaching/playground/rules.ts";
 import {
   initialRunOf,
   type Outcome,
   type Run,
   type TimedAction,
   type UserAction,
-} from "../../src/playground/run.ts";
-import { safetyAt, type Violation } from "../../src/playground/safety.ts";
-import { createRandomStream, pick } from "../../src/sim/random-streams.ts";
-import { termAt } from "../../src/trace/node-state.ts";
-import { buildReplay } from "../../src/trace/replay.ts";
-import type { Scene } from "../../src/trace/steps.ts";
+} from "../../src/teaching/playground/run.ts";
+import { safetyAt, type Violation } from "../../src/teaching/playground/safety.ts";
+import { createRandomStream, pick } from "../../src/teaching/simulator/random-streams.ts";
+import { termAt } from "../../src/teaching/trace/node-state.ts";
+import { buildReplay } from "../../src/teaching/trace/replay.ts";
+import type { Scene } from "../../src/teaching/trace/steps.ts";
 import { flipInWorker, simulateInWorker } from "./bundled-simulator.ts";
 import { pickAction, Player } from "./playground.ts";
 

@@ -24,8 +24,8 @@ import {
 } from "../../client/lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../base/os/host.ts";
-import { SCENARIO_NAMES } from "../../playground/lessons.ts";
-import { RUN_LIMITS } from "../../playground/run.ts";
+import { SCENARIO_NAMES } from "../../teaching/playground/lessons.ts";
+import { RUN_LIMITS } from "../../teaching/playground/run.ts";
 
 /** An option, declared as a citty argument. Values remain text until a command reads them. */
 export type FlagDefinition = ArgDef & {

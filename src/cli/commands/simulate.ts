@@ -7,13 +7,13 @@ import { formatList } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../playground/lessons.ts";
-import { findMismatch, type Link, parseLink } from "../../playground/link.ts";
-import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../../playground/run.ts";
-import type { Violation } from "../../playground/safety.ts";
-import { demonstrate, type DemonstrationOptions } from "../../sim/demonstration.ts";
-import { type DetailedOutcome, simulate } from "../../sim/simulate.ts";
-import { isTraceEvent, type SimulationResult } from "../../sim/simulation.ts";
+import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../teaching/playground/lessons.ts";
+import { findMismatch, type Link, parseLink } from "../../teaching/playground/link.ts";
+import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../../teaching/playground/run.ts";
+import type { Violation } from "../../teaching/playground/safety.ts";
+import { demonstrate, type DemonstrationOptions } from "../../teaching/simulator/demonstration.ts";
+import { type DetailedOutcome, simulate } from "../../teaching/simulator/simulate.ts";
+import { isTraceEvent, type SimulationResult } from "../../teaching/simulator/simulation.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags, SIMULATE } from "../args/options.ts";
 import { didYouMean } from "../args/suggestions.ts";
@@ -314,7 +314,7 @@ async function simulateRun(run: Run, { clock, signal }: CommandContext): Promise
       signal.throwIfAborted();
     });
   // The code in this process has no switches.
-  const { BundledSimulator } = await import("../../ui/bundled-simulator.ts");
+  const { BundledSimulator } = await import("../../teaching/ui/bundled-simulator.ts");
   const simulator = new BundledSimulator();
   try {
     return (await simulator.request(run, signal)).outcome as DetailedOutcome;

@@ -1,14 +1,15 @@
-/** `raft test` searches for bugs in a Raft that the user has written. src/tester does the work. */
+/** `raft test` searches for bugs in a Raft that the user has written. src/teaching/tester does the
+ *  work. */
 
 import { formatList } from "../../base/lists.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { formatNumber, messageOf, printableJson, quoted } from "../../base/text.ts";
 import { advice, formatCount, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
-import { Processes } from "../../tester/processes.ts";
-import { replayOf } from "../../tester/replay.ts";
-import { MAX_SEED, search, type SearchResult, type Tried } from "../../tester/search.ts";
-import { formatStory, type Story, tellStory } from "../../tester/story.ts";
+import { Processes } from "../../teaching/tester/processes.ts";
+import { replayOf } from "../../teaching/tester/replay.ts";
+import { MAX_SEED, search, type SearchResult, type Tried } from "../../teaching/tester/search.ts";
+import { formatStory, type Story, tellStory } from "../../teaching/tester/story.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
@@ -22,8 +23,9 @@ const MAX_SECONDS = 86_400;
 const PROGRESS_INTERVAL_MS = 100;
 
 const SKELETONS = {
-  python: () => import("../../tester/skeletons/python.txt", { with: { type: "text" } }),
-  javascript: () => import("../../tester/skeletons/javascript.txt", { with: { type: "text" } }),
+  python: () => import("../../teaching/tester/skeletons/python.txt", { with: { type: "text" } }),
+  javascript: () =>
+    import("../../teaching/tester/skeletons/javascript.txt", { with: { type: "text" } }),
 };
 
 const EXIT_BY_KIND: Readonly<Record<Story["kind"], ExitCode>> = {

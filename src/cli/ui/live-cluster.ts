@@ -5,12 +5,17 @@ import type { RaftClient } from "../../client/client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../base/os/clock.ts";
 import type { ParentLink } from "../../network/service/child.ts";
-import { type ActionDependencies, performAction } from "../../ui/actions.ts";
-import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../../ui/portable/api.ts";
-import { Collector } from "../../ui/collector.ts";
-import { serveKeys } from "../../ui/keys.ts";
-import type { KeysRequest, KeysResponse } from "../../ui/portable/keys-api.ts";
-import type { LiveSource } from "../../ui/server.ts";
+import { type ActionDependencies, performAction } from "../../teaching/ui/actions.ts";
+import type {
+  Action,
+  ActionResult,
+  ClusterUpdate,
+  LiveUpdate,
+} from "../../teaching/ui/portable/api.ts";
+import { Collector } from "../../teaching/ui/collector.ts";
+import { serveKeys } from "../../teaching/ui/keys.ts";
+import type { KeysRequest, KeysResponse } from "../../teaching/ui/portable/keys-api.ts";
+import type { LiveSource } from "../../teaching/ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { readTarget } from "../cluster/target.ts";
 import { type CommandClient, withClient } from "../cluster/with-client.ts";

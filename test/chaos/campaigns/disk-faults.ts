@@ -5,7 +5,7 @@
  * A node whose write or sync fails must exit with code 7 and an explanation. A node with a slow
  * disk must keep running. Afterwards, every log must contain each acknowledged entry exactly once.
  */
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { injectSyscallFault, canTrace } from "../../support/e2e/strace.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";

@@ -9,7 +9,7 @@
 import { join } from "node:path";
 import { type Random, seededRandom } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/index.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import type { RunningProcess } from "../../support/e2e/running-process.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { checkRejected, checkOutput, IdentityFixture } from "../identity-fixture.ts";

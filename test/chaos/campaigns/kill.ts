@@ -5,7 +5,7 @@
  * node. The next kill follows soon after an entry has been acknowledged again. Afterwards, every
  * log must contain each acknowledged entry exactly once, at its acknowledged index.
  */
-import { pick } from "../../../src/sim/random-streams.ts";
+import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { nowNs } from "../recorder.ts";

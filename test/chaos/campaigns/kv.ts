@@ -11,7 +11,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { seededRandom } from "../../../src/base/random.ts";
-import { pick, shuffled } from "../../../src/sim/random-streams.ts";
+import { pick, shuffled } from "../../../src/teaching/simulator/random-streams.ts";
 import { endAll } from "../../support/e2e/crashes.ts";
 import { buildLan, type LanHost, noLanReason } from "../../support/e2e/lan-fixture.ts";
 import { ProcessFixture } from "../../support/e2e/process-fixture.ts";

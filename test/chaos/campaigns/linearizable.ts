@@ -2,7 +2,7 @@
  * The `linearizable` campaign: records client operations while real nodes are killed, shut down,
  * paused and restarted at random. Two independent checkers then verify the history.
  */
-import { pick } from "../../../src/sim/random-streams.ts";
+import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { formatNumber } from "../campaign.ts";

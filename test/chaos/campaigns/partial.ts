@@ -8,7 +8,7 @@
  * for ten election timeouts, and appends on any of those nodes must succeed.
  */
 import { type Random, seededRandom } from "../../../src/base/random.ts";
-import { pick, shuffled } from "../../../src/sim/random-streams.ts";
+import { pick, shuffled } from "../../../src/teaching/simulator/random-streams.ts";
 import {
   buildLan,
   bootstrapLan,

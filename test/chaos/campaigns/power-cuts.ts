@@ -8,7 +8,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { pick } from "../../../src/sim/random-streams.ts";
+import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { sleep, until } from "../../support/e2e/wait.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";
 import { keepSomeSectors, LoopDisk, loopDiskSkipReason, readRecentFiles } from "../loop-disk.ts";

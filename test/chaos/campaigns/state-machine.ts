@@ -13,7 +13,7 @@ import {
   type StateMachine,
   type StateMachineReplica,
 } from "../../../src/index.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { sleep } from "../../support/e2e/wait.ts";
 import { formatNumber, SafetyViolation } from "../campaign.ts";
 import { defineClusterCampaign } from "../cluster-campaign.ts";

@@ -2,8 +2,8 @@
 
 import type { Locator, Page } from "playwright-core";
 import type { NodeId } from "../../../src/base/types.ts";
-import { LESSONS, type ScenarioName } from "../../../src/playground/lessons.ts";
-import { type RuleName, RULES } from "../../../src/playground/rules.ts";
+import { LESSONS, type ScenarioName } from "../../../src/teaching/playground/lessons.ts";
+import { type RuleName, RULES } from "../../../src/teaching/playground/rules.ts";
 import { region } from "./live-page.ts";
 
 /** The number of presses of Tab after which an element counts as unreachable. */

@@ -6,7 +6,7 @@ import type {
   NodeTraceEvent,
   Recording,
 } from "../../../src/network/protocol/trace/events.ts";
-import type { NodeView, Scene } from "../../../src/trace/steps.ts";
+import type { NodeView, Scene } from "../../../src/teaching/trace/steps.ts";
 
 /** Returns the IDs from 1 to `count`. */
 export function nodeIds(count: number): NodeId[] {

@@ -1,7 +1,7 @@
 /** Provides a clock whose time advances only when a test runs the scheduled events. */
 
 import type { Clock } from "../../../src/base/os/clock.ts";
-import { Scheduler } from "../../../src/sim/scheduler.ts";
+import { Scheduler } from "../../../src/teaching/simulator/scheduler.ts";
 
 /**
  * The smallest delay of a timer whose delay is positive. A smaller delay could be lost to

@@ -6,7 +6,7 @@ import { SessionGroup } from "../../../src/client/session-group.ts";
 import { Session } from "../../../src/client/session.ts";
 import { encodePayloads } from "../../../src/network/protocol/record.ts";
 import type { AppendKind, Request } from "../../../src/network/protocol/requests.ts";
-import { entropyOf } from "../../../src/sim/random-streams.ts";
+import { entropyOf } from "../../../src/teaching/simulator/random-streams.ts";
 
 const TIMEOUT_MS = 30_000;
 

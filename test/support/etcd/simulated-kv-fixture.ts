@@ -11,7 +11,7 @@ import {
   nodeMessages,
   serviceMessages,
 } from "../../../src/network/protocol/kv/pipe-messages.ts";
-import type { SimMachine } from "../../../src/sim/machine.ts";
+import type { SimMachine } from "../../../src/teaching/simulator/machine.ts";
 import type { Invariant } from "../simulator/invariants/invariant.ts";
 import type { JournalFixture, Program } from "../simulator/journal-fixture.ts";
 import { SimulatedEtcdFixture, type SimulatedServer } from "./simulated-etcd-fixture.ts";

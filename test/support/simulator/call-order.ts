@@ -4,8 +4,8 @@
  */
 
 import type { Random } from "../../../src/base/random.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 
 /** The options that decide when a write gives up. */
 export interface WriteLimits {

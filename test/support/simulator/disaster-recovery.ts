@@ -10,10 +10,10 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { HEALTHY_LINK } from "../../../src/sim/network.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
-import { SafetyChecker } from "../../../src/sim/safety-checker.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { HEALTHY_LINK } from "../../../src/teaching/simulator/network.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
+import { SafetyChecker } from "../../../src/teaching/simulator/safety-checker.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";

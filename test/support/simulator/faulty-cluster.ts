@@ -2,9 +2,9 @@
 
 import type { NodeId, Term } from "../../../src/base/types.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
-import { SimCluster, type ClusterObserver } from "../../../src/sim/cluster.ts";
-import type { MachineOptions, ProcessExit } from "../../../src/sim/machine.ts";
-import { expectStoreService } from "../../../src/testing/store-service.ts";
+import { SimCluster, type ClusterObserver } from "../../../src/teaching/simulator/cluster.ts";
+import type { MachineOptions, ProcessExit } from "../../../src/teaching/simulator/machine.ts";
+import { expectStoreService } from "../../../src/teaching/test-cluster/store-service.ts";
 import type { ClusterKey } from "../../../src/network/transport/key.ts";
 import { FaultyMachine } from "./faulty-machine.ts";
 import type { RunPlan } from "./plan.ts";

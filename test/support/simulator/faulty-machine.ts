@@ -2,8 +2,8 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { Disk, DiskSpace } from "../../../src/base/os/disk.ts";
-import { SimMachine, type MachineOptions } from "../../../src/sim/machine.ts";
-import type { SimProcess } from "../../../src/sim/process.ts";
+import { SimMachine, type MachineOptions } from "../../../src/teaching/simulator/machine.ts";
+import type { SimProcess } from "../../../src/teaching/simulator/process.ts";
 import { FakeDisk, observeDisk } from "../storage/fake-disk.ts";
 
 /** The latency of a machine's disk, in simulated milliseconds. */

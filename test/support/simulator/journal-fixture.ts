@@ -9,7 +9,7 @@ import { RaftError } from "../../../src/client/errors.ts";
 import type { ClientOptions } from "../../../src/client/options.ts";
 import type { StateMachineReplica } from "../../../src/client/state-machine/replica.ts";
 import type { StateMachine } from "../../../src/client/state-machine/types.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import { ScenarioFixture } from "./scenario-fixture.ts";
 
 /** The state of the journal. */

@@ -19,8 +19,8 @@ import {
 } from "../../../src/client/lock-contender.ts";
 import { type HeldLock, LOCKS_PREFIX, lockPrefix } from "../../../src/client/lock-keys.ts";
 import { SIZE_LIMITS } from "../../../src/network/protocol/kv/limits.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { Observations } from "./invariants/invariant.ts";

@@ -7,9 +7,13 @@ import type { BuggifySite } from "../../../src/base/buggify.ts";
 import type { Random } from "../../../src/base/random.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
-import type { ClusterPlan } from "../../../src/sim/cluster.ts";
-import { HEALTHY_LINK, type LinkQuality } from "../../../src/sim/network.ts";
-import { between, pick, createRandomStream } from "../../../src/sim/random-streams.ts";
+import type { ClusterPlan } from "../../../src/teaching/simulator/cluster.ts";
+import { HEALTHY_LINK, type LinkQuality } from "../../../src/teaching/simulator/network.ts";
+import {
+  between,
+  pick,
+  createRandomStream,
+} from "../../../src/teaching/simulator/random-streams.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./faulty-machine.ts";
 import { slowCluster } from "./nemesis/slowness.ts";

@@ -8,7 +8,7 @@ import type {
   RecoveryOptions,
   RecoveryOutcome,
 } from "../../../src/tools/recovery/types.ts";
-import { entropyOf } from "../../../src/sim/random-streams.ts";
+import { entropyOf } from "../../../src/teaching/simulator/random-streams.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";

@@ -8,8 +8,8 @@ import type { Random } from "../../../src/base/random.ts";
 import type { LogIndex, MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { checkCallOrder, type WriteLimits } from "./call-order.ts";
 import {
   CheckedReplica,

@@ -2,7 +2,7 @@
 
 import { isRaftError } from "../../../src/client/errors.ts";
 import type { KvClient, KvEvent } from "../../../src/client/kv/types.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import {
   EMPTY_REVISION,
   type KvRequest,

@@ -4,13 +4,13 @@ import type { Random } from "../../../src/base/random.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../../../src/network/protocol/kv/errors.ts";
 import type { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
 import type { SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { pick } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
 import type { StoreLog } from "./store-log.ts";
-import type { SimMachine } from "../../../src/sim/machine.ts";
-import { SimStoreService } from "../../../src/testing/store-service.ts";
+import type { SimMachine } from "../../../src/teaching/simulator/machine.ts";
+import { SimStoreService } from "../../../src/teaching/test-cluster/store-service.ts";
 
 /** The events that show whether runs have reached the interesting cases. */
 export const STORE_EVENTS = [

@@ -1,8 +1,11 @@
 /** Gives a scripted cluster the store services that `raft up` would start. */
 
-import type { SimCluster } from "../../../src/sim/cluster.ts";
-import type { SimMachine } from "../../../src/sim/machine.ts";
-import { type SimStoreOptions, SimStoreService } from "../../../src/testing/store-service.ts";
+import type { SimCluster } from "../../../src/teaching/simulator/cluster.ts";
+import type { SimMachine } from "../../../src/teaching/simulator/machine.ts";
+import {
+  type SimStoreOptions,
+  SimStoreService,
+} from "../../../src/teaching/test-cluster/store-service.ts";
 
 const CHECK_INTERVAL_MS = 50;
 

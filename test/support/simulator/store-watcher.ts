@@ -3,7 +3,7 @@
 import type { Random } from "../../../src/base/random.ts";
 import type { WatchResponse } from "../../../src/network/protocol/kv/messages.ts";
 import { DEFAULT_CALL } from "../../../src/kv/etcd/server/failures.ts";
-import { pick } from "../../../src/sim/random-streams.ts";
+import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { EMPTY_REVISION, type WatchMessage, type WatchRecord } from "../../chaos/kv-history.ts";
 import { createWatch, FakeResponseStream } from "../etcd/fake-response-stream.ts";
 import { toVersion } from "./store-log.ts";

@@ -20,8 +20,8 @@ import {
   type RequestOp,
 } from "../../../src/network/protocol/kv/messages.ts";
 import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/network/protocol/kv/limits.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import {
   checkKvHistory,
   EMPTY_REVISION,

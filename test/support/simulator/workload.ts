@@ -9,8 +9,8 @@ import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, type RaftErrorCode } from "../../../src/client/errors.ts";
 import type { LogEntry, AppendResult } from "../../../src/client/types.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
-import { between, pick } from "../../../src/sim/random-streams.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
+import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { checkCallOrder, type WriteLimits } from "./call-order.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import {

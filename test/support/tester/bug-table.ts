@@ -1,6 +1,7 @@
 /**
  * Runs `raft test` with its default time on every planted bug, and prints the table of
- * src/tester/README.md. Build first. Usage: `bun test/support/tester/bug-table.ts [SEED...]`
+ * src/teaching/tester/README.md. Build first. Usage: `bun test/support/tester/bug-table.ts
+ * [SEED...]`
  */
 
 import { spawnSync } from "node:child_process";

@@ -2,7 +2,13 @@
 
 import { Core } from "../../../src/raft/core.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
-import type { Answer, ReportedEntry, Input, Log, Message } from "../../../src/tester/protocol.ts";
+import type {
+  Answer,
+  ReportedEntry,
+  Input,
+  Log,
+  Message,
+} from "../../../src/teaching/tester/protocol.ts";
 import {
   identityOf,
   LIMITS,

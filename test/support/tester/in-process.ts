@@ -1,8 +1,8 @@
 /** Runs the search of `raft test` on nodes in this process, which is ten times as fast. */
 
-import type { TestedProgram } from "../../../src/tester/processes.ts";
-import type { Answer, Input } from "../../../src/tester/protocol.ts";
-import { search, type SearchResult } from "../../../src/tester/search.ts";
+import type { TestedProgram } from "../../../src/teaching/tester/processes.ts";
+import type { Answer, Input } from "../../../src/teaching/tester/protocol.ts";
+import { search, type SearchResult } from "../../../src/teaching/tester/search.ts";
 
 /** Creates the node for a start input. The node then gets that input too. */
 export type NodeFactory = (start: Input & { type: "start" }) => { handle(input: Input): Answer };

@@ -4,7 +4,12 @@
  */
 
 import type { NodeId } from "../../../src/base/types.ts";
-import type { Answer, ReportedEntry, Input, Message } from "../../../src/tester/protocol.ts";
+import type {
+  Answer,
+  ReportedEntry,
+  Input,
+  Message,
+} from "../../../src/teaching/tester/protocol.ts";
 
 /** The switches that make the program wrong. */
 export const MISTAKES = [

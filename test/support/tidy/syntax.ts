@@ -22,12 +22,14 @@ export const SYNTAX_RULES: readonly Rule[] = [
       findAll(text, /^import (?!type )[^;]*\/ui\/(html|server|serve-page)\.ts";/gm),
     ),
     invalid: [{ "src/cli/commands/a.ts": 'import { a } from "../ui/serve-page.ts";' }],
-    valid: [{ "src/cli/commands/a.ts": 'const { a } = await import("../../ui/html.ts");' }],
+    valid: [
+      { "src/cli/commands/a.ts": 'const { a } = await import("../../teaching/ui/html.ts");' },
+    ],
   },
   {
     title: "code that the simulator runs does not read the clock with new Date()",
     check: forEachFile(
-      /^src\/(?!docs\/examples\/|ui\/page\/|base\/os\/clock\.ts).*\.tsx?$/,
+      /^src\/(?!docs\/examples\/|teaching\/ui\/page\/|base\/os\/clock\.ts).*\.tsx?$/,
       (text) => findAll(stripCommentsAndStrings(text), /\bnew Date\(\)/g),
     ),
     invalid: [{ "src/client/a.ts": "const now = new Date();" }],
@@ -43,19 +45,19 @@ export const SYNTAX_RULES: readonly Rule[] = [
     ),
     invalid: [
       { "src/node/a.ts": 'if (typeof window !== "undefined") return;' },
-      { "src/sim/a.ts": 'const isWorker = "importScripts" in globalThis;' },
+      { "src/teaching/simulator/a.ts": 'const isWorker = "importScripts" in globalThis;' },
     ],
     valid: [{ "src/network/transport/a.ts": "const window = 4;" }],
   },
   {
     title: "the web page never inserts text as HTML",
-    check: forEachFile(/^src\/ui\/page\/.*\.tsx?$/, (text) =>
+    check: forEachFile(/^src\/teaching\/ui\/page\/.*\.tsx?$/, (text) =>
       findAll(text, /(inner|outer|insertAdjacent)HTML|document\.write/gi),
     ),
     invalid: [
-      { "src/ui/page/a.tsx": "<p dangerouslySetInnerHTML={{ __html: text }} />" },
-      { "src/ui/page/a.ts": "element.innerHTML = text;" },
+      { "src/teaching/ui/page/a.tsx": "<p dangerouslySetInnerHTML={{ __html: text }} />" },
+      { "src/teaching/ui/page/a.ts": "element.innerHTML = text;" },
     ],
-    valid: [{ "src/ui/page/a.tsx": "<p>{text}</p>" }],
+    valid: [{ "src/teaching/ui/page/a.tsx": "<p>{text}</p>" }],
   },
 ];

@@ -9,8 +9,8 @@ import type {
   NodeTraceEvent,
   Recording,
 } from "../../../src/network/protocol/trace/events.ts";
-import { buildReplay } from "../../../src/trace/replay.ts";
-import type { Step } from "../../../src/trace/steps.ts";
+import { buildReplay } from "../../../src/teaching/trace/replay.ts";
+import type { Step } from "../../../src/teaching/trace/steps.ts";
 
 /** What a claim is checked against. */
 interface Evidence {

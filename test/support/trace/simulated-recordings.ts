@@ -2,11 +2,15 @@
 
 import type { RaftClient } from "../../../src/client/client.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
-import { demonstrate } from "../../../src/sim/demonstration.ts";
-import { HEALTHY_LINK } from "../../../src/sim/network.ts";
-import { isTraceEvent, Simulation, type SimulationEvent } from "../../../src/sim/simulation.ts";
+import { demonstrate } from "../../../src/teaching/simulator/demonstration.ts";
+import { HEALTHY_LINK } from "../../../src/teaching/simulator/network.ts";
+import {
+  isTraceEvent,
+  Simulation,
+  type SimulationEvent,
+} from "../../../src/teaching/simulator/simulation.ts";
 import type { Recording, TraceEvent } from "../../../src/network/protocol/trace/events.ts";
-import { buildReplay } from "../../../src/trace/replay.ts";
+import { buildReplay } from "../../../src/teaching/trace/replay.ts";
 import { recordingOf } from "./sample-events.ts";
 
 /** Records a cluster with crashes, partitions, and lost, duplicated and delayed messages. */

@@ -3,16 +3,16 @@
 import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import type { SimClient } from "../../../src/sim/client.ts";
+import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import type { TraceEvent } from "../../../src/network/protocol/trace/events.ts";
-import { performAction } from "../../../src/ui/actions.ts";
+import { performAction } from "../../../src/teaching/ui/actions.ts";
 import type {
   Action,
   ActionResult,
   ClusterUpdate,
   LiveNode,
-} from "../../../src/ui/portable/api.ts";
-import { Collector } from "../../../src/ui/collector.ts";
+} from "../../../src/teaching/ui/portable/api.ts";
+import { Collector } from "../../../src/teaching/ui/collector.ts";
 import type { ScenarioFixture } from "../simulator/scenario-fixture.ts";
 
 /** The interval at which the fixture polls the collector, in simulated milliseconds. */

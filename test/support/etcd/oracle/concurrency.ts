@@ -3,7 +3,7 @@
  * model of the queue decides only when to wait for a response, and never what is expected.
  */
 import { seededRandom } from "../../../../src/base/random.ts";
-import { pick } from "../../../../src/sim/random-streams.ts";
+import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { until } from "../../e2e/wait.ts";
 import { type Endpoint, type Message, type Outcome, toMessage } from "./endpoint.ts";
 import { bytes, call, type CallMethod, type Encoding } from "./steps.ts";

@@ -4,7 +4,11 @@
  */
 import type * as rpc from "etcd3";
 import { type Random, seededRandom } from "../../../../src/base/random.ts";
-import { between, createRandomStream, pick } from "../../../../src/sim/random-streams.ts";
+import {
+  between,
+  createRandomStream,
+  pick,
+} from "../../../../src/teaching/simulator/random-streams.ts";
 import type { UnaryMethods } from "../grpc-client.ts";
 
 /** The encoding of a request. The two JSON dialects differ in how they write names and integers. */

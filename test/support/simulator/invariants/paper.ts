@@ -11,7 +11,7 @@ import { isSessionKind } from "../../../../src/network/protocol/record.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
 import type { Member } from "../../../../src/raft/types.ts";
-import { SafetyChecker } from "../../../../src/sim/safety-checker.ts";
+import { SafetyChecker } from "../../../../src/teaching/simulator/safety-checker.ts";
 import type { DurableDisk } from "../durable-disks.ts";
 import type { DurableRecord } from "../record-tree.ts";
 import { type Observations, checkUnreadableEntry, type Invariant } from "./invariant.ts";

@@ -11,7 +11,7 @@ import type { Random } from "../../../../src/base/random.ts";
 import { encodeBeacon, isDiscoveryDatagram } from "../../../../src/network/discovery/beacon.ts";
 import type { RaftNode } from "../../../../src/node/node.ts";
 import { randomId } from "../../../../src/base/os/entropy.ts";
-import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
+import { between, entropyOf, pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { HEADER_BYTES, MESSAGE_TYPE } from "../../../../src/network/transport/datagram.ts";
 import type { AddressedDatagram } from "../../transport/fake-network.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";

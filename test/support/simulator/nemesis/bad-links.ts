@@ -1,8 +1,8 @@
 /** A nemesis that makes some links worse than the rest of the network for a while. */
 
 import type { Random } from "../../../../src/base/random.ts";
-import type { LinkQuality } from "../../../../src/sim/network.ts";
-import { between, pick } from "../../../../src/sim/random-streams.ts";
+import type { LinkQuality } from "../../../../src/teaching/simulator/network.ts";
+import { between, pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
 /**

@@ -1,6 +1,6 @@
 /** Nemeses that make the clocks of machines run at the wrong rate or jump. */
 
-import { pick } from "../../../../src/sim/random-streams.ts";
+import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { onRandomMachine, type Nemesis } from "./nemesis.ts";
 
 /** Makes a machine's clock run at between half and double speed. The rate survives restarts. */

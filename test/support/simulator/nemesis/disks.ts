@@ -1,6 +1,6 @@
 /** Nemeses that make disks fail, fill up, hang, lose their page cache, or get replaced. */
 
-import { between, pick } from "../../../../src/sim/random-streams.ts";
+import { between, pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 import { restoreVoter, isBootstrapped } from "./operator.ts";

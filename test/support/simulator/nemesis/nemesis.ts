@@ -4,7 +4,7 @@
  */
 
 import type { Random } from "../../../../src/base/random.ts";
-import { pick } from "../../../../src/sim/random-streams.ts";
+import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import type { Random } from "../../../../src/base/random.ts";
-import { between, pick, shuffled } from "../../../../src/sim/random-streams.ts";
+import { between, pick, shuffled } from "../../../../src/teaching/simulator/random-streams.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import { scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 

@@ -8,7 +8,7 @@ import type { NodeId } from "../../../../src/base/types.ts";
 import type { RaftClient } from "../../../../src/client/client.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import type { Configuration } from "../../../../src/raft/types.ts";
-import { pick } from "../../../../src/sim/random-streams.ts";
+import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { readIdentity } from "../../../../src/storage/directory/identity.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import { faultBudgetOf } from "./fault-budget.ts";

@@ -5,7 +5,7 @@
 
 import { type Address, DISCOVERY_PORT } from "../../../../src/base/hosts.ts";
 import type { Random } from "../../../../src/base/random.ts";
-import { between, entropyOf, pick } from "../../../../src/sim/random-streams.ts";
+import { between, entropyOf, pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { WIRE_VERSION } from "../../../../src/network/transport/datagram.ts";
 import { generateKey, unauthenticatedKey } from "../../../../src/network/transport/key.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";

@@ -1,6 +1,6 @@
 /** Nemeses that crash, pause and stop node processes, and that cut the power of machines. */
 
-import { between, pick } from "../../../../src/sim/random-streams.ts";
+import { between, pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { onRandomMachine, scheduleInFaultPhase, type Nemesis } from "./nemesis.ts";
 
 /**

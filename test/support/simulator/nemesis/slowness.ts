@@ -4,8 +4,8 @@
  */
 
 import type { Random } from "../../../../src/base/random.ts";
-import { HEALTHY_LINK } from "../../../../src/sim/network.ts";
-import { pick } from "../../../../src/sim/random-streams.ts";
+import { HEALTHY_LINK } from "../../../../src/teaching/simulator/network.ts";
+import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import { type DiskQuality, FAST_DISK } from "../faulty-machine.ts";
 import type { Nemesis } from "./nemesis.ts";

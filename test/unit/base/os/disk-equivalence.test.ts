@@ -13,7 +13,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
 import type { Disk, DiskError, DiskFile } from "../../../../src/base/os/disk.ts";
 import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
-import { SimDisk } from "../../../../src/sim/disk.ts";
+import { SimDisk } from "../../../../src/teaching/simulator/disk.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { drainMicrotasks } from "../../../support/storage/log-fixture.ts";
 

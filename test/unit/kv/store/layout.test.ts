@@ -9,7 +9,7 @@ import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
 import { MAX_PINNED_RATIO } from "../../../../src/kv/store/unpin.ts";
 import type { StoreCommand } from "../../../../src/network/protocol/kv/commands.ts";
 import type { KeyValue, WatchCreateRequest } from "../../../../src/network/protocol/kv/messages.ts";
-import { pick } from "../../../../src/sim/random-streams.ts";
+import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import {
   bytes,
   deleteRequest,

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../../src/base/random.ts";
 import { runToCompletion } from "../../../../../src/base/steps.ts";
 import { hashHistory } from "../../../../../src/kv/etcd/server/hash.ts";
-import { pick } from "../../../../../src/sim/random-streams.ts";
+import { pick } from "../../../../../src/teaching/simulator/random-streams.ts";
 import { op, StoreFixture, succeeded } from "../../../../support/etcd/store-fixture.ts";
 
 function hashOf({ store }: StoreFixture, revision = 0): number {

@@ -1,0 +1,253 @@
+/**
+ * Writes a run into the fragment of a URL, and reads it back.
+ *
+ *     #run=2.0.0/election/1/5d41402a/21.170.crash.1/48.455.send.2.bee&step=12
+ *          |     |        | |        |  |   '- the action and its arguments
+ *          |     |        | |        '--'- its moment: recorded events, and milliseconds
+ *          |     |        | '- the beginning of the fingerprint
+ *          |     |        '- the seed
+ *          |     '- the scenario, or "random" and the numbers of `RandomFaults`, joined by "_"
+ *          '- the version of raft
+ *
+ * Each rule that is off follows the scenario, as in `election+no-durable-vote`.
+ *
+ * The value of `run` needs no quotes in a shell. A link is untrusted input.
+ */
+
+import { version } from "../../../package.json";
+import { formatList } from "../../base/lists.ts";
+import { type Parsed, parseFailure, parseInteger } from "../../base/parse.ts";
+import { formatNumber } from "../../base/text.ts";
+import { quote } from "../trace/sentences/phrases.ts";
+import { findTextProblem } from "./branch.ts";
+import { SCENARIO_NAMES } from "./lessons.ts";
+import { RULE_NAMES, type RuleName, sortRules } from "./rules.ts";
+import {
+  initialRunOf,
+  type Outcome,
+  type Run,
+  RUN_LIMITS,
+  type TimedAction,
+  type UserAction,
+} from "./run.ts";
+
+/** The number of characters in the longest link. Every run within `RUN_LIMITS` fits. */
+const MAX_LINK_LENGTH = 50_000;
+const FINGERPRINT_DIGITS = 8;
+const COPY_ADVICE = "Check that you have copied the whole link.";
+
+/** The contents of a URL that the playground shares. It is unrelated to a link between nodes. */
+export interface Link {
+  readonly run: Run;
+  /** The fingerprint that the run had when the link was made, or its first eight digits. */
+  readonly fingerprint: string;
+  /** The position in the replay at which the page opens. It may be beyond the last step. */
+  readonly step: number;
+}
+
+/** Returns the fragment of a link, including its "#". */
+export function formatFragment({ run, fingerprint, step }: Link): string {
+  return `#run=${formatRun(run, fingerprint)}&step=${step}`;
+}
+
+/** Returns the shortest command that repeats a run in the terminal. */
+export function formatCommand(run: Run, fingerprint: string): string {
+  const { scenario, seed, rulesOff, actions } = run;
+  const initial = typeof scenario === "string" ? initialRunOf(scenario) : { seed, rulesOff: [] };
+  if (actions.length > 0 || seed !== initial.seed || rulesOff.join() !== initial.rulesOff.join())
+    return `raft simulate --replay ${formatRun(run, fingerprint)}`;
+  if (typeof scenario === "string") return `raft simulate --scenario ${scenario}`;
+  const { nodes, entries, crashes, partitions, loss, duplicate, reorder } = scenario;
+  const faults = { crash: crashes, partition: partitions, loss, duplicate, reorder };
+  const flags = Object.entries(faults).flatMap(([name, value]) =>
+    value === 0 ? [] : [` --${name} ${value}`],
+  );
+  return `raft simulate --seed ${seed} --nodes ${nodes} --entries ${entries}${flags.join("")}`;
+}
+
+/**
+ * Parses a whole URL, its fragment, or only the value of `run`.
+ *
+ * @returns The link, or in `rule` complete sentences that say what is wrong and what to do.
+ */
+export function parseLink(text: string): Parsed<Link> {
+  if (text.length > MAX_LINK_LENGTH)
+    return parseFailure(
+      `The link is too long to be from the playground: it has ${formatNumber(text.length)} characters, and the limit is ${formatNumber(MAX_LINK_LENGTH)}.`,
+    );
+  const fragment = text.slice(text.indexOf("#") + 1).trim();
+  // URLSearchParams would decode the escaped separators in the text of an entry too early.
+  const value = /(?:^|&)run=([^&]*)/.exec(fragment)?.[1] ?? fragment.split("&")[0]!;
+  const step = Number(/(?:^|&)step=(\d{1,9})(?:&|$)/.exec(fragment)?.[1] ?? 0);
+  const [linkVersion = "", ...parts] = value.split("/");
+  if (!/^\d{1,4}\.\d{1,4}\.\d{1,4}(-[\w.]{1,20})?$/.test(linkVersion))
+    return parseFailure(`The link does not contain a run of the playground. ${COPY_ADVICE}`);
+  if (linkVersion !== version)
+    return parseFailure(
+      `The link is from raft ${linkVersion}, but this is raft ${version}. A run repeats exactly only in the version that made it, so open the link with raft ${linkVersion}.`,
+    );
+  try {
+    return { ok: true, value: { ...parseRun(parts), step } };
+  } catch (error) {
+    if (!(error instanceof MalformedLink)) throw error;
+    return parseFailure(`The link is malformed: ${error.message}. ${COPY_ADVICE}`);
+  }
+}
+
+/**
+ * Checks that the run of a link has had the same outcome as when the link was made. Returns null if
+ * so, and otherwise sentences for the user.
+ */
+export function findMismatch(
+  link: Pick<Link, "fingerprint">,
+  outcome: Pick<Outcome, "fingerprint">,
+): string | null {
+  if (outcome.fingerprint.startsWith(link.fingerprint)) return null;
+  return `The run in the link goes differently here than where the link was made. The link is incomplete or edited, or it is from another build of raft ${version}. ${COPY_ADVICE}`;
+}
+
+function formatRun({ scenario, seed, rulesOff, actions }: Run, fingerprint: string): string {
+  const setting = [formatScenario(scenario), ...rulesOff.map(formatSwitch)].join("+");
+  const start = [version, setting, seed, fingerprint.slice(0, FINGERPRINT_DIGITS)];
+  return [...start, ...actions.map(formatAction)].join("/");
+}
+
+function formatScenario(scenario: Run["scenario"]): string {
+  if (typeof scenario === "string") return scenario;
+  const { nodes, entries, crashes, partitions, loss, duplicate, reorder } = scenario;
+  return ["random", nodes, entries, crashes, partitions, loss, duplicate, reorder].join("_");
+}
+
+function formatSwitch(rule: RuleName): string {
+  return `no-${rule}`;
+}
+
+/** Formats an action as one part of a link, such as "21.170.crash.1". */
+export function formatAction(action: TimedAction): string {
+  const target = "node" in action ? action.node : action.message;
+  const fields: (number | string)[] = [action.at.events, action.at.timeMs, action.type, target];
+  if ("peer" in action) fields.push(action.peer);
+  if ("delayMs" in action) fields.push(action.delayMs);
+  if ("text" in action) fields.push(escapeText(action.text));
+  return fields.join(".");
+}
+
+function escapeText(text: string): string {
+  const escape = (character: string): string => `%${character.charCodeAt(0).toString(16)}`;
+  return encodeURIComponent(text).replace(/[.!'()*~]/g, escape);
+}
+
+/** Ends the parsing of a link. The message is a clause that names the malformed part. */
+class MalformedLink extends Error {}
+
+function parseRun(parts: readonly string[]): Omit<Link, "step"> {
+  const [setting = "", seed, fingerprint = "", ...actions] = parts;
+  const [scenario = "", ...switches] = setting.split("+");
+  if (actions.length > RUN_LIMITS.actions)
+    throw new MalformedLink(`it has more than ${RUN_LIMITS.actions} actions`);
+  const run = {
+    scenario: parseScenario(scenario),
+    seed: requireInteger(seed, "the seed", 0, RUN_LIMITS.seed),
+    rulesOff: parseSwitches(switches),
+    actions: actions.map(parseTimedAction),
+  };
+  if (fingerprint.length !== FINGERPRINT_DIGITS || /[^\da-f]/.test(fingerprint))
+    throw new MalformedLink(`its fingerprint must have ${FINGERPRINT_DIGITS} hexadecimal digits`);
+  return { run, fingerprint };
+}
+
+function parseScenario(text: string): Run["scenario"] {
+  const name = SCENARIO_NAMES.find((known) => known === text);
+  if (name !== undefined) return name;
+  const [kind, nodes, entries, crashes, partitions, loss, duplicate, reorder] = text.split("_");
+  if (kind !== "random") throw new MalformedLink(`there is no scenario ${quote(text)}`);
+  return {
+    nodes: requireInteger(nodes, "the number of nodes", 1, RUN_LIMITS.nodes),
+    entries: requireInteger(entries, "the number of entries", 0, RUN_LIMITS.entries),
+    crashes: requireInteger(crashes, "the number of crashes", 0, RUN_LIMITS.faults),
+    partitions: requireInteger(partitions, "the number of partitions", 0, RUN_LIMITS.faults),
+    loss: requireProbability(loss),
+    duplicate: requireProbability(duplicate),
+    reorder: requireProbability(reorder),
+  };
+}
+
+function parseSwitches(switches: readonly string[]): readonly RuleName[] {
+  const rules = switches.map((text, position) => {
+    const rule = RULE_NAMES.find((known) => formatSwitch(known) === text);
+    if (rule === undefined) {
+      const known = formatList(RULE_NAMES.map(formatSwitch), "and");
+      throw new MalformedLink(`there is no switch ${quote(text)}. The switches are ${known}`);
+    }
+    if (switches.indexOf(text) < position)
+      throw new MalformedLink(`it has the switch "${text}" more than once`);
+    return rule;
+  });
+  return sortRules(rules);
+}
+
+function parseTimedAction(text: string): TimedAction {
+  const [events, timeMs, ...fields] = text.split(".");
+  const at = {
+    events: requireInteger(events, "the position of an action", 0, RUN_LIMITS.events),
+    timeMs: requireInteger(timeMs, "the time of an action", 0, RUN_LIMITS.timeMs),
+  };
+  return { ...parseAction(fields), at };
+}
+
+function parseAction([type = "", target, argument]: readonly string[]): UserAction {
+  const toNode = (text?: string) => requireInteger(text, "a node ID", 1, RUN_LIMITS.nodes);
+  const toMessage = (text?: string) => requireInteger(text, "a message ID", 0, RUN_LIMITS.events);
+  switch (type) {
+    case "crash":
+    case "restart":
+    case "pause":
+    case "resume":
+    case "timeout":
+    case "isolate":
+    case "reconnect":
+    case "read":
+      return { type, node: toNode(target) };
+    case "cut":
+    case "heal":
+      return { type, node: toNode(target), peer: toNode(argument) };
+    case "send":
+      return { type, node: toNode(target), text: requireText(argument) };
+    case "drop":
+      return { type, message: toMessage(target) };
+    case "delay": {
+      const delayMs = requireInteger(argument, "a delay", 1, RUN_LIMITS.delayMs);
+      return { type, message: toMessage(target), delayMs };
+    }
+    default:
+      throw new MalformedLink(`there is no action ${quote(type)}`);
+  }
+}
+
+function requireInteger(
+  text: string | undefined,
+  subject: string,
+  min: number,
+  max: number,
+): number {
+  const parsed = parseInteger(text ?? "", subject, min, max);
+  if (!parsed.ok) throw new MalformedLink(parsed.rule);
+  return parsed.value;
+}
+
+function requireProbability(text = ""): number {
+  const value = text === "" ? Number.NaN : Number(text);
+  if (value >= 0 && value <= 1) return value;
+  throw new MalformedLink("a fault rate must be a number from 0 to 1");
+}
+
+function requireText(escaped = ""): string {
+  let text: string;
+  try {
+    text = decodeURIComponent(escaped);
+  } catch {
+    throw new MalformedLink("an entry has an invalid escape sequence");
+  }
+  if (findTextProblem(text) === null) return text;
+  throw new MalformedLink(`an entry must have 1 to ${RUN_LIMITS.textLength} printable characters`);
+}

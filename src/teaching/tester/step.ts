@@ -1,0 +1,64 @@
+/** The record of a run: its steps, and the messages that lead from one step to another. */
+
+import type { NodeId } from "../../base/types.ts";
+import type { Answer, Input, Message, StandardMessage } from "./protocol.ts";
+
+/** One input to one node, and its effect. */
+export interface RunStep {
+  readonly node: NodeId;
+  readonly input: Input;
+  /** The message that arrives, or null if the input is no message. */
+  readonly envelope: Envelope | null;
+  /** True if the same message has arrived in an earlier step. */
+  readonly isDuplicate: boolean;
+  /** The node's previous answer, which has its state before this step. */
+  readonly before: Answer;
+  /** The node's answer. If the program has failed, the state is unchanged and nothing is sent. */
+  readonly after: Answer;
+  /** True if the program has not given a valid answer. */
+  readonly hasFailed: boolean;
+  /** The messages of `after`. */
+  readonly sent: readonly Envelope[];
+  /** The latest answer of each node after this step. Node 1 is at position 0. */
+  readonly cluster: readonly Answer[];
+  /** The text that the program has written to standard error during this step. */
+  readonly stderr: string;
+}
+
+/** A message that has been sent. It can arrive any number of times. */
+export interface Envelope {
+  readonly message: Message;
+  /**
+   * The message, if it has the meaning that Figure 2 gives it. Null for the program's own types,
+   * and for a RequestVote or a reply that may belong to a pre-vote.
+   */
+  readonly standard: StandardMessage | null;
+  readonly sentIn: RunStep;
+}
+
+/** A step that is to blame for a finding. */
+export interface Blame {
+  readonly step: RunStep;
+  /** What the node does wrong, as sentences that end with the section of the paper. */
+  readonly text: string;
+}
+
+/** Returns the first message that a step sends back to the sender of its input, if any. */
+export function replyOf({ envelope, sent }: RunStep): Envelope | undefined {
+  const replies = sent.filter(({ message }) => message.to === envelope?.sentIn.node);
+  return replies.find(({ message }) => message.type.endsWith("Reply")) ?? replies[0];
+}
+
+/** Returns whether a step grants the vote or accepts the entries of its input, or null if
+ *  neither. */
+export function approvalOf(step: RunStep): boolean | null {
+  const reply = replyOf(step)?.standard;
+  if (reply?.type !== `${step.envelope?.standard?.type}Reply`) return null;
+  return (reply.type === "RequestVoteReply" ? reply.voteGranted : reply["success"]) === true;
+}
+
+/** Checks whether the node of a step wins an election in it. */
+export function isVictory({ before, after }: RunStep): boolean {
+  if (after.role !== "leader") return false;
+  return before.role !== "leader" || before.disk.term !== after.disk.term;
+}

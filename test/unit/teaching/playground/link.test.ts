@@ -1,0 +1,88 @@
+/** Tests the links of the playground, which come from untrusted sources. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { version } from "../../../../package.json";
+import { findTextProblem } from "../../../../src/teaching/playground/branch.ts";
+import {
+  formatCommand,
+  formatFragment,
+  type Link,
+  parseLink,
+} from "../../../../src/teaching/playground/link.ts";
+import { RULE_NAMES } from "../../../../src/teaching/playground/rules.ts";
+import { RUN_LIMITS } from "../../../../src/teaching/playground/run.ts";
+
+const START = `${version}/election/1/0123abcd`;
+
+function linkWith(...texts: string[]): Link {
+  const at = { events: RUN_LIMITS.events, timeMs: RUN_LIMITS.timeMs };
+  const actions = texts.map((text) => ({ type: "send", node: 1, text, at }) as const);
+  return {
+    run: { scenario: "election", seed: 1, rulesOff: [], actions },
+    fingerprint: "0123abcd",
+    step: 7,
+  };
+}
+
+describe("parseLink", () => {
+  it("restores any entry from a URL, and from a command that needs no quotes", () => {
+    const texts = fc.oneof(fc.string(), fc.string({ unit: "grapheme" }));
+    fc.assert(
+      fc.property(
+        texts.filter((text) => findTextProblem(text) === null),
+        (text) => {
+          const link = linkWith(text);
+          const { href } = new URL(formatFragment(link), "http://127.0.0.1:8100/?token=x");
+          expect(parseLink(href)).toEqual({ ok: true, value: link });
+          const argument = formatCommand(link.run, link.fingerprint).split("--replay ")[1]!;
+          expect(argument).toMatch(/^[\w./%-]+$/);
+          expect(parseLink(argument)).toEqual({ ok: true, value: { ...link, step: 0 } });
+        },
+      ),
+    );
+  });
+
+  it("restores any set of switches, which only a link can repeat", () => {
+    fc.assert(
+      fc.property(fc.subarray([...RULE_NAMES], { minLength: 1 }), (rulesOff) => {
+        const run = { ...linkWith().run, rulesOff };
+        const argument = formatCommand(run, "0123abcd").split("--replay ")[1]!;
+        expect(parseLink(argument)).toMatchObject({ ok: true, value: { run } });
+      }),
+    );
+  });
+
+  it("accepts the longest run", () => {
+    const texts = Array<string>(RUN_LIMITS.actions).fill("€".repeat(RUN_LIMITS.textLength));
+    expect(parseLink(formatFragment(linkWith(...texts))).ok).toBe(true);
+  });
+
+  it.each([
+    ["does not contain a run", "https://lab.example/raft.html"],
+    ["is from raft 9.0.0", "#run=9.0.0/anything else"],
+    ["too long", `#run=${"x".repeat(1_000_000)}`],
+    ["more than 200 actions", START + "/4.0.crash.1".repeat(201)],
+    ['no scenario "constructor"', `${version}/constructor/1/0123abcd`],
+    [
+      'no switch "no-quorum". The switches are no-durable-vote, no-up-to-date-log,',
+      `${version}/election+no-quorum/1/0123abcd`,
+    ],
+    ['no switch ""', `${version}/election+/1/0123abcd`],
+    [
+      'the switch "no-durable-vote" more than once',
+      `${version}/election+no-durable-vote+no-durable-vote/1/0123abcd`,
+    ],
+    ["the number of nodes", `${version}/random_99_1_0_0_0_0_0/1/0123abcd`],
+    ["a fault rate", `${version}/random_3_1_0_0_NaN_0_0/1/0123abcd`],
+    ["its fingerprint", `${version}/election/1/`],
+    ['no action "\\x1b[2J"', `${START}/4.0.\x1b[2J.1`],
+    ["a node ID", `${START}/4.0.cut.1`],
+    ["a delay", `${START}/4.0.delay.1.1e99`],
+    ["invalid escape sequence", `${START}/4.0.send.1.%ff`],
+    ["printable characters", `${START}/4.0.send.1.%1b`],
+  ])("rejects a link with the reason: %s", (reason, text) => {
+    const parsed = parseLink(text);
+    expect(parsed.ok ? "accepted" : parsed.rule).toContain(reason);
+  });
+});
