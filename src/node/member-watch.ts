@@ -16,7 +16,7 @@ import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
-import { REPORT_TIMEOUT_MS } from "./replica/disk-quorum.ts";
+import { REPORT_TIMEOUT_MS } from "./disk-space/disk-quorum.ts";
 
 /** The explanation for each replication state in which a follower cannot vote. */
 const VOTING_DISABLED_REASONS: {

@@ -50,7 +50,7 @@ import {
   isSnapshotOverdue,
   snapshotHeadroomBytes,
   storeRetentionOf,
-} from "./replica/store-space.ts";
+} from "./disk-space/store-space.ts";
 import { committedStoreOf } from "./store/feed.ts";
 import { commandSuggestionsFor, advertisedDataDir, type NodeOptions } from "./types.ts";
 

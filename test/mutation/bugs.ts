@@ -273,7 +273,7 @@ export const BUGS: readonly Bug[] = [
     name: "trim-passes-snapshot",
     description:
       "A leader trims the log up to the snapshot record, and so deletes the snapshot's chunks.",
-    file: "src/node/replica/trim-points.ts",
+    file: "src/node/disk-space/trim-points.ts",
     find: "Math.max(lastIncludedIndexOf(store) + 1, log.firstReadableIndex)",
     replace:
       "Math.max((store.snapshot?.recordIndex ?? lastIncludedIndexOf(store)) + 1, log.firstReadableIndex)",

@@ -10,7 +10,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
   {
     name: "cleaning-skips-user-entries",
     description: "The leader takes a segment with user entries for one without them.",
-    file: "src/node/replica/log-cleaner.ts",
+    file: "src/node/disk-space/log-cleaner.ts",
     find: "segment.lastClientIndex < cleaner.nextIndex",
     replace: "segment.lastClientIndex < segment.lastIndex",
     detectedBy: ["simulator"],
@@ -18,7 +18,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
   {
     name: "cleaning-forgets-earlier-copies",
     description: "A cleaning does not copy the entries that the previous one has copied.",
-    file: "src/node/replica/log-cleaner.ts",
+    file: "src/node/disk-space/log-cleaner.ts",
     find: "const firstEntry = log.firstRetainedIndex;",
     replace: "const firstEntry = log.firstReadableIndex;",
     detectedBy: ["simulator", LOG_TEST],
@@ -42,7 +42,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
   {
     name: "cleaning-passes-snapshot",
     description: "A cleaning deletes commands that no snapshot includes.",
-    file: "src/node/replica/log-trimmer.ts",
+    file: "src/node/disk-space/log-trimmer.ts",
     find: "stopAtStore(wanted.before, this.#deps.log)",
     replace: "wanted.before",
     detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import { AgeLimitSearches } from "../../src/node/replica/age-limit-search.ts";
+import { AgeLimitSearches } from "../../src/node/disk-space/age-limit-search.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 import { contentsOf } from "../support/storage/log-fixture.ts";
 

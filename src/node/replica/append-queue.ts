@@ -39,7 +39,7 @@ import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
 import { mayUseHeadroom, validateAppend } from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
-import type { DiskQuorum } from "./disk-quorum.ts";
+import type { DiskQuorum } from "../disk-space/disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
 import {
   type EstimatedRequest,

@@ -13,7 +13,7 @@ import type { LastBackup } from "../../network/protocol/status-report.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogSummary } from "../../storage/state/summary.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import type { DiskQuorum } from "./disk-quorum.ts";
+import type { DiskQuorum } from "../disk-space/disk-quorum.ts";
 import {
   type AppendInternal,
   immediateRejection,

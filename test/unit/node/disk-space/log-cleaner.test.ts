@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import {
   LogCleaner,
   type LogCleanerDependencies,
-} from "../../../../src/node/replica/log-cleaner.ts";
+} from "../../../../src/node/disk-space/log-cleaner.ts";
 import { stub } from "../../../support/stub.ts";
 
 describe("LogCleaner", () => {

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import {
   DiskQuorum,
   type DiskQuorumDependencies,
-} from "../../../../src/node/replica/disk-quorum.ts";
+} from "../../../../src/node/disk-space/disk-quorum.ts";
 import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
 import { stub } from "../../../support/stub.ts";
 

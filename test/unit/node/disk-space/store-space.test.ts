@@ -2,16 +2,16 @@
 
 import { describe, expect, it, vi } from "vitest";
 import type { RetentionPolicy } from "../../../../src/base/types.ts";
-import { LogCleaner } from "../../../../src/node/replica/log-cleaner.ts";
+import { LogCleaner } from "../../../../src/node/disk-space/log-cleaner.ts";
 import {
   LogTrimmer,
   type LogTrimmerDependencies,
-} from "../../../../src/node/replica/log-trimmer.ts";
+} from "../../../../src/node/disk-space/log-trimmer.ts";
 import {
   isWorthCleaning,
   snapshotTimeoutMs,
   snapshotHeadroomBytes,
-} from "../../../../src/node/replica/store-space.ts";
+} from "../../../../src/node/disk-space/store-space.ts";
 import { type StoreState, UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
 import { NO_CLEANING } from "../../../../src/storage/state/retention.ts";
 import { stub } from "../../../support/stub.ts";

@@ -8,8 +8,8 @@ import type { RetentionPolicy } from "../../../../src/base/types.ts";
 import {
   LogTrimmer,
   type LogTrimmerDependencies,
-} from "../../../../src/node/replica/log-trimmer.ts";
-import { firstRetainedBySegment } from "../../../../src/node/replica/trim-points.ts";
+} from "../../../../src/node/disk-space/log-trimmer.ts";
+import { firstRetainedBySegment } from "../../../../src/node/disk-space/trim-points.ts";
 import { encodeRetention, encodeTrim } from "../../../../src/network/protocol/control-command.ts";
 import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
 import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";

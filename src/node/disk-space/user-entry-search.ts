@@ -11,7 +11,7 @@ import type { LogIndex } from "../../base/types.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../network/protocol/record.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { type LogSearch, LogSearches } from "./log-searches.ts";
+import { type LogSearch, LogSearches } from "../replica/log-searches.ts";
 
 /** Runs the searches, and keeps their results for the retries of the trim requests. */
 export class UserEntrySearches extends LogSearches<LogSearch<LogIndex>> {

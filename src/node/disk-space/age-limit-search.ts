@@ -10,7 +10,7 @@ import { recordHeadersOf, RECORD_KIND } from "../../network/protocol/record.ts";
 import type { Steps } from "../../base/steps.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { type LogSearch, LogSearches } from "./log-searches.ts";
+import { type LogSearch, LogSearches } from "../replica/log-searches.ts";
 
 /**
  * The fraction of the age limit for which a search result is reused, so an entry may outlive the

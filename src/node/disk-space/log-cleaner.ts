@@ -25,7 +25,7 @@ import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Emit } from "../events.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
-import type { AppendInternal } from "./internal-entries.ts";
+import type { AppendInternal } from "../replica/internal-entries.ts";
 
 /** The number of copies that may be uncommitted or unwritten, so that clients need not wait. */
 const MAX_COPIES_IN_FLIGHT = 4;
