@@ -57,7 +57,7 @@ const longUnits = [
   "test/unit/client/{admin,reader-properties}.test.ts",
   "test/unit/kv/{store/model,etcd/transport/grpc}.test.ts",
   "test/unit/node/replica/responses.test.ts",
-  "test/unit/storage/{log/disk-reader,log/full-disk,offline/backup,offline/store-in-backup}.test.ts",
+  "test/unit/storage/{log/disk-reader,log/full-disk,recovery/backup,recovery/store-in-backup}.test.ts",
   "test/unit/network/transport/{codec,endpoint}.test.ts",
   "test/unit/teaching/ui/collector.test.ts",
 ];

@@ -17,7 +17,7 @@ import { AddressHints } from "./address-hints.ts";
 import { Announcer } from "./announcer.ts";
 import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
-import { SupersededReport } from "./bootstrap/superseded.ts";
+import { SupersededReport } from "./recovery/superseded.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import { Dispatcher } from "./dispatcher.ts";

@@ -39,7 +39,7 @@ import type { Endpoint } from "../network/transport/endpoint.ts";
 import { fingerprintOf, keyTagOf } from "../network/transport/key.ts";
 import type { UdpSocket } from "../network/transport/types.ts";
 import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
-import { awaitedSuccessorOf } from "./bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "./recovery/successors.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { PauseMonitor } from "./pause-monitor.ts";

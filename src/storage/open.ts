@@ -17,10 +17,10 @@ import {
   openHardState,
   loadSlots,
 } from "./directory/hard-state.ts";
-import { maybeAppendSuccessorRecord } from "./directory/successor-record.ts";
+import { maybeAppendSuccessorRecord } from "./recovery/successor-record.ts";
 import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
-import { createLog, recoverLog } from "./log/recovery.ts";
+import { createLog, recoverLog } from "./log/crash-recovery.ts";
 import { LogStore } from "./log/store.ts";
 import type { LogStoreOptions } from "./types.ts";
 

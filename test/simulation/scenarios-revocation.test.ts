@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { runToCompletion } from "../../src/base/steps.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
-import { restore } from "../../src/storage/offline/restore.ts";
+import { restore } from "../../src/storage/recovery/restore.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { backUpTo, recoverOn } from "../support/simulator/recovery-commands.ts";
 import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";

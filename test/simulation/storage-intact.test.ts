@@ -13,9 +13,9 @@ import {
 import { openIdentity, writeIdentity } from "../../src/storage/directory/identity.ts";
 import { listSegmentNames } from "../../src/storage/log/file-names.ts";
 import { runToCompletion } from "../../src/base/steps.ts";
-import { BackupWriter } from "../../src/storage/offline/backup.ts";
+import { BackupWriter } from "../../src/storage/recovery/backup.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
-import { recover, restore } from "../../src/storage/offline/restore.ts";
+import { recover, restore } from "../../src/storage/recovery/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
 import { FakeDisk } from "../support/storage/fake-disk.ts";
 import {

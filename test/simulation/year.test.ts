@@ -14,7 +14,7 @@ import { DAY_MS } from "../../src/diagnostics/durations.ts";
 import { SNAPSHOT_LIMITS } from "../../src/network/protocol/snapshots.ts";
 import { checkCompleteness } from "../../src/tools/recovery/completeness.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
-import { restore } from "../../src/storage/offline/restore.ts";
+import { restore } from "../../src/storage/recovery/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
 import { SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";

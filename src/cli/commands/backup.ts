@@ -20,7 +20,7 @@ import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { isStoreUsed } from "../../network/protocol/store-log.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../tools/recovery/backup.ts";
 import { isIncomplete } from "../../storage/offline/inspect.ts";
-import { ConcurrentBackupError } from "../../storage/offline/pending-segment.ts";
+import { ConcurrentBackupError } from "../../storage/recovery/pending-segment.ts";
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";

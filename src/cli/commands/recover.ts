@@ -20,7 +20,7 @@ import {
   shortId,
 } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
-import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../base/os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
@@ -58,8 +58,8 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
-import { wrongClockError } from "../host/successor-clock.ts";
-import { formatSuccessorSteps } from "../host/successor-steps.ts";
+import { wrongClockError } from "../recovery/successor-clock.ts";
+import { formatSuccessorSteps } from "../recovery/successor-steps.ts";
 import { formatLostCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";

@@ -33,11 +33,11 @@ import { checkCompleteness, findUnfinishedRun } from "../../tools/recovery/compl
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
-import { readIndexGaps, readManifest, requiresKey } from "../../storage/offline/manifest.ts";
+import { readIndexGaps, readManifest, requiresKey } from "../../storage/recovery/manifest.ts";
 import { hasNoNodeData, inspectStore } from "../../storage/offline/real-directory.ts";
 import { findMissingCopies, isRestorable } from "../../storage/offline/inspect.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
-import { firstRestorableIndex, restore } from "../../storage/offline/restore.ts";
+import { firstRestorableIndex, restore } from "../../storage/recovery/restore.ts";
 import { type FileReport, verifyDisk } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
@@ -59,10 +59,10 @@ import {
   runLogSteps,
   withCorruptionReport,
 } from "../host/offline-log.ts";
-import { saveOldData } from "../host/old-data.ts";
+import { saveOldData } from "../recovery/old-data.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
-import { checkSuccessorClock } from "../host/successor-clock.ts";
-import { formatSuccessorSteps } from "../host/successor-steps.ts";
+import { checkSuccessorClock } from "../recovery/successor-clock.ts";
+import { formatSuccessorSteps } from "../recovery/successor-steps.ts";
 import {
   formatLostCopies,
   formatRestoreDefect,

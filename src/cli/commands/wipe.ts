@@ -11,7 +11,7 @@ import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
-import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { checkAccess } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../network/protocol/store-log.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
@@ -33,7 +33,7 @@ import {
   type LocalNode,
 } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
-import { saveOldData } from "../host/old-data.ts";
+import { saveOldData } from "../recovery/old-data.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {

@@ -4,7 +4,7 @@ import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount, formatSize, lines } from "../../diagnostics/format.ts";
 import type { LogDefect, StoreSummary, UnfinishedRun } from "../../tools/recovery/completeness.ts";
-import { MANIFEST_FILE } from "../../storage/offline/manifest.ts";
+import { MANIFEST_FILE } from "../../storage/recovery/manifest.ts";
 import {
   formatIncompleteSummary,
   INCOMPLETE_BACKUP_ADVICE,

@@ -8,7 +8,7 @@
  * The successor's first record is a configuration with a single voter. It skips a large range of
  * indexes and terms, because the predecessor may have continued beyond the inherited log. An index
  * that the predecessor gave to a client therefore never gets a second meaning. The
- * record also resets the retention policy. storage/directory/successor-record.ts appends it.
+ * record also resets the retention policy. storage/recovery/successor-record.ts appends it.
  *
  * G comes from the clock, because two restores of one backup share no other state. It grows faster
  * than a log does, so it also exceeds the indexes of every earlier successor.

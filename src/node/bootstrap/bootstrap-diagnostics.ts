@@ -23,7 +23,7 @@ import { hasKeyTag, type ClusterKey } from "../../network/transport/key.ts";
 import { formatTimings, type LocalMember } from "../types.ts";
 import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap-state.ts";
-import { awaitedSuccessorOf } from "./successors.ts";
+import { awaitedSuccessorOf } from "../recovery/successors.ts";
 
 /**
  * The current state of an existing cluster. The bootstrap record is no substitute for it, because

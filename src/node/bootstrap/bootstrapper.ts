@@ -40,8 +40,12 @@ import {
 } from "./bootstrap-diagnostics.ts";
 import type { InitialMember } from "./bootstrap-record.ts";
 import type { BootstrapState } from "./bootstrap-state.ts";
-import { type KnownSuccessor, mergeSuccessors, awaitedSuccessorOf } from "./successors.ts";
-import type { SupersededReport } from "./superseded.ts";
+import {
+  type KnownSuccessor,
+  mergeSuccessors,
+  awaitedSuccessorOf,
+} from "../recovery/successors.ts";
+import type { SupersededReport } from "../recovery/superseded.ts";
 
 /**
  * The time for which a node withholds its vote while it listens for a successor cluster, which is a

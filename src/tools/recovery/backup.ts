@@ -15,15 +15,15 @@ import {
   BackupWriter,
   OTHER_CLUSTER_REASON,
   PREDECESSOR_REASON,
-} from "../../storage/offline/backup.ts";
+} from "../../storage/recovery/backup.ts";
 import {
   cleanBackup,
   firstIndexOfLastState,
   historyLimitBytes,
-} from "../../storage/offline/backup-cleaner.ts";
-import { ConcurrentBackupError } from "../../storage/offline/pending-segment.ts";
+} from "../../storage/recovery/backup-cleaner.ts";
+import { ConcurrentBackupError } from "../../storage/recovery/pending-segment.ts";
 import { isRestorable, type StoreInLog } from "../../storage/offline/inspect.ts";
-import { type Manifest, readManifest, writeManifest } from "../../storage/offline/manifest.ts";
+import { type Manifest, readManifest, writeManifest } from "../../storage/recovery/manifest.ts";
 
 /** The surroundings of one run of {@link backUp}. */
 export interface BackupOptions {

@@ -3,7 +3,7 @@
 import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { ClusterStatus } from "../../client/types.ts";
-import { awaitedSuccessorOf } from "../../node/bootstrap/successors.ts";
+import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import type { NodeReport } from "../../network/protocol/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import { logIdOf } from "../../network/protocol/cluster-id.ts";

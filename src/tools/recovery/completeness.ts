@@ -6,7 +6,7 @@ import type { Disk } from "../../base/os/disk.ts";
 import type { Revision } from "../../network/protocol/kv/messages.ts";
 import { isStoreUsed } from "../../network/protocol/store-log.ts";
 import { isIncomplete, isRestorable, type StoreInLog } from "../../storage/offline/inspect.ts";
-import { readManifest } from "../../storage/offline/manifest.ts";
+import { readManifest } from "../../storage/recovery/manifest.ts";
 import { isBackupDirectory, type OfflineLog } from "../../storage/offline/offline-log.ts";
 import { loadStore, type LogSteps } from "./offline-store.ts";
 

@@ -6,7 +6,7 @@ import { RaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { randomId } from "../../base/os/entropy.ts";
 import { findMissingCopies, inspectDiskStore } from "../../storage/offline/inspect.ts";
-import { recover } from "../../storage/offline/restore.ts";
+import { recover } from "../../storage/recovery/restore.ts";
 import {
   checkNetwork,
   checkRecoveryIsNeeded,

@@ -16,8 +16,8 @@ import { encodeRecords, IMPORT_STEP } from "../../../../src/network/protocol/kv/
 import { Authority } from "../../../../src/network/service/tls/authority.ts";
 import { formatLimitsUri, parseLimits } from "../../../../src/network/service/tls/limits.ts";
 import { createSerial, summarizeCertificate } from "../../../../src/network/service/tls/serials.ts";
-import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
-import { writeManifest } from "../../../../src/storage/offline/manifest.ts";
+import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
+import { writeManifest } from "../../../../src/storage/recovery/manifest.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { formatKeyFile, parseKeyFile } from "../../../../src/network/transport/key-file.ts";

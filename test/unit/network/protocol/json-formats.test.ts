@@ -12,7 +12,7 @@ import type { NodeReport } from "../../../../src/network/protocol/status-report.
 import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
 import { readIdentity, writeIdentity } from "../../../../src/storage/directory/identity.ts";
 import { acquireLock, lockHolder } from "../../../../src/storage/directory/lock.ts";
-import { readManifest, writeManifest } from "../../../../src/storage/offline/manifest.ts";
+import { readManifest, writeManifest } from "../../../../src/storage/recovery/manifest.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 

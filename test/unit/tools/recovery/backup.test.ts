@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { readMissingPages, readRecordPages } from "../../../../src/tools/recovery/backup.ts";
 import type { RaftClient } from "../../../../src/client/client.ts";
-import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
+import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
 import { createClientWithEntries } from "../../../support/client/connect-client.ts";
 import { rejectionOf } from "../../../support/client/sample-messages.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";

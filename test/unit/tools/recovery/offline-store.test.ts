@@ -13,7 +13,7 @@ import {
   loadStore,
   readAtRevision,
 } from "../../../../src/tools/recovery/offline-store.ts";
-import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
+import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { bytes, formatKvs, rangeRequest } from "../../../support/etcd/store-fixture.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";

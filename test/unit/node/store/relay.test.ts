@@ -1,12 +1,12 @@
 /** Tests the replies that a node gives without a store service. */
 
 import { describe, expect, it } from "vitest";
-import type { StoreLink } from "../../../src/node/store/link.ts";
-import { StoreRelay } from "../../../src/node/store/relay.ts";
-import { encodeQueries } from "../../../src/network/protocol/kv/query-codec.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
-import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
-import { stub } from "../../support/stub.ts";
+import type { StoreLink } from "../../../../src/node/store/link.ts";
+import { StoreRelay } from "../../../../src/node/store/relay.ts";
+import { encodeQueries } from "../../../../src/network/protocol/kv/query-codec.ts";
+import type { Response } from "../../../../src/network/protocol/responses.ts";
+import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
+import { stub } from "../../../support/stub.ts";
 
 type Arguments = Parameters<StoreRelay["handleQueries"]>;
 

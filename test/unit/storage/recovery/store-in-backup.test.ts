@@ -11,9 +11,9 @@ import {
 import { loadStore } from "../../../../src/tools/recovery/offline-store.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
-import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
+import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
-import { firstRestorableIndex, restore } from "../../../../src/storage/offline/restore.ts";
+import { firstRestorableIndex, restore } from "../../../../src/storage/recovery/restore.ts";
 import { formatKvs, succeeded } from "../../../support/etcd/store-fixture.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";

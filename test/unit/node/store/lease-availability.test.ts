@@ -1,7 +1,7 @@
 /** Tests how a node combines the times at which leases were served, despite wrong clocks. */
 
 import { describe, expect, it } from "vitest";
-import { LeaseAvailability } from "../../../src/node/store/lease-availability.ts";
+import { LeaseAvailability } from "../../../../src/node/store/lease-availability.ts";
 
 describe("LeaseAvailability", () => {
   it("keeps the latest time, however late a report arrives", () => {

@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord, IndexGap } from "../../../../src/base/types.ts";
-import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/bootstrap/successors.ts";
+import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/recovery/successors.ts";
 import type { NodeHello } from "../../../../src/network/protocol/hello.ts";
 import { clusterIdOf, logIdOf } from "../../../../src/network/protocol/cluster-id.ts";
 import { indexGaps } from "../../../../src/network/protocol/successor.ts";

@@ -1,18 +1,22 @@
 /** Tests how a node protects itself from a store service that is slow or sends invalid messages. */
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { decode, encode } from "../../../src/base/schema.ts";
-import type { Replica } from "../../../src/node/replica/replica.ts";
-import { StoreFeed } from "../../../src/node/store/feed.ts";
-import { MAX_PENDING_BYTES, MAX_PENDING_CALLS, StoreLink } from "../../../src/node/store/link.ts";
+import { decode, encode } from "../../../../src/base/schema.ts";
+import type { Replica } from "../../../../src/node/replica/replica.ts";
+import { StoreFeed } from "../../../../src/node/store/feed.ts";
+import {
+  MAX_PENDING_BYTES,
+  MAX_PENDING_CALLS,
+  StoreLink,
+} from "../../../../src/node/store/link.ts";
 import {
   nodeMessages,
   type ServiceMessage,
   serviceMessages,
-} from "../../../src/network/protocol/kv/pipe-messages.ts";
-import { MAX_STORE_BODY_BYTES } from "../../../src/network/protocol/requests.ts";
-import { pack } from "../../../src/base/msgpack.ts";
-import { stub } from "../../support/stub.ts";
+} from "../../../../src/network/protocol/kv/pipe-messages.ts";
+import { MAX_STORE_BODY_BYTES } from "../../../../src/network/protocol/requests.ts";
+import { pack } from "../../../../src/base/msgpack.ts";
+import { stub } from "../../../support/stub.ts";
 
 /** Connects a service that is ready, and that replies only when the test says so. */
 function connect(replica: Replica | null = null) {

@@ -14,8 +14,8 @@ import { RangeCleaner } from "../../network/protocol/cleaning.ts";
 import { isStoreUsed, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
 import { listSegmentNames } from "../log/file-names.ts";
 import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
-import { isRestorable } from "./inspect.ts";
-import { isCleanedSegment, OfflineLog, READ_CHUNK_BYTES } from "./offline-log.ts";
+import { isRestorable } from "../offline/inspect.ts";
+import { isCleanedSegment, OfflineLog, READ_CHUNK_BYTES } from "../offline/offline-log.ts";
 import { PendingSegment, type WritingRun } from "./pending-segment.ts";
 
 /** The lowest limit on the internal entries of a backup. It is twice the default size limit. */

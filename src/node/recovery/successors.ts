@@ -26,7 +26,7 @@ import type { NodeHello } from "../../network/protocol/hello.ts";
 import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../network/protocol/schemas.ts";
 import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
 import { isSuccessorOf } from "../../network/protocol/successor.ts";
-import { isSameRecord } from "./bootstrap-record.ts";
+import { isSameRecord } from "../bootstrap/bootstrap-record.ts";
 
 /** The ID of a successor cluster, and whether this cluster has resumed in spite of it. */
 export type KnownSuccessor = ValueOf<typeof successorCluster>;

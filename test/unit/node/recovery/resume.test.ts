@@ -5,7 +5,7 @@ import {
   Bootstrapper,
   type BootstrapperDependencies,
 } from "../../../../src/node/bootstrap/bootstrapper.ts";
-import type { KnownSuccessor } from "../../../../src/node/bootstrap/successors.ts";
+import type { KnownSuccessor } from "../../../../src/node/recovery/successors.ts";
 import { stub } from "../../../support/stub.ts";
 
 const NOW_MS = 100_000;

@@ -39,7 +39,7 @@ import {
   lastStretchOf,
   type LogOwner,
   logOwnerOf,
-} from "./offline-log.ts";
+} from "../offline/offline-log.ts";
 import {
   PendingSegment,
   TEMPORARY_NAME,

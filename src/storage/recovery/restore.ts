@@ -56,12 +56,12 @@ import { syncFiles } from "../directory/files.ts";
 import { createHardState } from "../directory/hard-state.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { freshIdentity, writeIdentity } from "../directory/identity.ts";
-import { encodeSuccessorRecord } from "../directory/successor-record.ts";
+import { encodeSuccessorRecord } from "./successor-record.ts";
 import { beginWipe, endWipe } from "../directory/wipe.ts";
 import { openStore, type StoreProblem } from "../open.ts";
 import { LOG_LIMITS } from "../types.ts";
 import { BackupWriter } from "./backup.ts";
-import { MISSING_ENTRIES_REASON, OfflineLog, READ_CHUNK_BYTES } from "./offline-log.ts";
+import { MISSING_ENTRIES_REASON, OfflineLog, READ_CHUNK_BYTES } from "../offline/offline-log.ts";
 
 /** Describes the only member of the new cluster. */
 interface InitialMemberOptions {

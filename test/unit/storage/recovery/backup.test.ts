@@ -10,8 +10,8 @@ import { RECORD_KIND, type RecordKind } from "../../../../src/network/protocol/r
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
-import { BackupWriter } from "../../../../src/storage/offline/backup.ts";
-import { ConcurrentBackupError } from "../../../../src/storage/offline/pending-segment.ts";
+import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
+import { ConcurrentBackupError } from "../../../../src/storage/recovery/pending-segment.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";

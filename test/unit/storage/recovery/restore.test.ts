@@ -28,10 +28,10 @@ import {
 } from "../../../../src/network/protocol/successor.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
-import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/offline/backup.ts";
+import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/recovery/backup.ts";
 import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
-import { recover, restore } from "../../../../src/storage/offline/restore.ts";
+import { recover, restore } from "../../../../src/storage/recovery/restore.ts";
 import { createStore, openStore, type StoreOptions } from "../../../../src/storage/open.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {

@@ -18,7 +18,7 @@ import {
   type AppendInternal,
   immediateRejection,
   type PendingResponse,
-} from "./internal-entries.ts";
+} from "../replica/internal-entries.ts";
 
 /** The dependencies of `handleBackupReport`. */
 export interface BackupReportDependencies {

@@ -13,7 +13,7 @@ import {
   RECORD_KIND,
 } from "../../network/protocol/record.ts";
 import type { LogStore } from "../log/store.ts";
-import { initialStateOf } from "./initial-state.ts";
+import { initialStateOf } from "../directory/initial-state.ts";
 
 /** The number of terms that a restored or recovered cluster skips after the old cluster's term. */
 const SUCCESSOR_TERM_GAP = 1_000;

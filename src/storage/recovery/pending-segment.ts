@@ -14,7 +14,7 @@ import { type Disk, DiskFailure, type DiskFile, orNull } from "../../base/os/dis
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "../log/batch-header.ts";
 import { preparingName, segmentName } from "../log/file-names.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../log/segment-header.ts";
-import type { LogOwner } from "./offline-log.ts";
+import type { LogOwner } from "../offline/offline-log.ts";
 
 /** Matches the name of a segment file that is being written, with an optional run ID. */
 export const TEMPORARY_NAME = /^\d{10}\.preparing(\.[0-9a-f]+)?$/;
