@@ -48,6 +48,14 @@ const INVALID: readonly Files[] = [
   { "src/teaching/ui/page/live/a.ts": 'import type { B } from "../../../../client/b.ts";' },
   { "src/teaching/ui/page/a.tsx": 'import { b } from "../../../raft/b.ts";' },
   { "src/teaching/ui/page/a.tsx": 'import { b } from "node:fs";' },
+  ...["raft", "node", "storage", "network/transport"].flatMap((folder) =>
+    ["kv/store", "teaching/trace", "tools/http", "cli"].map((target) => ({
+      [`src/${folder}/a.ts`]: `import type { B } from "${folder.replace(/\w+/g, "..")}/${target}/b.ts";`,
+    })),
+  ),
+  { "src/raft/a.ts": 'import { b } from "../base/os/b.ts";' },
+  { "src/base/a.ts": 'import { b } from "./os/b.ts";' },
+  { "src/storage/state/a.ts": 'import { b } from "../log/b.ts";' },
   { "src/raft/a.ts": "const now = Date.now();" },
   { "src/raft/a.ts": "const t = setTimeout(f, 1);" },
   { "src/base/a.ts": "const b = Buffer.alloc(1);" },
