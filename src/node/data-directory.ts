@@ -5,7 +5,7 @@
 
 import { assert } from "../base/assert.ts";
 import { type Address, formatAddress, parseAddress, splitUserHost } from "../base/hosts.ts";
-import { MAX_MEMBERS, MAX_OTHER_HOSTS, diskReserveBytes } from "../base/limits.ts";
+import { MAX_MEMBERS, MAX_OTHER_HOSTS } from "../base/limits.ts";
 import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
   formatCorruption,
@@ -53,7 +53,8 @@ import {
   type StoreOptions,
   type StoreProblem,
 } from "../storage/open.ts";
-import type { SpacePurpose, LogLimits } from "../storage/types.ts";
+import type { LogLimits } from "../storage/types.ts";
+import { FreeSpace } from "./disk-space/free-space.ts";
 import type { ExistingState } from "./events.ts";
 import { StartError } from "./start-error.ts";
 
@@ -200,6 +201,7 @@ export class DataDirectory {
   readonly #options: DataDirectoryOptions;
   readonly #disk: Disk;
   readonly #lock: DirectoryLock;
+  readonly #freeSpace: FreeSpace;
   #store: OpenedStore | null = null;
   #isClosed = false;
   /** Whether the identity in memory has changes that have not been written to disk. */
@@ -208,12 +210,6 @@ export class DataDirectory {
   /** The address to add to the lock file once the disk has space again, or null. */
   #deferredAddress: Pick<LockHolder, "address" | "node"> | null = null;
   #nextCheckMs: MonotonicMs = 0;
-  /**
-   * The last known disk space, or null if it is unknown. `recordBytes` is the log size that
-   * `freeBytes` already accounts for, including segments that were allocated since the last query.
-   */
-  #space: (DiskSpace & { readonly recordBytes: number }) | null = null;
-  #isQueryingSpace = false;
   /**
    * The name and file ID (`Disk.fileId`) of the segment that was being written at the last check.
    */
@@ -229,6 +225,11 @@ export class DataDirectory {
     this.#options = options;
     this.#disk = disk;
     this.#lock = lock;
+    this.#freeSpace = new FreeSpace(
+      (done) => options.storage.queryDiskSpace(options.path, done),
+      () => this.#store?.log.recordBytes ?? 0,
+      options.storage.limits.minSegmentBytes,
+    );
     this.#identity = identity;
     this.existingState = existingState;
     this.networkDisk = options.storage.isNetworkDisk(options.path);
@@ -358,21 +359,15 @@ export class DataDirectory {
 
   /**
    * The number of bytes by which the log can still grow, or Infinity if the free space is unknown.
-   * This is the last known free space, minus the reserve and the records that were written since.
    */
   get availableBytes(): number {
-    const log = this.#store?.log;
-    if (log?.acceptsEntries === false) return 0;
-    if (this.#space === null) return Infinity;
-    const { freeBytes, diskBytes, recordBytes } = this.#space;
-    const writtenSinceBytes = Math.max(0, (log?.recordBytes ?? 0) - recordBytes);
-    return Math.max(0, freeBytes - diskReserveBytes(diskBytes) - writtenSinceBytes);
+    if (this.#store?.log.acceptsEntries === false) return 0;
+    return this.#freeSpace.availableBytes;
   }
 
   /** The last known free and total disk space. Both are 0 if they are unknown. */
   get space(): DiskSpace {
-    const { freeBytes = 0, diskBytes = 0 } = this.#space ?? {};
-    return { freeBytes, diskBytes };
+    return this.#freeSpace.space;
   }
 
   /**
@@ -404,7 +399,7 @@ export class DataDirectory {
       const summary = formatUnusable(this.#options.path, "a file was deleted or replaced");
       throw new StartError("DATA_CORRUPT", summary, { message: missingFileText });
     }
-    this.#queryDiskSpace();
+    this.#freeSpace.refresh();
     if (this.#isWriting) return;
     if (!this.#isDirty && this.#deferredAddress !== null) {
       this.#lock.updateHolder(this.#deferredAddress);
@@ -426,43 +421,6 @@ export class DataDirectory {
     } catch (error) {
       onWritten(toDiskError(error, IDENTITY_FILE));
     }
-  }
-
-  #queryDiskSpace(): void {
-    const { storage, path } = this.#options;
-    // Run only one query at a time, because a network file system may respond slowly.
-    if (this.#isQueryingSpace) return;
-    this.#isQueryingSpace = true;
-    storage.queryDiskSpace(path, (space) => {
-      this.#isQueryingSpace = false;
-      const recordBytes = this.#store?.log.recordBytes ?? 0;
-      this.#space = space === null ? null : { ...space, recordBytes };
-    });
-  }
-
-  /**
-   * Decides whether the log may allocate a segment of `bytes`, and deducts it from the free space.
-   *
-   * Entries from the leader may use half of the disk reserve, because the trim that frees space
-   * comes after them in the log. Internal entries, such as that trim, may use everything except one
-   * segment, which is left for the deletion itself.
-   */
-  #canAllocate(bytes: number, purpose: SpacePurpose): boolean {
-    if (this.#space === null) return true;
-    const { minSegmentBytes } = this.#options.storage.limits;
-    const freeBytes = this.#space.freeBytes - bytes;
-    const halfReserveBytes = diskReserveBytes(this.#space.diskBytes) / 2;
-    const minFreeBytes = {
-      entries: Math.max(halfReserveBytes, 2 * minSegmentBytes),
-      internal: minSegmentBytes,
-      deletion: -Infinity,
-    };
-    if (freeBytes < minFreeBytes[purpose]) return false;
-    // Deduct the segment now instead of at the next query. Raise `recordBytes` too, so that the
-    // records that fill the segment are not deducted a second time.
-    const recordBytes = this.#space.recordBytes + bytes;
-    this.#space = { ...this.#space, freeBytes: Math.max(0, freeBytes), recordBytes };
-    return true;
   }
 
   /**
@@ -555,7 +513,7 @@ export class DataDirectory {
       nowMs: clock.monotonicMs(),
       clock: clock.monotonicMs,
       limits: storage.limits,
-      canAllocate: (bytes, purpose) => this.#canAllocate(bytes, purpose),
+      canAllocate: (bytes, purpose) => this.#freeSpace.canAllocate(bytes, purpose),
       onFatal: ({ message }) =>
         onFatal(this.#describeMissingFile() ?? formatDiskFailure(path, message)),
     };
