@@ -3,7 +3,7 @@
  *
  * `Replica` creates the other components of this folder and routes input to them. The event loop
  * (../event-loop.ts) takes the core's output and calls the methods of `Replica` to perform the
- * writes, sends and responses. README.md lists the components.
+ * writes, sends and responses. README.md states the invariants.
  */
 
 import { assert } from "../../base/assert.ts";

@@ -4,7 +4,7 @@
  *
  * A backup is a directory of closed segment files without an identity file or a stored vote. Its
  * log consists of *stretches*, which have entries of all kinds, and of cleaned segments before and
- * between them, which have only user entries (README.md).
+ * between them, which have only user entries (../recovery/README.md).
  */
 
 import { assert } from "../../base/assert.ts";
