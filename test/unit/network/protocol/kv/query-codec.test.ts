@@ -1,15 +1,15 @@
 /** Tests the limits of the bodies of `store` requests and responses. golden.txt pins the bytes. */
 
 import { describe, expect, it } from "vitest";
-import { REVISION_QUERY } from "../../../../src/client/kv/conversions.ts";
-import { MISSING_KEY } from "../../../../src/kv/store/key-space.ts";
-import { BATCH_BYTES, MAX_BATCH_QUERIES } from "../../../../src/network/protocol/kv/queries.ts";
+import { REVISION_QUERY } from "../../../../../src/client/kv/conversions.ts";
+import { MISSING_KEY } from "../../../../../src/kv/store/key-space.ts";
+import { BATCH_BYTES, MAX_BATCH_QUERIES } from "../../../../../src/network/protocol/kv/queries.ts";
 import {
   decodeQueries,
   decodeReplies,
   encodeQueries,
   encodeReplies,
-} from "../../../../src/network/protocol/kv/query-codec.ts";
+} from "../../../../../src/network/protocol/kv/query-codec.ts";
 
 describe("decodeQueries", () => {
   it("rejects a query that is cut at any byte", () => {

@@ -4,10 +4,10 @@ import * as native from "node:crypto";
 import * as zlib from "node:zlib";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { keyPairFrom, sharedSecret } from "../../../../../src/network/transport/crypto.ts";
-import * as adapter from "../../../../../src/teaching/ui/worker/adapter/crypto.ts";
-import { inspect } from "../../../../../src/teaching/ui/worker/adapter/inspect.ts";
-import { crc32 } from "../../../../../src/teaching/ui/worker/adapter/zlib.ts";
+import { keyPairFrom, sharedSecret } from "../../../../../../src/network/transport/crypto.ts";
+import * as adapter from "../../../../../../src/teaching/ui/worker/adapter/crypto.ts";
+import { inspect } from "../../../../../../src/teaching/ui/worker/adapter/inspect.ts";
+import { crc32 } from "../../../../../../src/teaching/ui/worker/adapter/zlib.ts";
 
 const CIPHER = "aes-256-gcm";
 

@@ -2,20 +2,23 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { printable } from "../../../../src/base/text.ts";
-import { formatEntryLine } from "../../../../src/cli/output/entries.ts";
+import { printable } from "../../../../../src/base/text.ts";
+import { formatEntryLine } from "../../../../../src/cli/output/entries.ts";
 import {
   formatCommand,
   formatCommandLabel,
-} from "../../../../src/network/protocol/command-text/command.ts";
-import { encodeCommand, type StoreCommand } from "../../../../src/network/protocol/kv/commands.ts";
+} from "../../../../../src/network/protocol/command-text/command.ts";
+import {
+  encodeCommand,
+  type StoreCommand,
+} from "../../../../../src/network/protocol/kv/commands.ts";
 import type {
   Compare,
   PutRequest,
   RangeRequest,
   TxnRequest,
-} from "../../../../src/network/protocol/kv/messages.ts";
-import { MAX_LABEL_BYTES } from "../../../../src/network/protocol/trace/events.ts";
+} from "../../../../../src/network/protocol/kv/messages.ts";
+import { MAX_LABEL_BYTES } from "../../../../../src/network/protocol/trace/events.ts";
 
 const range = (key: string, end = "") => ({
   key: Buffer.from(key),

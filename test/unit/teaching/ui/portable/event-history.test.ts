@@ -1,8 +1,8 @@
 /** Tests the server's bounded buffer of events. */
 
 import { describe, expect, it } from "vitest";
-import type { NodeState, TraceEvent } from "../../../../src/network/protocol/trace/events.ts";
-import { EventHistory } from "../../../../src/teaching/ui/portable/event-history.ts";
+import type { NodeState, TraceEvent } from "../../../../../src/network/protocol/trace/events.ts";
+import { EventHistory } from "../../../../../src/teaching/ui/portable/event-history.ts";
 
 function timerEvent(node: number, timeMs: number): TraceEvent {
   const state = { term: timeMs } as NodeState;

@@ -3,11 +3,11 @@
 import * as fc from "fast-check";
 import { X509Certificate } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import { systemClock } from "../../../../src/base/os/clock.ts";
-import { Authority } from "../../../../src/network/service/tls/authority.ts";
-import { CallLog, type CallReport } from "../../../../src/network/service/tls/clients.ts";
-import { type AccessLimits, parseLimits } from "../../../../src/network/service/tls/limits.ts";
-import { REPORT_INTERVAL_MS } from "../../../../src/network/service/report-limiter.ts";
+import { systemClock } from "../../../../../src/base/os/clock.ts";
+import { Authority } from "../../../../../src/network/service/tls/authority.ts";
+import { CallLog, type CallReport } from "../../../../../src/network/service/tls/clients.ts";
+import { type AccessLimits, parseLimits } from "../../../../../src/network/service/tls/limits.ts";
+import { REPORT_INTERVAL_MS } from "../../../../../src/network/service/report-limiter.ts";
 
 const authority = await Authority.derive(new Uint8Array(32));
 

@@ -1,8 +1,8 @@
 /** Tests the order of hand-written events whose times are misleading. */
 
 import { describe, expect, it } from "vitest";
-import type { TraceEvent } from "../../../../src/network/protocol/trace/events.ts";
-import { orderEvents } from "../../../../src/teaching/trace/order/causal-order.ts";
+import type { TraceEvent } from "../../../../../src/network/protocol/trace/events.ts";
+import { orderEvents } from "../../../../../src/teaching/trace/order/causal-order.ts";
 import {
   heartbeat,
   nodeEvent,
@@ -10,7 +10,7 @@ import {
   sendEvent,
   stateEvent,
   timeoutEvent,
-} from "../../../support/trace/sample-events.ts";
+} from "../../../../support/trace/sample-events.ts";
 
 /** Returns the names of the events in causal order. */
 function order(events: Readonly<Record<string, TraceEvent>>): string {

@@ -1,14 +1,14 @@
 /** Tests which indexes the page shows if the logs are short, long or far apart. */
 
 import { describe, expect, it } from "vitest";
-import type { Scene } from "../../../../../src/teaching/trace/steps.ts";
+import type { Scene } from "../../../../../../src/teaching/trace/steps.ts";
 import {
   chooseColumns,
   focusOf,
   foldColumns,
   type WindowOptions,
-} from "../../../../../src/teaching/ui/page/cluster/log-window.ts";
-import { sceneOf } from "../../../../support/browser/scenes.ts";
+} from "../../../../../../src/teaching/ui/page/cluster/log-window.ts";
+import { sceneOf } from "../../../../../support/browser/scenes.ts";
 
 /** Returns the first and last index in a width that holds 7 wide or 13 narrow columns. */
 function windowOf(scene: Scene, options: Partial<WindowOptions> = {}): unknown[] {

@@ -1,7 +1,7 @@
 /** Tests that the page keeps its place in a replay that gains and loses steps. */
 
 import { describe, expect, it } from "vitest";
-import { createLocator } from "../../../../../src/teaching/ui/page/replay/locator.ts";
+import { createLocator } from "../../../../../../src/teaching/ui/page/replay/locator.ts";
 
 describe("createLocator", () => {
   const locate = createLocator([

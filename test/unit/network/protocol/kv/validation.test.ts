@@ -1,21 +1,21 @@
 /** Tests the checks that need no state. */
 
 import { describe, expect, it } from "vitest";
-import type { RequestOp } from "../../../../src/network/protocol/kv/messages.ts";
+import type { RequestOp } from "../../../../../src/network/protocol/kv/messages.ts";
 import {
   isReadOnlyTxn,
   isSerializableTxn,
   validateDeleteRange,
   validateRange,
   validateTxn,
-} from "../../../../src/network/protocol/kv/validation.ts";
+} from "../../../../../src/network/protocol/kv/validation.ts";
 import {
   condition,
   deleteRequest,
   op,
   rangeRequest,
   txnRequest,
-} from "../../../support/etcd/store-fixture.ts";
+} from "../../../../support/etcd/store-fixture.ts";
 
 const ranges = (length: number) => Array.from({ length }, () => op.range("a"));
 

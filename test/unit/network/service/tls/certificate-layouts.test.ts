@@ -4,17 +4,17 @@
  */
 
 import { afterAll, describe, expect, it } from "vitest";
-import type { Credentials } from "../../../../src/network/service/tls/credentials.ts";
-import { fileCredentials } from "../../../../src/network/service/tls/files.ts";
-import { checkInstalled } from "../../../support/programs.ts";
+import type { Credentials } from "../../../../../src/network/service/tls/credentials.ts";
+import { fileCredentials } from "../../../../../src/network/service/tls/files.ts";
+import { checkInstalled } from "../../../../support/programs.ts";
 import {
   LayoutFactory,
   type LayoutName,
   LAYOUTS,
-} from "../../../support/service/certificate-layouts.ts";
-import { certify, writeCredentials } from "../../../support/service/certificates.ts";
-import { ADMITTED, tryHandshake } from "../../../support/service/terminator-fixture.ts";
-import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+} from "../../../../support/service/certificate-layouts.ts";
+import { certify, writeCredentials } from "../../../../support/service/certificates.ts";
+import { ADMITTED, tryHandshake } from "../../../../support/service/terminator-fixture.ts";
+import { temporaryDirectory } from "../../../../support/temporary-directory.ts";
 
 const skipReason = checkInstalled("openssl", "openssl");
 if (skipReason !== null) console.warn(`skipped: certificate layouts (${skipReason})`);

@@ -4,23 +4,23 @@ import { X509Certificate } from "node:crypto";
 import type { AddressInfo, Socket } from "node:net";
 import { connect, type ConnectionOptions } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { type Clock, systemClock } from "../../../../src/base/os/clock.ts";
-import type { RevocationReport } from "../../../../src/network/protocol/revocations.ts";
-import { listenTcp } from "../../../../src/network/service/listen.ts";
-import type { Credentials } from "../../../../src/network/service/tls/credentials.ts";
+import { type Clock, systemClock } from "../../../../../src/base/os/clock.ts";
+import type { RevocationReport } from "../../../../../src/network/protocol/revocations.ts";
+import { listenTcp } from "../../../../../src/network/service/listen.ts";
+import type { Credentials } from "../../../../../src/network/service/tls/credentials.ts";
 import {
   LEADER_WAIT_MS,
   MAX_HOLD_MS,
   POLL_INTERVAL_MS,
-} from "../../../../src/network/service/tls/revocation-filter.ts";
+} from "../../../../../src/network/service/tls/revocation-filter.ts";
 import {
   hasCheckDigits,
   parseSerial,
   summarizeCertificate,
-} from "../../../../src/network/service/tls/serials.ts";
-import { type TlsEvent, TlsTerminator } from "../../../../src/network/service/tls/terminator.ts";
-import { until } from "../../../support/e2e/wait.ts";
-import { clientOf, KEY_A, serverOf } from "../../../support/service/certificates.ts";
+} from "../../../../../src/network/service/tls/serials.ts";
+import { type TlsEvent, TlsTerminator } from "../../../../../src/network/service/tls/terminator.ts";
+import { until } from "../../../../support/e2e/wait.ts";
+import { clientOf, KEY_A, serverOf } from "../../../../support/service/certificates.ts";
 
 function reportOf(index: number, revoked: readonly Credentials[], isFromLeader = true) {
   const version = { term: 1, index };

@@ -1,11 +1,11 @@
 /** Tests the budget of handshakes in virtual time, with steps whose cost the test chooses. */
 
 import { describe, expect, it } from "vitest";
-import type { Clock } from "../../../../src/base/os/clock.ts";
+import type { Clock } from "../../../../../src/base/os/clock.ts";
 import {
   BUDGET_MS,
   HandshakeBudget,
-} from "../../../../src/network/service/tls/handshake-budget.ts";
+} from "../../../../../src/network/service/tls/handshake-budget.ts";
 
 const SMALL = 1_000;
 const LARGE = 16_000;

@@ -5,25 +5,25 @@ import type {
   EntryLabel,
   NodeState,
   TraceEvent,
-} from "../../../../../src/network/protocol/trace/events.ts";
-import { findPeriods } from "../../../../../src/teaching/trace/periods.ts";
-import type { Step } from "../../../../../src/teaching/trace/steps.ts";
-import type { LiveNode } from "../../../../../src/teaching/ui/portable/api.ts";
-import { formatBadge } from "../../../../../src/teaching/ui/page/cluster/describe.ts";
-import { findLeader, sceneOf } from "../../../../../src/teaching/ui/page/live/cluster.ts";
-import { latestElectionStart } from "../../../../../src/teaching/ui/page/live/election.ts";
+} from "../../../../../../src/network/protocol/trace/events.ts";
+import { findPeriods } from "../../../../../../src/teaching/trace/periods.ts";
+import type { Step } from "../../../../../../src/teaching/trace/steps.ts";
+import type { LiveNode } from "../../../../../../src/teaching/ui/portable/api.ts";
+import { formatBadge } from "../../../../../../src/teaching/ui/page/cluster/describe.ts";
+import { findLeader, sceneOf } from "../../../../../../src/teaching/ui/page/live/cluster.ts";
+import { latestElectionStart } from "../../../../../../src/teaching/ui/page/live/election.ts";
 import {
   GrowingRecording,
   MAX_REPLAY_EVENTS,
   PageHistory,
   RETAINED_EVENTS,
   RETAINED_LABELS,
-} from "../../../../../src/teaching/ui/page/live/history.ts";
+} from "../../../../../../src/teaching/ui/page/live/history.ts";
 import {
   formatMeasurement,
   roundUpScale,
-} from "../../../../../src/teaching/ui/page/live/numbers.ts";
-import { nodeState, startEvent } from "../../../../support/browser/scenes.ts";
+} from "../../../../../../src/teaching/ui/page/live/numbers.ts";
+import { nodeState, startEvent } from "../../../../../support/browser/scenes.ts";
 
 /** The state of a node that is running, or "killed" for a leader of term 1 that is not. */
 type Shorthand = Partial<NodeState> | "killed";

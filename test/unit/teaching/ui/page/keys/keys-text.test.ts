@@ -9,7 +9,7 @@ import {
   formatValue,
   parseText,
   toggleEscapes,
-} from "../../../../../src/teaching/ui/page/keys/text.ts";
+} from "../../../../../../src/teaching/ui/page/keys/text.ts";
 
 const base64 = (data: string | Uint8Array) => Buffer.from(data).toString("base64");
 

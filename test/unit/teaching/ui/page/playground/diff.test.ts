@@ -1,7 +1,7 @@
 /** Tests how the page turns the edit of a rule into a diff. */
 
 import { describe, expect, it } from "vitest";
-import { diffOf } from "../../../../../src/teaching/ui/page/playground/diff.ts";
+import { diffOf } from "../../../../../../src/teaching/ui/page/playground/diff.ts";
 
 function format(find: string, replace: string): string[] {
   const signs = { removed: "-", added: "+", kept: " " };

@@ -5,33 +5,36 @@ import { once } from "node:events";
 import { type AddressInfo, connect as connectTcp, type Socket } from "node:net";
 import { connect, type ConnectionOptions } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { MAX_HANDSHAKE_BYTES } from "../../../../src/base/limits.ts";
-import { type Clock, systemClock } from "../../../../src/base/os/clock.ts";
-import { certificateHosts, endpointUrls } from "../../../../src/network/service/endpoint.ts";
-import { listenTcp } from "../../../../src/network/service/listen.ts";
-import { Authority } from "../../../../src/network/service/tls/authority.ts";
+import { MAX_HANDSHAKE_BYTES } from "../../../../../src/base/limits.ts";
+import { type Clock, systemClock } from "../../../../../src/base/os/clock.ts";
+import { certificateHosts, endpointUrls } from "../../../../../src/network/service/endpoint.ts";
+import { listenTcp } from "../../../../../src/network/service/listen.ts";
+import { Authority } from "../../../../../src/network/service/tls/authority.ts";
 import {
   authoritySecrets,
   type CredentialSource,
-} from "../../../../src/network/service/tls/credentials.ts";
-import { fileCredentials, parseCertificates } from "../../../../src/network/service/tls/files.ts";
-import { BUDGET_MS } from "../../../../src/network/service/tls/handshake-budget.ts";
+} from "../../../../../src/network/service/tls/credentials.ts";
+import {
+  fileCredentials,
+  parseCertificates,
+} from "../../../../../src/network/service/tls/files.ts";
+import { BUDGET_MS } from "../../../../../src/network/service/tls/handshake-budget.ts";
 import {
   HANDSHAKE_TIMEOUT_MS,
   maxHandshakes,
-} from "../../../../src/network/service/tls/handshakes.ts";
-import { issuedCredentials } from "../../../../src/network/service/tls/issued.ts";
-import { REPORT_INTERVAL_MS } from "../../../../src/network/service/report-limiter.ts";
-import { FINDING_MEMORY_MS } from "../../../../src/network/service/service.ts";
-import { type TlsEvent, TlsTerminator } from "../../../../src/network/service/tls/terminator.ts";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
-import { formatKeyFile, parseKeyFile } from "../../../../src/network/transport/key-file.ts";
+} from "../../../../../src/network/service/tls/handshakes.ts";
+import { issuedCredentials } from "../../../../../src/network/service/tls/issued.ts";
+import { REPORT_INTERVAL_MS } from "../../../../../src/network/service/report-limiter.ts";
+import { FINDING_MEMORY_MS } from "../../../../../src/network/service/service.ts";
+import { type TlsEvent, TlsTerminator } from "../../../../../src/network/service/tls/terminator.ts";
+import { toHex } from "../../../../../src/network/transport/bytes.ts";
+import { formatKeyFile, parseKeyFile } from "../../../../../src/network/transport/key-file.ts";
 import {
   toClientKey,
   unauthenticatedKey,
   withPreviousKey,
-} from "../../../../src/network/transport/key.ts";
-import { until } from "../../../support/e2e/wait.ts";
+} from "../../../../../src/network/transport/key.ts";
+import { until } from "../../../../support/e2e/wait.ts";
 import {
   certify,
   clientOf,
@@ -41,8 +44,8 @@ import {
   KEY_B,
   serverOf,
   writeCredentials,
-} from "../../../support/service/certificates.ts";
-import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+} from "../../../../support/service/certificates.ts";
+import { temporaryDirectory } from "../../../../support/temporary-directory.ts";
 
 const DAY_MS = 86_400_000;
 const OPEN_KEY = unauthenticatedKey("lab");

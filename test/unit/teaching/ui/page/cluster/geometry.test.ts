@@ -1,15 +1,15 @@
 /** Tests that the parts of the cluster diagram never cover each other. */
 
 import { describe, expect, it } from "vitest";
-import type { Arrow } from "../../../../../src/teaching/trace/steps.ts";
+import type { Arrow } from "../../../../../../src/teaching/trace/steps.ts";
 import {
   type Box,
   DIAGRAM,
   placeArrows,
   placeNodes,
   type Point,
-} from "../../../../../src/teaching/ui/page/cluster/geometry.ts";
-import { nodeIds } from "../../../../support/browser/scenes.ts";
+} from "../../../../../../src/teaching/ui/page/cluster/geometry.ts";
+import { nodeIds } from "../../../../../support/browser/scenes.ts";
 
 const MESSAGE = { type: "timeoutNow", term: 1, round: 1 } as const;
 

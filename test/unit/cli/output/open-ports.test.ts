@@ -1,8 +1,8 @@
 /** Tests what `raft status` says about ports that are more open than they seem. */
 
 import { describe, expect, it } from "vitest";
-import { diagnoseOpenPorts } from "../../../src/cli/output/open-ports.ts";
-import type { NodeReport, ServiceReport } from "../../../src/network/protocol/status-report.ts";
+import { diagnoseOpenPorts } from "../../../../src/cli/output/open-ports.ts";
+import type { NodeReport, ServiceReport } from "../../../../src/network/protocol/status-report.ts";
 
 type Port = readonly [ServiceReport["kind"], ServiceReport["access"], host?: string];
 
