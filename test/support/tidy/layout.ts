@@ -1,6 +1,6 @@
 /** Rules about where files are placed and how files and types are named. */
 
-import { basename } from "node:path/posix";
+import { basename, dirname } from "node:path/posix";
 import { forEachFile, type Rule } from "./rule.ts";
 import { findAll } from "./source-text.ts";
 
@@ -19,6 +19,19 @@ export const LAYOUT_RULES: readonly Rule[] = [
     }),
     invalid: [{ "test/e2e/cluster-fixture.ts": "" }, { "test/support/a.test.ts": "" }],
     valid: [{ "test/unit/raft/a.test.ts": "", "test/support/raft/core-fixture.ts": "" }],
+  },
+  {
+    title: "every folder of unit tests also exists in src",
+    check: forEachFile(/^test\/unit\/.*\.test\.ts$/, (_, path, files) => {
+      const folder = `${dirname(path).replace("test/unit", "src")}/`;
+      const exists = Object.keys(files).some((other) => other.startsWith(folder));
+      return exists ? [] : [`${folder} does not exist; move the test to the folder of its subject`];
+    }),
+    invalid: [{ "test/unit/kv/store/a.test.ts": "", "src/kv/store.ts": "" }],
+    valid: [
+      { "test/unit/kv/a.test.ts": "", "src/kv/store/a.ts": "" },
+      { "test/unit/raft/transcripts/a.txt": "" },
+    ],
   },
   {
     title: "a test double is FakeX in fake-*.ts, and a test setup is XFixture in *-fixture.ts",
