@@ -16,7 +16,7 @@ const directory = mkdtempSync(join(tmpdir(), "raft-bugs-"));
 const lengths: number[] = [];
 let searches = 0;
 
-console.log("| TestedProgram | Mistake | Found | Seconds | Steps | Reported as |");
+console.log("| Program | Mistake | Found | Seconds | Steps | Reported as |");
 console.log("| --- | --- | --- | --- | --- | --- |");
 for (const solution of [PLAIN, EXTENDED]) {
   for (const { mistake, edits } of solution.bugs) {
