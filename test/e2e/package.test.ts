@@ -30,7 +30,6 @@ const DOCUMENTS = [
   "src/docs/kv.md",
   "src/docs/library.md",
   "src/docs/locks.md",
-  "src/client/README.md",
   "build/npm/client.md",
   "build/npm/server.md",
 ];

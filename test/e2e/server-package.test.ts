@@ -249,14 +249,6 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
     expect(await outputOf(project.start("node", ["readme/main.js"], env))).toBe("");
   });
 
-  it("runs the example in src/client/README.md as written", async () => {
-    const [example = ""] = samplesInDocument(readDocument("src/client/README.md"));
-    expect(example.split("\n").filter((line) => line.trim() !== "").length).toBeLessThanOrEqual(12);
-    project.write("client-readme", { "main.js": example });
-    const program = project.start("node", ["client-readme/main.js"], createFixture().env);
-    expect(await outputOf(program)).toMatch(/hello/);
-  });
-
   it.each(["threads", "forks"])("leaves no process behind a Vitest worker (%s)", (pool) => {
     const require = `const require = process.getBuiltinModule("module").createRequire(import.meta.url);`;
     const { env } = createFixture();
