@@ -5,7 +5,6 @@
 import { median } from "../support/quantile.ts";
 import { formatConditions, type BenchConditions } from "./machine.ts";
 import type { BenchResults, ScenarioRun } from "./runner.ts";
-import type { Measurement } from "./scenario.ts";
 
 /** The complete results of `npm run bench`, as printed by `--json`. */
 export interface BenchReport extends BenchResults {
@@ -14,7 +13,7 @@ export interface BenchReport extends BenchResults {
   readonly seconds: number;
 }
 
-/** Formats the report: the conditions, the measurements, the aims and the verification result. */
+/** Formats the report: the conditions, the measurements and the verification result. */
 export function formatReport({ conditions, seed, seconds, runs, failures }: BenchReport): string {
   const rounds = formatCount(new Set(runs.map(({ round }) => round)).size, "round");
   return [
@@ -22,7 +21,6 @@ export function formatReport({ conditions, seed, seconds, runs, failures }: Benc
     `workload:   ${conditions.workloadHash} (seed ${seed}, ${seconds} s per measurement, ${rounds} in random order)`,
     "",
     ...formatTable(runs),
-    ...formatAims(runs),
     ...formatBusyWarning(runs),
     ...failures.map((failure) => `FAILED: ${failure}`),
     ...(failures.length > 0 ? ["NOT verified: see above"] : formatVerification(runs)),
@@ -34,31 +32,6 @@ export function formatBusyWarning(runs: readonly ScenarioRun[]): readonly string
   const busyRuns = runs.filter(({ wasIdle }) => !wasIdle).length;
   const all = formatCount(runs.length, "run");
   return busyRuns === 0 ? [] : [`${busyRuns} of ${all} started while the machine was busy`, ""];
-}
-
-/** Formats one line for each measurement that has an aim, which says whether its median met it. */
-export function formatAims(runs: readonly ScenarioRun[]): readonly string[] {
-  const measurements = runs
-    .filter(({ isBefore }) => !isBefore)
-    .flatMap((run) => run.measurements.map((item) => ({ ...item, scenario: run.scenario })));
-  const groups = Map.groupBy(measurements, ({ scenario, name }) => `${scenario}, ${name}`);
-  const lines = [...groups].flatMap(([label, items]) => {
-    const { aim, unit } = items[0]!;
-    if (aim === undefined) return [];
-    const value = median(items.map((item) => item.value));
-    const limit =
-      "atLeast" in aim
-        ? `at least ${formatNumber(aim.atLeast)}`
-        : `at most ${formatNumber(aim.atMost)}`;
-    const verdict = meetsAim(value, aim) ? "aim met:   " : "aim MISSED:";
-    return `${verdict} ${label} is ${formatNumber(value)} ${unit} (${limit} ${unit})`;
-  });
-  return lines.length === 0 ? [] : [...lines, ""];
-}
-
-/** Reports whether a value meets an aim. */
-export function meetsAim(value: number, aim: NonNullable<Measurement["aim"]>): boolean {
-  return "atLeast" in aim ? value >= aim.atLeast : value <= aim.atMost;
 }
 
 function formatVerification(runs: readonly ScenarioRun[]): readonly string[] {

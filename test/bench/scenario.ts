@@ -17,8 +17,6 @@ export interface Measurement {
   readonly value: number;
   /** The name of the workload, if the scenario runs more than one. */
   readonly workload?: string;
-  /** The limit that the median of all runs should meet. Missing it does not fail a run. */
-  readonly aim?: { readonly atLeast: number } | { readonly atMost: number };
 }
 
 /** The value that a scenario returns from one run. */
@@ -75,12 +73,7 @@ export interface ScenarioContext {
   readonly defer: (cleanup: () => unknown) => void;
 }
 
-/** Creates a named measurement with its unit, and optionally an aim in the same unit. */
-export function measurement(
-  name: string,
-  value: number,
-  unit: string,
-  aim?: Measurement["aim"],
-): Measurement {
-  return { name, unit, value, ...(aim && { aim }) };
+/** Creates a named measurement with its unit. */
+export function measurement(name: string, value: number, unit: string): Measurement {
+  return { name, unit, value };
 }

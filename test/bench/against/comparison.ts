@@ -5,7 +5,7 @@
 import { median } from "../../support/quantile.ts";
 import { sum } from "../costs.ts";
 import { alignColumns, formatSpread } from "../report.ts";
-import { aimOf, formatSetup, formatWork, type Row } from "./plan.ts";
+import { formatSetup, formatWork, type Row } from "./plan.ts";
 import type { Sample, Series } from "./rounds.ts";
 
 type Reader = (sample: Sample) => number;
@@ -28,7 +28,7 @@ const LEGEND = [
   "MB is the leader's memory. Ratios are the median (range) of the rounds.",
 ];
 
-/** Formats a table of rates and costs, and a table of ratios and aims, for each setup. */
+/** Formats a table of rates and costs, and a table of ratios, for each setup. */
 export function formatComparison(
   allRows: readonly Row[],
   results: readonly Series[],
@@ -53,14 +53,8 @@ export function formatComparison(
         formatWork(row),
         isLatencyRow(row) ? "p50" : "rate",
         ...pairs.map((pair) => formatSpread(ratiosOf(row, seriesOf(row), pair))),
-        formatAim(row, ratiosOf(row, seriesOf(row), ["raft", "etcd"])),
       ]);
-      const ratioColumns = [
-        "WORK",
-        "RATIO OF",
-        ...pairs.map((pair) => pair.join(" / ")),
-        "AIM FOR raft / etcd",
-      ];
+      const ratioColumns = ["WORK", "RATIO OF", ...pairs.map((pair) => pair.join(" / "))];
       return [
         `== ${title} ==`,
         ...alignColumns([["WORK", "SYSTEM", ...COST_COLUMNS], ...costs], 2),
@@ -125,14 +119,6 @@ export function ratiosOf(
       ?.samples.map((sample) => (isLatencyRow(row) ? sample.p50Ms : rateOf(sample))),
   );
   return first.slice(0, second.length).map((value, round) => value / second[round]!);
-}
-
-/** Formats a row's aim and whether its ratios to etcd meet it, such as "at least 2: met". */
-export function formatAim(row: Row, ratios: readonly number[]): string {
-  const aim = aimOf(row);
-  if (aim === undefined || ratios.length === 0) return "-";
-  const isMet = isLatencyRow(row) ? median(ratios) <= aim : median(ratios) >= aim;
-  return `at ${isLatencyRow(row) ? "most" : "least"} ${aim}: ${isMet ? "met" : "MISSED"}`;
 }
 
 function isLatencyRow({ load }: Row): boolean {

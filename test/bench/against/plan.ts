@@ -1,4 +1,4 @@
-/** Decides which rows a comparison measures, and defines their aims. Performs no I/O. */
+/** Decides which rows a comparison measures. Performs no I/O. */
 import { formatCount, formatNumber } from "../report.ts";
 
 /** The ways to use raft, with their names in the report. */
@@ -44,7 +44,7 @@ export interface Selection {
   readonly clients: number;
 }
 
-/** The setup for which the aims apply. */
+/** The setup that is measured unless an option changes it. */
 export const DEFAULT_SETUP: Setup = { nodes: 3, keys: 1_000, watchers: 0, size: 100 };
 
 /** The changes to the setup that `--growth` measures, one at a time. */
@@ -56,17 +56,6 @@ export const GROWTH_STEPS: readonly Partial<Setup>[] = [
   { watchers: 1_000, keys: 1 },
   { keys: 1_000_000 },
 ];
-
-/**
- * The aims, by the number of operations in flight. With one, the aim is the highest ratio to etcd's
- * median latency. Otherwise, it is the lowest ratio to etcd's rate.
- */
-const AIMS: Readonly<Record<Api, Readonly<Record<number, number>>>> = {
-  log: { 1: 0.7, 64: 8, 1_000: 20 },
-  kv: { 64: 2, 1_000: 5 },
-  etcd: { 1: 1.3, 64: 0.9, 1_000: 1.1 },
-  http: {},
-};
 
 /**
  * The number of connections above which clients share connections, except over HTTP. More
@@ -101,13 +90,6 @@ function loadsOf(api: Api, selection: Selection): readonly Load[] {
       loads.push(load(selection.clients, selection.clients));
     return loads;
   });
-}
-
-/** Returns the aim for a row's ratio to etcd, if it has one. */
-export function aimOf({ setup, api, load }: Row): number | undefined {
-  return Bun.deepEquals(setup, DEFAULT_SETUP) && load.clients === 1
-    ? AIMS[api][load.outstanding]
-    : undefined;
 }
 
 /** Formats a setup, such as "3 nodes, 1,000 keys". */

@@ -1,51 +1,51 @@
-/** Formats the recorded runs of the store's scenarios as the table of its aims in RESULTS.md. */
+/** Formats the recorded runs of the store's scenarios as a table of RESULTS.md. */
 import { median } from "../../support/quantile.ts";
 import { API_LABELS } from "../against/plan.ts";
-import { type BenchReport, meetsAim } from "../report.ts";
+import type { BenchReport } from "../report.ts";
 import type { Measurement } from "../scenario.ts";
 import { formatRounded } from "./recorded.ts";
 
-/** The title of a row, its scenario, and the names of the measurements in its three columns. */
-type StoreRow = readonly [
-  title: string,
-  scenario: string,
-  raft: string,
-  etcd: string,
-  ratio: string,
-];
+/** The title of a row, its scenario, and the names of raft's and etcd's measurements. */
+type StoreRow = readonly [title: string, scenario: string, raft: string, etcd?: string];
 
 const ROWS: readonly StoreRow[] = [
   ...[API_LABELS.kv, API_LABELS.etcd].flatMap((api) =>
-    [1_000, 64, 1].map((outstanding): StoreRow => {
+    [1_000, 64].map((outstanding): StoreRow => {
       const title = `${api} puts, ${formatRounded(outstanding)} in flight`;
-      return [title, `kv-fresh-${outstanding}`, api, "etcd", `${api} / etcd`];
+      return [title, `kv-fresh-${outstanding}`, api, "etcd"];
     }),
   ),
-  ["Restart of a member", "kv-size", "raft start", "etcd start", "raft / etcd start"],
-  ["Peak memory", "kv-size", "raft peak memory", "etcd peak memory", "raft / etcd peak memory"],
-  [
-    "Longest pause in a fill, deletion or compaction",
-    "kv-size",
-    "raft longest pause",
-    "etcd longest pause",
-    "",
-  ],
-  ["CPU time that an idle store adds to log appends", "kv-idle", "CPU added", "", ""],
+  fullStoreRow("Restart of a member", "start"),
+  fullStoreRow("Peak memory", "peak memory"),
+  fullStoreRow("Time to fill", "fill"),
+  fullStoreRow("Written per member", "written per member"),
+  fullStoreRow("Longest pause during the fill", "longest pause in fill"),
+  fullStoreRow("Longest pause when all keys are deleted", "longest pause in deletion"),
+  fullStoreRow("Longest pause when they are then compacted", "longest pause in compaction"),
+  ["CPU time that an idle store adds to log appends", "kv-idle", "CPU added"],
 ];
+
+function fullStoreRow(title: string, name: string): StoreRow {
+  return [title, "kv-size", `raft ${name}`, `etcd ${name}`];
+}
 
 /** Returns the cells of the table, header first. A row combines the runs of all reports. */
 export function storeTable(reports: readonly BenchReport[]): readonly (readonly string[])[] {
   const allRuns = reports.flatMap(({ runs }) => runs);
   const lines = ROWS.map(([title, scenario, ...names]) => {
     const runs = allRuns.filter((run) => run.scenario === scenario && !run.isBefore);
-    if (runs.length === 0) return [title, "not measured", "-", "-", "-", "0"];
-    const [raft = [], etcd = [], ratios = []] = names.map((wanted) =>
+    if (runs.length === 0) return [title, "not measured", "-", "-", "0"];
+    const [raft = [], etcd = []] = names.map((wanted) =>
       runs.flatMap(({ measurements }) => measurements.filter(({ name }) => name === wanted)),
     );
-    const aim = formatAim(ratios.length > 0 ? ratios : raft);
-    return [title, ...[raft, etcd, ratios].map(formatCell), aim, String(runs.length)];
+    const ratios = etcd.map(({ name, value }, run) => ({
+      name,
+      unit: "times",
+      value: raft[run]!.value / value,
+    }));
+    return [title, ...[raft, etcd, ratios].map(formatCell), String(runs.length)];
   });
-  return [["The store", "raft", "etcd", "Ratio (range)", "Aim", "Runs"], ...lines];
+  return [["The store", "raft", "etcd", "Ratio (range)", "Runs"], ...lines];
 }
 
 /** Formats the median of a measurement, and the range too if it is a ratio or a percentage. */
@@ -56,16 +56,6 @@ function formatCell(items: readonly Measurement[]): string {
   const range = [Math.min(...values), Math.max(...values)].map(formatRounded).join(" to ");
   const hasRange = values.length > 1 && (unit === "times" || unit === "%");
   return formatQuantity(median(values), unit) + (hasRange ? ` (${range})` : "");
-}
-
-function formatAim(items: readonly Measurement[]): string {
-  const { aim, unit } = items[0]!;
-  if (aim === undefined) return "-";
-  const limit =
-    "atLeast" in aim
-      ? `at least ${formatQuantity(aim.atLeast, unit)}`
-      : `at most ${formatQuantity(aim.atMost, unit)}`;
-  return `${limit}: ${meetsAim(median(items.map(({ value }) => value)), aim) ? "met" : "MISSED"}`;
 }
 
 function formatQuantity(value: number, unit: string): string {

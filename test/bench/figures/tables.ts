@@ -1,13 +1,7 @@
 /** Formats the recorded comparisons as the Markdown tables of RESULTS.md. */
 import { readDocument } from "../../support/guides.ts";
 import { median } from "../../support/quantile.ts";
-import {
-  costPerOperation,
-  cpuSecondsOf,
-  formatAim,
-  rateOf,
-  ratiosOf,
-} from "../against/comparison.ts";
+import { costPerOperation, cpuSecondsOf, rateOf, ratiosOf } from "../against/comparison.ts";
 import { API_LABELS, formatSetup, formatWork, type Row } from "../against/plan.ts";
 import type { Sample, Series } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
@@ -35,6 +29,7 @@ export function renderDocuments(): Readonly<Record<string, string>> {
   const comparison = readReport("comparison");
   const tablesByPath = {
     "test/bench/RESULTS.md": [
+      conditionsTable(comparison),
       writesTable(comparison),
       ratiosTable(comparison, "Work", formatWork),
       storeTable(readStoreReports()),
@@ -65,6 +60,17 @@ export function replaceTable(document: string, [header = [], ...rows]: Table): s
   return document.replace(oldTable, () => lines.join(""));
 }
 
+function conditionsTable({ conditions, versions }: ComparisonReport): Table {
+  return [
+    ["Condition", "Value"],
+    ["Executable", conditions.version],
+    ["Benchmark", `commit ${conditions.commit}`],
+    ["Compared with", `etcd ${versions["etcd"]}, NATS ${versions["nats"]}`],
+    ["Machine", conditions.machine],
+    ["Network", conditions.network],
+  ];
+}
+
 function writesTable(report: ComparisonReport): Table {
   return [
     ["Writes in flight", ...SHOWN_IN_FLIGHT.map(formatRounded)],
@@ -91,11 +97,10 @@ function ratiosTable(
       formatName(row),
       formatSpeed(pair[0]!.samples),
       `${formatRounded(median(ratios))} (${range})`,
-      formatAim(row, ratios),
       ...Object.values(COSTS).map((costOf) => pair.map(costOf).map(formatRounded).join(" / ")),
     ];
   });
-  return [[title, "raft", "Ratio (range)", "Aim", ...Object.keys(COSTS)], ...lines];
+  return [[title, "raft", "Ratio (range)", ...Object.keys(COSTS)], ...lines];
 }
 
 /** Orders rows by the size of their setup, and then by API, in the order of `API_LABELS`. */

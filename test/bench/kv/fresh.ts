@@ -21,19 +21,6 @@ export const FRESH_SETTINGS = {
   durationFactor: 10,
 } as const;
 
-/**
- * The aims, by the number of puts in flight. With one, the aim is the highest ratio to etcd's
- * median latency. Otherwise, it is the lowest ratio to etcd's rate.
- */
-export const FRESH_AIMS = {
-  1_000: { kv: 6, etcd: 1.1 },
-  64: { kv: 4, etcd: 1 },
-  1: { kv: 1.1, etcd: 1.3 },
-} as const;
-
-/** A number of puts in flight that has aims. */
-export type InFlight = keyof typeof FRESH_AIMS;
-
 /** raft with one of its two APIs, or the real etcd. */
 const SIDES = ["kv", "etcd", "real"] as const;
 type Side = (typeof SIDES)[number];
@@ -41,7 +28,7 @@ type Side = (typeof SIDES)[number];
 /** Measures one side after the other. Each round starts with another side. */
 export async function measureFreshPuts(
   context: ScenarioContext,
-  outstanding: InFlight,
+  outstanding: number,
   round: number,
 ): Promise<RunResult> {
   const reason = noEtcdReason() ?? noGoClientReason();
@@ -55,11 +42,9 @@ export async function measureFreshPuts(
     results.set(side, await measureSide(context, side, outstanding));
   }
   const speedOf = (side: Side) => results.get(side)![outstanding === 1 ? "p50Ms" : "rate"];
-  const ratios = (["kv", "etcd"] as const).map((api) => {
-    const aim = FRESH_AIMS[outstanding][api];
-    const limit = outstanding === 1 ? { atMost: aim } : { atLeast: aim };
-    return measurement(`${labelOf(api)} / etcd`, speedOf(api) / speedOf("real"), "times", limit);
-  });
+  const ratios = (["kv", "etcd"] as const).map((api) =>
+    measurement(`${labelOf(api)} / etcd`, speedOf(api) / speedOf("real"), "times"),
+  );
   const details = SIDES.flatMap((side) => [
     measurement(labelOf(side), speedOf(side), outstanding === 1 ? "ms" : "/s"),
     ...Object.entries(results.get(side)!.cpuUs).map(([part, value]) =>

@@ -12,9 +12,6 @@ import { startStore } from "./start-store.ts";
 /** The load. A turn lasts half of `--seconds`. */
 export const IDLE_STORE_SETTINGS = { outstanding: 1_000, size: 100, warmUpTurns: 3, turns: 6 };
 
-/** The aim is that a store adds nothing. A difference below this percentage is noise. */
-const MAX_ADDED_PERCENT = 5;
-
 /** Runs the scenario `kv-idle` once. */
 export async function measureIdleStore(context: ScenarioContext): Promise<RunResult> {
   const { cluster } = await startStore(context);
@@ -43,7 +40,7 @@ export async function measureIdleStore(context: ScenarioContext): Promise<RunRes
   );
   const servicePercent = (100 * withStore.serviceSeconds) / withStore.nodeSeconds;
   const measurements = [
-    measurement("CPU added", 100 * (withUs / withoutUs - 1), "%", { atMost: MAX_ADDED_PERCENT }),
+    measurement("CPU added", 100 * (withUs / withoutUs - 1), "%"),
     measurement("CPU per entry with a store", withUs, "µs"),
     measurement("CPU per entry without a store", withoutUs, "µs"),
     measurement("CPU of the services / of the nodes", servicePercent, "%"),

@@ -7,8 +7,6 @@ const SAMPLES = 300;
 const SAMPLES_PER_PROGRESS_LINE = 10;
 /** The number of samples in each of the two periods whose peak resource use is compared. */
 const WINDOW_SAMPLES = SAMPLES / 5;
-/** The aim for the resource use at the end, as a percentage of the use after the warm-up. */
-const MAX_PERCENT_OF_EARLY_USE = 125;
 
 /** The use of each resource in MB, with one value for each process. */
 export type Sample = Readonly<Record<string, readonly number[]>>;
@@ -62,11 +60,10 @@ function measureResource(resource: string, samples: readonly Sample[]): readonly
   const { early, late } = peaks.reduce((worst, next) =>
     next.late / next.early > worst.late / worst.early ? next : worst,
   );
-  const aim = { atMost: MAX_PERCENT_OF_EARLY_USE };
   return [
     measurement(`${resource} after warm-up`, early, "MB"),
     measurement(`${resource} at end`, late, "MB"),
-    measurement(`${resource} at end / after warm-up`, (100 * late) / early, "%", aim),
+    measurement(`${resource} at end / after warm-up`, (100 * late) / early, "%"),
   ];
 }
 

@@ -22,10 +22,6 @@ import { startEtcdMembers, startStore } from "./start-store.ts";
 /** The number of keys. With 500 bytes each, the default nearly fills the default quota. */
 export const KEYS = Number(process.env["RAFT_BENCH_KEYS"] ?? 800_000);
 
-/** The aims, as the highest ratios to etcd. */
-const MAX_RATIOS = { "peak memory": 0.8, start: 0.4 };
-const MAX_PAUSE_MS = 300;
-
 const PREFIX = "/registry/";
 const KEY_BYTES = PREFIX.length + 10;
 const ALL_KEYS = { key: Buffer.from(PREFIX), range_end: Buffer.from("/registry0") };
@@ -67,10 +63,9 @@ export async function measureKvSize(
   const etcdFirst = round % 2 === 1 ? await measureEtcd() : null;
   const both = [...(await measureRaft()), ...(etcdFirst ?? (await measureEtcd()))];
   const valueOf = (wanted: string) => both.find(({ name }) => name === wanted)!.value;
-  const ratios = Object.entries(MAX_RATIOS).map(([name, atMost]) => {
-    const ratio = valueOf(`raft ${name}`) / valueOf(`etcd ${name}`);
-    return measurement(`raft / etcd ${name}`, ratio, "times", { atMost });
-  });
+  const ratios = ["peak memory", "start"].map((name) =>
+    measurement(`raft / etcd ${name}`, valueOf(`raft ${name}`) / valueOf(`etcd ${name}`), "times"),
+  );
   return { measurements: [...both, ...ratios], verified: 2 * KEYS };
 }
 
@@ -85,23 +80,21 @@ async function measure(
   for (const each of clients) context.defer(() => each.close());
   const client = clients[0]!;
   const results: Measurement[] = [];
-  const add: (...args: Parameters<typeof measurement>) => void = (name, value, unit, aim) => {
-    results.push(measurement(`${store.name} ${name}`, value, unit, isRaft ? aim : undefined));
+  const add = (name: string, value: number, unit: string): void => {
+    results.push(measurement(`${store.name} ${name}`, value, unit));
     context.reportProgress(`${store.name} ${name}: ${value.toFixed(1)} ${unit}`);
   };
   const peakMbOf = (member: number) =>
     store.pidsOf(member).reduce((sum, pid) => sum + processUse(pid).rssPeakBytes, 0) / 1e6;
   let peakMb = 0;
-  const pausesMs = new Map<string, number>();
   const phase = async (name: string, expectedKeys: number, work: () => Promise<unknown>) => {
     const { seconds, pauseMs, lost } = await probeDuring(store.addresses, async () => {
       await work();
       for (const each of clients) await untilCount(each, expectedKeys);
     });
     add(name, seconds, "s");
-    add(`longest pause in ${name}`, pauseMs, "ms", { atMost: MAX_PAUSE_MS });
-    pausesMs.set(name, pauseMs);
-    add(`leases lost in ${name}`, lost, "leases", { atMost: 0 });
+    add(`longest pause in ${name}`, pauseMs, "ms");
+    add(`leases lost in ${name}`, lost, "leases");
     peakMb = Math.max(peakMb, ...clients.map((_, member) => peakMbOf(member)));
   };
   const restart = async (name: string) => {
@@ -131,9 +124,6 @@ async function measure(
   );
   const { revision } = (await client.call("KV/Range", ALL_KEYS, TIMEOUT_MS)).header;
   await phase("compaction", 0, () => client.call("KV/Compact", { revision }, TIMEOUT_MS));
-  // Only raft has a phase for a snapshot, so the comparison leaves that out.
-  pausesMs.delete("snapshot");
-  add("longest pause", Math.max(...pausesMs.values()), "ms", { atMost: MAX_PAUSE_MS });
   await store.stop();
   return results;
 }

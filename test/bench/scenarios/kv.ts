@@ -10,7 +10,7 @@ const PAIR_BYTES = 500;
 
 /** The scenarios that measure the speed and the resource use of the key-value store. */
 export const kvScenarios: readonly Scenario[] = [
-  ...([1_000, 64, 1] as const).map((outstanding): Scenario => ({
+  ...[1_000, 64, 1].map((outstanding): Scenario => ({
     name: `kv-fresh-${outstanding}`,
     description: `puts of new keys into a fresh cluster, ${outstanding.toLocaleString("en")} in flight, beside a real etcd`,
     isDefault: false,

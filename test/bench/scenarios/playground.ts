@@ -14,7 +14,6 @@ import { Player } from "../../support/playground.ts";
 import { checkInstalled, findCommand } from "../../support/programs.ts";
 import { measurement, type Scenario } from "../scenario.ts";
 
-const AIM = { atMost: 2_000 };
 /** The number of steps that the page plays in about five minutes. */
 const LESSON_STEPS = 100;
 const LONG_RUN_MS = 300_000;
@@ -40,12 +39,12 @@ export const playgroundScenario: Scenario = {
     });
     const browser = await chromium.launch({ executablePath: findCommand("chromium")! });
     context.defer(() => browser.close());
-    const measurements = [measurement("file", statSync(file).size / 1e3, "kB", { atMost: 1_500 })];
+    const measurements = [measurement("file", statSync(file).size / 1e3, "kB")];
     for (const [name, fragment] of Object.entries({ "first lesson": "", ...links })) {
       const { openMs, branchMs } = await measureRun(browser, pathToFileURL(file).href + fragment);
       measurements.push(
-        measurement(`${name}: open`, openMs, "ms", AIM),
-        measurement(`${name}: branch`, branchMs, "ms", AIM),
+        measurement(`${name}: open`, openMs, "ms"),
+        measurement(`${name}: branch`, branchMs, "ms"),
       );
     }
     return { measurements, verified: 0 };

@@ -27,8 +27,6 @@ export const RATE_SETTINGS = {
   valueBytes: 71,
 } as const;
 
-/** The aim for the rate of proposals, as a percentage of the rate of `send`. */
-const MIN_PERCENT_OF_SEND = 50;
 const WARM_UP_SECONDS = 0.1;
 
 /** The results of one round with one number of calls in flight. */
@@ -103,8 +101,8 @@ function summarizeRounds(outstanding: number, rounds: readonly Round[]): readonl
     measurement(`${workload}: ${call} p99`, medianOf(call, "p99Us") / 1_000, "ms"),
   ]);
   const ratio = medianOf("propose", "entriesPerSecond") / medianOf("send", "entriesPerSecond");
-  const aim = outstanding > 1 ? { atLeast: MIN_PERCENT_OF_SEND } : undefined;
-  return [...calls, measurement(`${workload}: propose / send`, 100 * ratio, "%", aim)].map(
-    (item) => ({ ...item, workload }),
-  );
+  return [...calls, measurement(`${workload}: propose / send`, 100 * ratio, "%")].map((item) => ({
+    ...item,
+    workload,
+  }));
 }
