@@ -18,6 +18,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { executableNameOf, hostTarget, TARGETS } from "../src/base/os/npm.ts";
 import { signMacExecutable } from "./mac-signature.ts";
+import { sourceCommit } from "./source-commit.ts";
 import { checkStartupFiles } from "./startup-files.ts";
 
 const root = resolve(import.meta.dir, "..");
@@ -178,7 +179,7 @@ async function compile(options: CompileOptions): Promise<void> {
     // Make each `import()` a separate module, or else every command would load all the code.
     splitting: true,
     define: {
-      RAFT_COMMIT: JSON.stringify(sourceCommit()),
+      RAFT_COMMIT: JSON.stringify(sourceCommit(root)),
       RAFT_COMPILER: JSON.stringify(isAheadOfTime ? "AOT" : "JIT"),
     },
     plugins: [precompute],
@@ -241,13 +242,16 @@ function runVersion(file: string): string {
  * this hash has not changed.
  */
 function hashSources({ entry, jit }: Required<BuildOptions>): string {
-  const hash = createHash("sha256").update(`${Bun.version} ${sourceCommit()} ${entry} ${jit}\n`);
+  const hash = createHash("sha256").update(
+    `${Bun.version} ${sourceCommit(root)} ${entry} ${jit}\n`,
+  );
   const files = [
     ...listFiles(join(root, "src")),
     ...listFiles(join(root, "build")).filter((file) => !file.startsWith(OUT_DIRECTORY)),
     join(root, "LICENSE"),
     join(root, "package.json"),
     join(root, "package-lock.json"),
+    join(root, "tsconfig.json"),
     entry,
   ];
   for (const file of files.toSorted()) {
@@ -260,24 +264,6 @@ function listFiles(directory: string): string[] {
   return readdirSync(directory, { recursive: true, encoding: "utf8" })
     .map((name) => join(directory, name))
     .filter((file) => statSync(file).isFile());
-}
-
-/**
- * Returns the last commit that changed the compiled sources, followed by `+` if they have
- * uncommitted changes. Returns "unknown" outside a Git repository.
- */
-function sourceCommit(): string {
-  const pathspec = ["--", "src", "package-lock.json"];
-  const git = (...args: string[]) => {
-    try {
-      const run = Bun.spawnSync(["git", ...args, ...pathspec], { cwd: root, stderr: "ignore" });
-      return run.exitCode === 0 ? run.stdout.toString().trim() : "";
-    } catch {
-      return "";
-    }
-  };
-  const last = git("log", "-1", "--format=%h");
-  return last === "" ? "unknown" : last + (git("status", "--porcelain") === "" ? "" : "+");
 }
 
 function canRunOnHost(target: string): boolean {

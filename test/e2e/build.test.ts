@@ -1,12 +1,14 @@
 /**
  * Tests the build scripts: the checks on the built executable, comment wrapping and macOS signing.
  */
+import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { signMacExecutable } from "../../build/mac-signature.ts";
+import { sourceCommit } from "../../build/source-commit.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
 import { hostTarget } from "../../src/base/os/npm.ts";
 import { buildWithJit } from "../support/e2e/patched-build.ts";
@@ -38,6 +40,55 @@ function createBuilder() {
  * Files that an attacker could plant in the working directory, and that a program must not load.
  */
 const UNTRUSTED_FILES = [".env", "bunfig.toml", "node_modules/msgpackr-extract", "prebuilds"];
+
+describe("the commit that `raft version` names", () => {
+  /** Creates a Git repository with one commit. */
+  function createRepository() {
+    const root = temporaryDirectory("repository");
+    // Ignore the user's configuration, and the variables that a Git hook would pass on.
+    const env = { PATH: process.env["PATH"], HOME: root };
+    const git = (...args: string[]) =>
+      execFileSync("git", args, { cwd: root, env, encoding: "utf8" }).trim();
+    const change = (path: string): void => {
+      mkdirSync(dirname(join(root, path)), { recursive: true });
+      writeFileSync(join(root, path), "changed");
+    };
+    const commit = (): string => {
+      git("add", "--all");
+      git("-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "--message=change");
+      return git("rev-parse", "--short", "HEAD");
+    };
+    git("init", "--quiet");
+    change("src/first.ts");
+    return { root, change, commit, first: commit() };
+  }
+
+  it.each([
+    ...["src/raft/core.ts", "src/docs/kv.md", "build/build.ts", "build/bun-notice.txt"],
+    ...["LICENSE", "package.json", "package-lock.json", "tsconfig.json"],
+  ])("follows a change of %s, with a + until that is committed", (path) => {
+    const { root, change, commit, first } = createRepository();
+    change(path);
+    expect(sourceCommit(root)).toBe(`${first}+`);
+    const second = commit();
+    expect(sourceCommit(root)).toBe(second);
+  });
+
+  it.each([
+    ...["README.md", "src/README.md", "src/storage/FORMAT.md", "src/docs/examples/bank.ts"],
+    ...["build/README.md", "build/container/Dockerfile", "test/a.test.ts"],
+  ])("ignores a change of %s", (path) => {
+    const { root, change, commit, first } = createRepository();
+    change(path);
+    expect(sourceCommit(root)).toBe(first);
+    commit();
+    expect(sourceCommit(root)).toBe(first);
+  });
+
+  it("is unknown outside a repository", () => {
+    expect(sourceCommit(temporaryDirectory("no-repository"))).toBe("unknown");
+  });
+});
 
 describe("the build script", () => {
   it("embeds the commit ID, and skips the build if the sources have not changed", () => {
