@@ -80,8 +80,8 @@ export function rejoinAdvice(executable: string): string {
  */
 export function formatUnsupportedData(action: string, reason: string, executable: string): string {
   return advice(
-    `cannot ${action}: ${reason} (UNSUPPORTED_FORMAT)\nNothing was changed. Keep the data, and use it with a version of raft that supports its format. This version needs a directory of its own. To carry data over from an earlier version, see:`,
-    `${executable} help changelog move-from-an-earlier-build`,
+    `cannot ${action}: ${reason} (UNSUPPORTED_FORMAT)\nNothing was changed. Keep the data, and use it with a version of raft that supports its format. This version needs a directory of its own. See:`,
+    `${executable} help troubleshooting the-data-was-written-by-another-version`,
   );
 }
 

@@ -158,7 +158,7 @@ describe("the raft executable", () => {
     const [oldNode, newNode] = [fixture.up(1), newer.up(2)];
     await oldNode.waitForLine(/127\.0\.0\.1 runs a newer version of raft/);
     await newNode.waitForLine(/127\.0\.0\.1 runs an older version of raft/);
-    await newNode.waitForLine(/help changelog/);
+    await newNode.waitForLine(/Use the same executable as it does/);
     expect(await newer.mustRun(["clusters"])).toContain("incompatible (older)");
     await oldNode.kill();
     await expectFailure(

@@ -8,7 +8,7 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 
 const EARLIER_FORMAT = 2_000_000;
-const REFUSAL = /an earlier version of raft.* \(UNSUPPORTED_FORMAT\)\.?\n[^]*help changelog/;
+const REFUSAL = /an earlier version of raft.* \(UNSUPPORTED_FORMAT\)\.?\n[^]*help troubleshooting/;
 const BAD_ADVICE = /corrupt|wipe|delete|\brm\b/i;
 
 /** Returns a segment whose header has only the fields that keep their positions in every format. */
@@ -99,23 +99,5 @@ describe("the data of an earlier build", () => {
     expect(stateOf(directory)).toEqual(before);
     await fixture.mustRun(["wipe", "1", "--yes"]);
     expect(readdirSync(directory)).toEqual([]);
-  });
-});
-
-describe("the key file of an earlier build", () => {
-  it("works, unless it was in a rotation", async () => {
-    const fixture = createFixture();
-    const text = `raft key 1\ncluster ${fixture.cluster}\nsecret ${"01".repeat(32)}\n`;
-    const directory = create(join(fixture.directory, "keys"), {
-      plain: text,
-      rotating: `${text}former open\n`,
-    });
-    const before = stateOf(directory);
-    await fixture.mustRun(["key", "show", "--key-file", join(directory, "plain")]);
-    for (const command of ["key show", "key rotate", "up --id 1", "status"]) {
-      const args = [...command.split(" "), "--key-file", join(directory, "rotating")];
-      await expectFailure(fixture, args, 2, /\(UNSUPPORTED_FORMAT\)\n.*Finish the rotation/);
-    }
-    expect(stateOf(directory)).toEqual(before);
   });
 });

@@ -117,7 +117,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "changelog",
-    description: "Releases, and how to move data from an earlier build",
+    description: "The contents of each release",
     load: () => import("../../docs/changelog.md", { with: { type: "text" } }),
   },
 ];

@@ -145,12 +145,10 @@ const FIREWALL_SECTION = "firewalls-and-networks-without-multicast";
 
 /** The function that formats the message of each network diagnostic. */
 export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
-  "version mismatch": ({ host, version }, { suggestions }) =>
+  "version mismatch": ({ host, version }) =>
     lines(
       `the node at ${host} runs ${version === "older" ? "an older" : "a newer"} version of raft with an incompatible network protocol`,
-      version === "older"
-        ? `Use the same executable as it does. Do not just replace its executable, but see ${guide(suggestions, "move-from-an-earlier-build", "changelog")}.`
-        : "Use the same executable as it does. Before you replace the executable of a node that has data, read the change log of the newer version.",
+      "Use the same executable as it does. Before you replace the executable of a node that has data, read the change log of the newer version.",
     ),
 
   "key mismatch": ({ host, cause, keys }, { self, cluster, suggestions, machine }) => {

@@ -70,11 +70,6 @@ export function parseKeyFile(
       key: { cluster, auth: "key", client, staticPublicKey, node: null, previous: null },
     };
   }
-  if (/^secret .*\n(former|previous)\s/i.test(rest.join("\n")))
-    return failure(
-      "an earlier version of raft wrote the file in a key rotation (UNSUPPORTED_FORMAT)\n" +
-        "Finish the rotation with that version.",
-    );
   const previousLine = /^previous\b/i.test(rest[0] ?? "") ? rest.shift()! : null;
   const key = parseSecret("secret", rest[0] ?? "", cluster);
   if (typeof key === "string") return failure(key);
