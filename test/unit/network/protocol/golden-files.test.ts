@@ -1,7 +1,7 @@
 /**
  * Compares whole files, and the values that are derived from keys and names, with
- * `golden-files.txt`. Once 2.0.0 is released, add an entry for a new form, and never change one.
- * The single messages and structures are in ../transport/golden.test.ts.
+ * `golden-files.txt`. Release 2.0.0 freezes them, so add an entry for a new form, and never change
+ * one. The single messages and structures are in ../transport/golden.test.ts.
  */
 
 import { X509Certificate } from "node:crypto";
@@ -30,6 +30,7 @@ import {
 } from "../../../../src/network/transport/key.ts";
 import { bytes, StoreFixture } from "../../../support/etcd/store-fixture.ts";
 import { bootstrapRecord } from "../../../support/fuzz/sample-frames.ts";
+import { readDocument } from "../../../support/guides.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendAndFlush,
@@ -75,6 +76,8 @@ async function createDirectories(): Promise<Record<"data directory" | "backup", 
   writer.close();
   const { cluster } = BOOTSTRAP_RECORD;
   writeManifest(backup, { cluster, requiresKey: true, lastIndex: log.lastIndex, gaps: [] });
+  // Each tick writes the copy of one header.
+  for (const _ of ENTRIES) log.headerScrubber.tick(0);
   log.close();
   hardStateStore.close();
   return { "data directory": disk, backup };
@@ -199,6 +202,18 @@ describe("files and derived values", () => {
     const entries: string[] = [];
     for (const { name, write } of samples) entries.push(`${name}\n${(await write()).trimEnd()}\n`);
     await expect(entries.join("\n")).toMatchFileSnapshot(GOLDEN);
+  });
+
+  it("include every file of a data directory that FORMAT.md lists", async () => {
+    const table = /^\| Name \| Contents [^]*?\n\n/m.exec(readDocument("src/storage/FORMAT.md"))![0];
+    const lasting = table.split("\n").filter((row) => !/\| (Temporary|An empty)/.test(row));
+    const specified = lasting.flatMap((row) => /^\| `(.+?)`/.exec(row)?.[1] ?? []);
+    const recorded = (await createDirectories())["data directory"].list();
+    // The bytes of these two are in ../transport/golden.txt and json-formats.test.ts.
+    const others = ["corruption", "lock.holder"];
+    const kindsOf = (names: readonly string[]) =>
+      new Set(names.map((name) => name.replace(/\d+/, "N")));
+    expect(kindsOf([...recorded, ...others])).toEqual(kindsOf(specified));
   });
 
   it.each(samples.filter(({ check }) => check !== undefined))(

@@ -25,7 +25,9 @@ import {
   writeInitiationCleartext,
   writeCookieMessage,
 } from "../../../../src/network/transport/datagram.ts";
+import { splitMessage } from "../../../../src/network/transport/fragments.ts";
 import { parseKeyFile } from "../../../../src/network/transport/key-file.ts";
+import { readDocument } from "../../../support/guides.ts";
 
 const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
 const body = new TextEncoder().encode("hello");
@@ -47,6 +49,10 @@ const [initiatorKey, responderKey] = deriveSessionKeys(client, shared, [
 ]);
 const header = { type: MESSAGE_TYPE.data, sessionIndex: 0x04040404, counter: 2 };
 const dataMessage = encryptDatagram(initiatorKey, header, body);
+const fragments = splitMessage(
+  encryptDatagram(initiatorKey, { ...header, counter: 3 }, Buffer.concat([body, body, body])),
+  36,
+);
 
 describe("test vectors in the protocol documents", () => {
   const documented = (name: string, file = "WIRE.md"): string => {
@@ -101,8 +107,18 @@ describe("test vectors in the protocol documents", () => {
       ),
     ],
     ["data", dataMessage],
+    ["fragment 0", fragments.bytes.subarray(0, fragments.datagramBytes)],
+    ["fragment 1", fragments.bytes.subarray(fragments.datagramBytes)],
   ])("match the bytes that the code computes (WIRE.md: '%s')", (name, bytes) => {
     expect(toHex(bytes)).toBe(documented(name));
+  });
+
+  it("include every type of datagram", () => {
+    const vectors = readDocument("src/network/transport/WIRE.md").split("## Test vectors")[1]!;
+    const types = [...vectors.matchAll(/ 7246..(..)/g)].map(([, type]) =>
+      Number.parseInt(type!, 16),
+    );
+    expect(new Set(types)).toEqual(new Set(Object.values(MESSAGE_TYPE)));
   });
 
   const clientId = "05".repeat(16);
