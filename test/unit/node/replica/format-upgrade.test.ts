@@ -10,8 +10,7 @@ import {
 } from "../../../../src/network/protocol/format.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../../../src/network/protocol/record.ts";
 import type { Response } from "../../../../src/network/protocol/responses.ts";
-import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
-import { ReplicaFixture, type ReplicaNode } from "../../../support/fuzz/replica-fixture.ts";
+import { ReplicaFixture, type ReplicaNode } from "../../../support/node/replica-fixture.ts";
 
 const STEP_MS = 10;
 /** The number of steps in one minute of simulated time. */
@@ -42,7 +41,7 @@ beforeEach(() => void (release.newestFormat = CURRENT_FORMAT));
  *   recent contact with that node. The test may change these values later.
  */
 function setUp(versions: Record<2 | 3, string | null>) {
-  const cluster = new ReplicaFixture(new FuzzRandom(1));
+  const cluster = new ReplicaFixture();
   const { replica, connections } = cluster.node(1);
   for (const id of [2, 3] as const) {
     const connection = connections.get(id)!;
@@ -57,10 +56,6 @@ function setUp(versions: Record<2 | 3, string | null>) {
     );
     return replica.core.commitIndex > 0;
   });
-  const runFor = (ms: number): void => {
-    const endMs = cluster.nowMs + ms;
-    cluster.runUntil(() => cluster.nowMs >= endMs);
-  };
   const kindsOn = (id: number): readonly number[] =>
     recordHeadersOf(cluster.node(id).replica.log.read(1, 1 << 20)!.bytes).map(({ kind }) => kind);
   const responseTo = (send: (respond: (response: Response) => void) => void): Response => {
@@ -69,13 +64,13 @@ function setUp(versions: Record<2 | 3, string | null>) {
     cluster.runUntil(() => responses.length > 0);
     return responses[0]!;
   };
-  return { cluster, replica, versions, runFor, kindsOn, responseTo };
+  return { cluster, replica, versions, kindsOn, responseTo };
 }
 
 describe("FormatUpgrade", () => {
   it("raises the format on all members if every member is upgraded", () => {
-    const { runFor, kindsOn } = setUp({ 2: NEW, 3: NEW });
-    runFor(3_000);
+    const { cluster, kindsOn } = setUp({ 2: NEW, 3: NEW });
+    cluster.runFor(3_000);
     for (const id of [1, 2, 3]) expect(kindsOn(id)).toEqual([RECORD_KIND.noop, RECORD_KIND.format]);
   });
 
@@ -83,16 +78,16 @@ describe("FormatUpgrade", () => {
     ["runs an older release", OLD],
     ["is not connected", null],
   ])("waits while a member %s, and then raises the format once", (_, version) => {
-    const { versions, runFor, kindsOn } = setUp({ 2: NEW, 3: version });
-    runFor(3_000);
+    const { cluster, versions, kindsOn } = setUp({ 2: NEW, 3: version });
+    cluster.runFor(3_000);
     expect(kindsOn(1)).toEqual([RECORD_KIND.noop]);
     versions[3] = NEW;
-    runFor(3_000);
+    cluster.runFor(3_000);
     expect(kindsOn(1)).toEqual([RECORD_KIND.noop, RECORD_KIND.format]);
   });
 
   it("adds a node of an older release only until the format has been raised", () => {
-    const { cluster, replica, versions, runFor, responseTo } = setUp({ 2: NEW, 3: OLD });
+    const { cluster, replica, versions, responseTo } = setUp({ 2: NEW, 3: OLD });
     const { incarnation } = cluster.node(3).self;
     const change = (type: "remove" | "addLearner"): Response =>
       responseTo((respond) => {
@@ -104,7 +99,7 @@ describe("FormatUpgrade", () => {
     expect([change("remove").type, change("addLearner").type]).toEqual(["done", "done"]);
     versions[2] = NEW;
     expect(change("remove").type).toBe("done");
-    runFor(2_000);
+    cluster.runFor(2_000);
     expect(change("addLearner")).toMatchObject({
       code: "bad request",
       text: `node 3 runs raft ${OLD}, but the cluster's log requires raft ${NEW} or later; upgrade node 3 first`,
@@ -115,8 +110,8 @@ describe("FormatUpgrade", () => {
 
   it("reports an older member only if the log has a format that it cannot read", () => {
     expect(setUp({ 2: NEW, 3: OLD }).replica.diagnostics).toEqual([]);
-    const { replica, versions, runFor } = setUp({ 2: NEW, 3: NEW });
-    runFor(3_000);
+    const { cluster, replica, versions } = setUp({ 2: NEW, 3: NEW });
+    cluster.runFor(3_000);
     versions[3] = OLD;
     expect(replica.diagnostics).toEqual([
       { type: "member too old", id: 3, version: OLD, requiredVersion: NEW },
@@ -140,7 +135,7 @@ describe("Replica", () => {
   });
 
   it("abandons an upgrade of the log format if the followers do not support the new format", () => {
-    const cluster = new ReplicaFixture(new FuzzRandom(1));
+    const cluster = new ReplicaFixture();
     const isLeader = ({ replica: { core } }: ReplicaNode): boolean =>
       core.role === "leader" && core.termAt(core.commitIndex) === core.term;
     let upgraded: ReplicaNode | null = null;

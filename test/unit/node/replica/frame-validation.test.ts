@@ -9,8 +9,7 @@ import {
   decodeSegmentHeader,
   encodeSegmentHeader,
 } from "../../../../src/storage/log/segment-header.ts";
-import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
-import { ReplicaFixture } from "../../../support/fuzz/replica-fixture.ts";
+import { ReplicaFixture } from "../../../support/node/replica-fixture.ts";
 import { snapshot as snapshotMessage } from "../../../support/raft/core-fixture.ts";
 import { createLogFixture } from "../../../support/storage/log-fixture.ts";
 
@@ -53,7 +52,7 @@ describe("validateRaftFrame", () => {
   });
 
   it("rejects a message whose term or round number is so large that it could overflow", () => {
-    const cluster = new ReplicaFixture(new FuzzRandom(1));
+    const cluster = new ReplicaFixture();
     const { core } = cluster.node(2).replica;
     const termAfter = (term: number, round: number): number => {
       const message = { type: "heartbeat", term, round, leaderCommit: 0 } as const;

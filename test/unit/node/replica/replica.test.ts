@@ -4,8 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
 import type { RetentionRequest } from "../../../../src/network/protocol/requests.ts";
 import type { Response } from "../../../../src/network/protocol/responses.ts";
-import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
-import { ReplicaFixture } from "../../../support/fuzz/replica-fixture.ts";
+import { ReplicaFixture } from "../../../support/node/replica-fixture.ts";
 
 /**
  * Timings with such rare heartbeats that the leader's other timers cannot hide a missing deadline.
@@ -14,7 +13,7 @@ const SLOW_TIMINGS = { heartbeatMs: 5_000, electionMinMs: 15_000, electionMaxMs:
 
 /** Starts a three-node cluster and runs it until a leader has committed an entry. */
 function startCluster(): { readonly cluster: ReplicaFixture; readonly replica: Replica } {
-  const cluster = new ReplicaFixture(new FuzzRandom(1), SLOW_TIMINGS);
+  const cluster = new ReplicaFixture(1, SLOW_TIMINGS);
   const members = cluster.nodes.map(({ replica }) => replica);
   const leader = () => members.find(({ core }) => core.role === "leader" && core.commitIndex > 0);
   cluster.runUntil(() => leader() !== undefined);

@@ -23,8 +23,7 @@ import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import type { AppendAction } from "../../../../src/raft/types.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import type { Connection } from "../../../../src/network/transport/types.ts";
-import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
-import { ReplicaFixture, type SentFrame } from "../../../support/fuzz/replica-fixture.ts";
+import { ReplicaFixture, type SentFrame } from "../../../support/node/replica-fixture.ts";
 import { append as appendMessage } from "../../../support/raft/core-fixture.ts";
 import { stub } from "../../../support/stub.ts";
 
@@ -388,7 +387,7 @@ function kindOf({ frame }: SentFrame): "old" | "new" | null {
 
 describe("Replication in a three-node cluster", () => {
   it("sends new entries to an up-to-date follower before it sends old entries to a lagging follower", () => {
-    const cluster = new ReplicaFixture(new FuzzRandom(3));
+    const cluster = new ReplicaFixture(3);
     const findLeader = () =>
       cluster.nodes.find(({ replica: { core } }) => core.role === "leader" && core.commitIndex > 0);
     let mixed = 0;

@@ -5,8 +5,7 @@ import type { Respond } from "../../../../src/node/responses.ts";
 import { encodePayloads } from "../../../../src/network/protocol/record.ts";
 import type { Response } from "../../../../src/network/protocol/responses.ts";
 import type { MembershipChange } from "../../../../src/raft/types.ts";
-import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
-import { ReplicaFixture } from "../../../support/fuzz/replica-fixture.ts";
+import { ReplicaFixture } from "../../../support/node/replica-fixture.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 8);
 const STEPS = 2_000;
@@ -18,7 +17,7 @@ const DRAIN_MS = 40_000;
  * partition and checks that each request has received exactly one response.
  */
 function runRandomRequests(seed: number): void {
-  const cluster = new ReplicaFixture(new FuzzRandom(seed));
+  const cluster = new ReplicaFixture(seed);
   const { random } = cluster;
   const responsesByRequest: Response[][] = [];
   for (let step = 0; step < STEPS; step++) {
@@ -30,17 +29,12 @@ function runRandomRequests(seed: number): void {
     cluster.step(random.below(5));
   }
   cluster.isolatedId = 0;
-  runFor(cluster, DRAIN_MS);
+  cluster.runFor(DRAIN_MS, 20);
   const types = responsesByRequest.map((responses) => responses.map(({ type }) => type).join(", "));
   expect(types.filter((list) => list === "" || list.includes(","))).toEqual([]);
   expect(cluster.nodes.map(({ replica }) => replica.appends.pendingRequestBytes)).toEqual([
     0, 0, 0,
   ]);
-}
-
-function runFor(cluster: ReplicaFixture, ms: number): void {
-  const endMs = cluster.nowMs + ms;
-  cluster.runUntil(() => cluster.nowMs >= endMs, 20);
 }
 
 /**
@@ -93,15 +87,15 @@ describe("Replica", () => {
   });
 
   it("retries a follower's linearizable read with the next leader if the old leader fails", () => {
-    const cluster = new ReplicaFixture(new FuzzRandom(1));
-    runFor(cluster, 3_000);
+    const cluster = new ReplicaFixture();
+    cluster.runFor(3_000, 20);
     const follower = cluster.nodes.find(({ replica }) => replica.core.role === "follower");
     cluster.isolatedId = cluster.leader?.self.id ?? 0;
     const responses: Response[] = [];
     const read = { type: "read", from: 1, maxBytes: 1, consistency: "linearizable" } as const;
     const respond = (response: Response): void => void responses.push(response);
     follower?.replica.reads.handleRequest({ ...read, waitMs: 0 }, respond, cluster.nowMs);
-    runFor(cluster, 1_900);
+    cluster.runFor(1_900, 20);
     expect(responses).toMatchObject([{ type: "records" }]);
   });
 });

@@ -18,11 +18,11 @@ import type { Response } from "../../../src/network/protocol/responses.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
 import { decodeLargeFrame, encodeFrame } from "../../../src/network/transport/codec.ts";
 import type { Connection } from "../../../src/network/transport/types.ts";
+import { FuzzRandom } from "../fuzz/bytes.ts";
 import { FakeDisk } from "../storage/fake-disk.ts";
 import { BOOTSTRAP_RECORD, createTestStore, openTestStore } from "../storage/log-fixture.ts";
 import { stub } from "../stub.ts";
 import { helloOf } from "../transport/sample-hellos.ts";
-import type { FuzzRandom } from "./bytes.ts";
 
 /** A frame in flight between two node IDs, after a round trip through the real codec. */
 export interface SentFrame {
@@ -56,8 +56,8 @@ export class ReplicaFixture {
   readonly #tasks: (() => void)[] = [];
   readonly #timings: RaftTimings;
 
-  constructor(random: FuzzRandom, timings: RaftTimings = DEFAULT_TIMINGS) {
-    this.random = random;
+  constructor(seed = 1, timings: RaftTimings = DEFAULT_TIMINGS) {
+    this.random = new FuzzRandom(seed);
     this.#timings = timings;
     this.nodes = NODE_IDS.map((id) => this.#createNode(id));
   }
@@ -102,6 +102,12 @@ export class ReplicaFixture {
       this.deliverAll();
       this.step(stepMs);
     }
+  }
+
+  /** Delivers frames and advances the clock for `ms` milliseconds. */
+  runFor(ms: number, stepMs?: number): void {
+    const endMs = this.nowMs + ms;
+    this.runUntil(() => this.nowMs >= endMs, stepMs);
   }
 
   /** The leader among the nodes that are not isolated, or undefined if they have no leader. */
