@@ -5,11 +5,10 @@ import { isRaftError } from "../../../src/client/errors.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { SNAPSHOT_LIMITS } from "../../../src/network/protocol/snapshots.ts";
-import type { SimMachine } from "../../../src/teaching/simulator/machine.ts";
-import { SimStoreService } from "../../../src/teaching/test-cluster/store-service.ts";
 import type { Invariant } from "./invariants/invariant.ts";
 import { SMALL_LOG_LIMITS } from "./plan.ts";
 import { ScenarioFixture } from "./scenario-fixture.ts";
+import { runStoreServices } from "./store-services.ts";
 
 /** The size of each disk. The default size limit is a quarter of it. */
 export const DISK_BYTES = 1_500_000;
@@ -18,8 +17,6 @@ const LIMITS = { ...SNAPSHOT_LIMITS, quietMs: 500, chunkBytes: 8_000 };
 /** Each snapshot uses a session, and must not evict those of the user entries. */
 const LOG_LIMITS = { ...SMALL_LOG_LIMITS, maxSessions: 1_000 };
 const PADDING = ".".repeat(8_000);
-/** The interval at which the fixture starts the store services that are missing. */
-const SUPERVISION_INTERVAL_MS = 20;
 
 /** A cluster with a store, and a client that may administer it. */
 export class CleaningFixture {
@@ -27,7 +24,6 @@ export class CleaningFixture {
   readonly client: RaftClient;
   /** The number of calls of `put` that have succeeded. The key "count" has the same value. */
   count = 0;
-  readonly #services = new Map<SimMachine, SimStoreService>();
 
   private constructor(scenario: ScenarioFixture, client: RaftClient) {
     this.scenario = scenario;
@@ -44,26 +40,11 @@ export class CleaningFixture {
     for (const { disk } of scenario.cluster.machines.values()) disk.capacityBytes = diskBytes;
     const client = await scenario.connectClient(scenario.machine(1).host);
     const fixture = new CleaningFixture(scenario, client);
-    fixture.#superviseServices();
+    runStoreServices(scenario.cluster, { snapshotLimits: LIMITS });
     await fixture.put(0);
     // Let the nodes notice the size of their disks.
     await fixture.runSeconds(3);
     return fixture;
-  }
-
-  /** Keeps a service running beside each node that has the store, as a real node does. */
-  #superviseServices(): void {
-    const { cluster } = this.scenario;
-    for (const machine of cluster.machines.values())
-      if (
-        machine.node?.isStoreUsed() &&
-        this.#services.get(machine)?.program.process.alive !== true
-      )
-        this.#services.set(
-          machine,
-          new SimStoreService(cluster, machine, { snapshotLimits: LIMITS }),
-        );
-    cluster.scheduler.at(cluster.nowMs + SUPERVISION_INTERVAL_MS, () => this.#superviseServices());
   }
 
   /** The log of the current leader. */
