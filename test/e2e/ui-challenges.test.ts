@@ -1,7 +1,5 @@
 /** Solves every challenge in Chromium by following its last hint, and fails one. */
 
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { ScenarioName } from "../../src/teaching/playground/lessons.ts";
 import { RULES } from "../../src/teaching/playground/rules.ts";
@@ -11,12 +9,12 @@ import {
   expectPresentable,
   findAccessibilityViolations,
   lacksBrowser,
+  writeSimulation,
 } from "../support/browser/browser-fixture.ts";
 import { region } from "../support/browser/live-page.ts";
 import { positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
 import { PlaygroundDriver } from "../support/browser/playground-page.ts";
 import { type Move, SOLUTIONS } from "../support/challenge-solutions.ts";
-import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 /** The buttons that the solutions of the rules' challenges need. */
 const NODE_BUTTONS: Partial<Record<Move["type"], string>> = {
@@ -53,10 +51,7 @@ describe.skipIf(lacksBrowser("the challenges"))("the challenges", () => {
   const browser = new BrowserFixture();
 
   async function open(name: ScenarioName, device: "mouse" | "keyboard"): Promise<PlaygroundDriver> {
-    const fixture = createFixture();
-    const file = join(fixture.directory, "page.html");
-    await fixture.mustRun(["simulate", "--scenario", name, "--html", file]);
-    const page = await browser.open(pathToFileURL(file).href, { offline: true });
+    const page = await browser.open(await writeSimulation("--scenario", name), { offline: true });
     const user = new PlaygroundDriver(page, device);
     await user.waitUntilReady();
     return user;

@@ -1,13 +1,15 @@
 /** Tests in Chromium that cells show their content, and that different things look different. */
 
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
-import { BrowserFixture, lacksBrowser } from "../support/browser/browser-fixture.ts";
+import {
+  BrowserFixture,
+  lacksBrowser,
+  writeSimulation,
+} from "../support/browser/browser-fixture.ts";
 import { servePage } from "../support/browser/live-page.ts";
 import { stepUntil } from "../support/browser/page-contents.ts";
-import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
+import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
 /** The smallest angle between the hue of a term and that of an overwritten entry, in OKLCH. */
 const MIN_HUE_DEGREES = 60;
@@ -34,10 +36,7 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
   const browser = new BrowserFixture();
 
   async function openElection(): Promise<Page> {
-    const fixture = createFixture();
-    const file = join(fixture.directory, "page.html");
-    await fixture.mustRun(["simulate", "--scenario", "election", "--html", file]);
-    const page = await browser.open(pathToFileURL(file).href);
+    const page = await browser.open(await writeSimulation("--scenario", "election"));
     await page.locator(".cell > .entry").first().waitFor();
     return page;
   }

@@ -18,6 +18,7 @@ import {
   lacksBrowser,
   measureOverflow,
   VIEWPORTS,
+  writeSimulation,
 } from "../support/browser/browser-fixture.ts";
 import { renderWithReply, replyWith } from "../support/browser/fake-worker.ts";
 import { region, waitForRole } from "../support/browser/live-page.ts";
@@ -47,14 +48,11 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
 
   /** Opens the file that `raft simulate --html` writes, without a network. */
   async function open(scenario: ScenarioName, fragment = "") {
-    const fixture = createFixture();
-    const file = join(fixture.directory, "page.html");
-    await fixture.mustRun(["simulate", "--scenario", scenario, "--html", file]);
-    const url = pathToFileURL(file).href;
+    const url = await writeSimulation("--scenario", scenario);
     const page = await browser.open(url + fragment, { offline: true });
     const user = new PlaygroundDriver(page);
     await user.waitUntilReady();
-    return { page, user, url, fixture };
+    return { page, user, url };
   }
 
   function openHtml(html: string): Promise<Page> {
@@ -251,7 +249,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
   });
 
   it("shares a link that another page and the terminal replay", async () => {
-    const { page, user, fixture } = await open("sandbox-3");
+    const { page, user } = await open("sandbox-3");
     await user.send(2, "a/b.c&d#é");
     await stepUntil(page, /commits/);
     await user.actOnNode(1, "Crash");
@@ -260,7 +258,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     await user.press("Share");
     const link = await page.getByRole("textbox", { name: "Link", exact: true }).inputValue();
     const command = await page.getByLabel("Command for a terminal").inputValue();
-    const stdout = await fixture.mustRun(["simulate", "--replay", link]);
+    const stdout = await createFixture().mustRun(["simulate", "--replay", link]);
     expect(stdout.replaceAll(/\s+/g, " ")).toContain(sentence);
     expect(command).toBe(`raft simulate --replay ${/#run=([^&]+)/.exec(link)![1]}`);
 

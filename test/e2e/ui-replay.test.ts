@@ -14,6 +14,7 @@ import {
   measureOverflow,
   type PageOptions,
   VIEWPORTS,
+  writeSimulation,
 } from "../support/browser/browser-fixture.ts";
 import { renderWithReply, replyWith } from "../support/browser/fake-worker.ts";
 import {
@@ -55,24 +56,21 @@ const CELLS_WITHOUT_TERM = `[...document.querySelectorAll(".cell > .entry")].fil
 describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () => {
   const browser = new BrowserFixture();
 
-  async function openFile(file: string, options: PageOptions): Promise<Page> {
-    const page = await browser.open(pathToFileURL(file).href, options);
+  async function openFile(url: string, options: PageOptions): Promise<Page> {
+    const page = await browser.open(url, options);
     await new PlaygroundDriver(page).waitUntilReady();
     return page;
   }
 
   /** Opens the file that `raft simulate --html` writes, without a network. */
   async function openSimulation(args: string, options: PageOptions = {}): Promise<Page> {
-    const fixture = createFixture();
-    const file = join(fixture.directory, "page.html");
-    await fixture.mustRun(["simulate", ...args.split(" "), "--html", file]);
-    return openFile(file, { offline: true, ...options });
+    return openFile(await writeSimulation(...args.split(" ")), { offline: true, ...options });
   }
 
   function openRecording(fields: Partial<Recording>, options: PageOptions = {}): Promise<Page> {
     const file = join(temporaryDirectory("page"), "page.html");
     writeFileSync(file, renderWithReply(replyWith({ recording: recordingOf(fields) })));
-    return openFile(file, options);
+    return openFile(pathToFileURL(file).href, options);
   }
 
   async function positionAfter(page: Page, ...keys: string[]): Promise<number> {

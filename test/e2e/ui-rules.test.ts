@@ -1,8 +1,6 @@
 /** Tests the switches of the playground in Chromium: their dialog, a violation, and links. */
 
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { version } from "../../package.json";
@@ -15,6 +13,7 @@ import {
   lacksBrowser,
   measureOverflow,
   VIEWPORTS,
+  writeSimulation,
 } from "../support/browser/browser-fixture.ts";
 import { region } from "../support/browser/live-page.ts";
 import { positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
@@ -52,13 +51,11 @@ describe.skipIf(lacksBrowser("the switches"))("the switches of the playground", 
   const browser = new BrowserFixture();
 
   async function open(scenario: ScenarioName, fragment = "") {
-    const fixture = createFixture();
-    const file = join(fixture.directory, "page.html");
-    await fixture.mustRun(["simulate", "--scenario", scenario, "--html", file]);
-    const page = await browser.open(pathToFileURL(file).href + fragment, { offline: true });
+    const url = await writeSimulation("--scenario", scenario);
+    const page = await browser.open(url + fragment, { offline: true });
     const user = new PlaygroundDriver(page);
     await user.waitUntilReady();
-    return { page, user, fixture };
+    return { page, user };
   }
 
   /** Loses "ant" in free play: node 2 misses it, and is then elected. */
@@ -166,7 +163,7 @@ describe.skipIf(lacksBrowser("the switches"))("the switches of the playground", 
   });
 
   it("are part of a link, which the terminal and another page replay", async () => {
-    const { page, user, fixture } = await open("sandbox-3");
+    const { page, user } = await open("sandbox-3");
     await loseEntry(user);
     const loss = await sentenceOf(page);
     await user.press("Share");
@@ -174,7 +171,7 @@ describe.skipIf(lacksBrowser("the switches"))("the switches of the playground", 
     const [, setting, , fingerprint] = /#run=([^&]+)/.exec(link)![1]!.split("/");
     expect(setting).toBe("sandbox-3+no-up-to-date-log");
     const report: unknown = JSON.parse(
-      await fixture.mustRun(["simulate", "--replay", link, "--json"]),
+      await createFixture().mustRun(["simulate", "--replay", link, "--json"]),
     );
     expect(report).toMatchObject({ rulesOff: ["up-to-date-log"], violation: { loss } });
     expect(report).toHaveProperty("fingerprint", expect.stringMatching(`^${fingerprint}`));

@@ -10,7 +10,11 @@ import { initialRunOf, type Outcome, type Run } from "../../src/teaching/playgro
 import { bundle } from "../../src/teaching/ui/bundle.ts";
 import { renderPage } from "../../src/teaching/ui/html.ts";
 import { WORKER_ELEMENT_ID } from "../../src/teaching/ui/portable/api.ts";
-import { BrowserFixture, lacksBrowser } from "../support/browser/browser-fixture.ts";
+import {
+  BrowserFixture,
+  lacksBrowser,
+  writeSimulation,
+} from "../support/browser/browser-fixture.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { root } from "../support/guides.ts";
 import { playRandomly } from "../support/playground.ts";
@@ -21,10 +25,7 @@ const ACTIONS_PER_RUN = 6;
 const SHORT_RUN: Run = { scenario: "sandbox-3", seed: 1, rulesOff: [], actions: [] };
 
 async function writePlayground(): Promise<string> {
-  const fixture = createFixture();
-  const path = join(fixture.directory, "playground.html");
-  await fixture.mustRun(["simulate", "--html", path]);
-  return readFileSync(path, "utf8");
+  return readFileSync(new URL(await writeSimulation()), "utf8");
 }
 
 async function fingerprintOfExecutable(...args: string[]): Promise<string> {

@@ -1,8 +1,11 @@
 /** Opens pages in a real Chromium, and fails a test whose page misbehaves. */
 
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import axe from "axe-core";
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, expect, onTestFinished } from "vitest";
+import { createFixture } from "../e2e/cluster-fixture.ts";
 import { checkInstalled, findCommand } from "../programs.ts";
 
 /** The window sizes that the page is designed for, in CSS pixels. */
@@ -30,6 +33,14 @@ export function lacksBrowser(subject: string): boolean {
   const reason = checkInstalled("chromium", "chromium");
   if (reason !== null) console.warn(`skipped: ${subject} (${reason})`);
   return reason !== null;
+}
+
+/** Runs `raft simulate --html` with further options, and returns the URL of the file. */
+export async function writeSimulation(...flags: string[]): Promise<string> {
+  const fixture = createFixture();
+  const file = join(fixture.directory, "page.html");
+  await fixture.mustRun(["simulate", ...flags, "--html", file]);
+  return pathToFileURL(file).href;
 }
 
 /** One Chromium that runs for the duration of the `describe` block in which it is constructed. */
