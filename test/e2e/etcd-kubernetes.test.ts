@@ -6,17 +6,22 @@
  * With `RAFT_TEST_LARGE=1`, the migration starts with 1,000 Pods instead of 20, the controller
  * manager holds its leader lease, and every machine loses power instead of only one.
  */
+import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
-import { type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import {
+  createFixture,
+  executable,
+  type RunningProcess,
+  until,
+} from "../support/e2e/cluster-fixture.ts";
+import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import {
   KubeApiserverFixture,
   noKubeApiserverReason,
 } from "../support/etcd/kube-apiserver-fixture.ts";
-import { type LanEtcdFixture, listingOf } from "../support/etcd/lan-etcd-fixture.ts";
-import { MigrationFixture } from "../support/etcd/migration-fixture.ts";
-import { noEtcdReason } from "../support/etcd/real-etcd.ts";
+import { LanEtcdFixture, listingOf } from "../support/etcd/lan-etcd-fixture.ts";
+import { ETCD, noEtcdReason, realEtcdVersion } from "../support/etcd/real-etcd.ts";
 
 const isLarge = process.env["RAFT_TEST_LARGE"] === "1";
 
@@ -42,6 +47,75 @@ const REPLICAS = 5;
 const LARGEST_DATA = { text: "x".repeat(2 ** 20) };
 /** The time that the controllers may take for all Deployments on a busy machine. */
 const ROLLOUT_TIMEOUT_MS = 200_000;
+/** The time that one step of the guide may take on a busy machine. */
+const STEP_TIMEOUT_MS = 120_000;
+
+/**
+ * Moves a store from a real etcd to raft and back, by running the commands of the etcd guide. Its
+ * LAN has three hosts for raft, one for etcd and one for clients, and ends with the test.
+ */
+class MigrationFixture {
+  readonly raft: LanEtcdFixture;
+  readonly clientHost: LanHost;
+  /** The client URL of the real etcd. */
+  readonly etcdUrl: string;
+  /** The working directory of every command, which saves copying files between the hosts. */
+  readonly directory: string;
+  readonly #etcdHost: LanHost;
+  #etcd: RunningProcess | null = null;
+
+  constructor() {
+    const lan = createLan(5);
+    this.raft = new LanEtcdFixture(lan);
+    this.#etcdHost = lan[3]!;
+    this.clientHost = lan[4]!;
+    this.etcdUrl = `http://${this.#etcdHost.address}:2379`;
+    this.directory = join(this.clientHost.directory, "work");
+  }
+
+  /** Starts the real etcd with one member, and waits until it serves clients. */
+  async startEtcd(dataDirectory = "original.etcd"): Promise<void> {
+    const urls = ["--listen-client-urls", this.etcdUrl, "--advertise-client-urls", this.etcdUrl];
+    const options = { program: ETCD, cwd: this.directory };
+    this.#etcd = this.#etcdHost.start(["--data-dir", dataDirectory, ...urls], options);
+    await this.#etcd.waitForLine(/ready to serve client requests/, STEP_TIMEOUT_MS);
+  }
+
+  /** Starts the nodes, imports a snapshot of the real etcd, and ends that etcd. */
+  async moveToRaft(): Promise<void> {
+    await this.raft.start();
+    await this.run(this.raft.firstHost, listingOf("On three machines", "key cert"));
+    await this.runAsRaftClient(listingOf("On three machines", "endpoint status"));
+    await this.run(this.#etcdHost, listingOf("Move from etcd", "snapshot save"));
+    await this.#etcd?.kill();
+    await this.run(this.raft.firstHost, listingOf("Move from etcd", "kv import"));
+  }
+
+  /** Starts a real etcd from a snapshot of the store, and ends the nodes. */
+  async moveBack(): Promise<void> {
+    await this.runAsRaftClient(listingOf("Move back to etcd", "snapshot save"));
+    await Promise.all(this.raft.hosts.map((host) => this.raft.kill(host)));
+    const tool = realEtcdVersion().startsWith("3.4.") ? "etcdctl" : "etcdutl";
+    const restore = listingOf("Move back to etcd", "snapshot restore");
+    await this.run(this.#etcdHost, restore.replace("etcdutl", tool));
+    await this.startEtcd("restored.etcd");
+  }
+
+  /** Runs a shell script on the clients' host, with the variables that point `etcdctl` at raft. */
+  runAsRaftClient(script: string): Promise<string> {
+    return this.run(this.clientHost, `${listingOf("On three machines", "export")}\n${script}`);
+  }
+
+  /** Runs a shell script that must succeed, and returns its output. */
+  run(host: LanHost, script: string): Promise<string> {
+    const PATH = [dirname(executable), dirname(ETCD), host.env["PATH"]].join(":");
+    // The default timeouts are too short on a busy machine.
+    const timeouts = { ETCDCTL_DIAL_TIMEOUT: "30s", ETCDCTL_COMMAND_TIMEOUT: "60s" };
+    const env = { PATH, RAFT_TIMEOUT: "60s", ...timeouts };
+    const options = { program: "sh", cwd: this.directory, env, timeoutMs: STEP_TIMEOUT_MS };
+    return host.mustRun(["-ec", script], options);
+  }
+}
 
 /** Log messages which show that etcd lacks a feature, or gave an inconsistent response. */
 const STORAGE_COMPLAINT =
