@@ -9,7 +9,6 @@ import { waitForText } from "../support/e2e/cluster-fixture.ts";
 import { Bystander } from "../support/etcd/bystander.ts";
 import { GrpcClient } from "../support/etcd/grpc-client.ts";
 import { SecureCluster } from "../support/etcd/secure-cluster.ts";
-import { SecureNode } from "../support/etcd/secure-node.ts";
 import { grpcMessage, resultOf } from "../support/etcd/transport-fixture.ts";
 import { freePort } from "../support/sockets.ts";
 
@@ -74,7 +73,7 @@ describe("a read-only certificate", () => {
   });
 
   it("cannot take the memory for large requests and responses", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const { credentials } = await node.issue("monitor", "--read-only");
     const db = clientOf(node.port, (await node.issue("db", "--prefix", "/db/")).credentials);
     const [key, value] = [Buffer.from("/db/large"), Buffer.alloc(1_000_000)];
@@ -96,7 +95,7 @@ describe("a read-only certificate", () => {
 
   it("cannot take the connections of the etcd port or the HTTP gateway", async () => {
     const httpPort = await freePort();
-    const node = await SecureNode.start("--http", `0.0.0.0:${httpPort}`, "--http-tls");
+    const node = await SecureCluster.startOneNode("--http", `0.0.0.0:${httpPort}`, "--http-tls");
     await node.process.waitForLine(new RegExp(`https://.*:${httpPort}`));
     const { credentials } = await node.issue("monitor", "--read-only");
     const other = await node.issue("db", "--prefix", "/db/");

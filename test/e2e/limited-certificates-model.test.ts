@@ -15,7 +15,7 @@ import type { Credentials } from "../../src/network/service/tls/credentials.ts";
 import type { AccessLimits } from "../../src/network/service/tls/limits.ts";
 import { parseKeyFile } from "../../src/network/transport/key-file.ts";
 import { GrpcClient, GrpcError } from "../support/etcd/grpc-client.ts";
-import { SecureNode } from "../support/etcd/secure-node.ts";
+import { SecureCluster } from "../support/etcd/secure-cluster.ts";
 
 const RUNS = 60;
 const REQUESTS_PER_RUN = 30;
@@ -354,7 +354,7 @@ class Client {
 
 describe("a limited certificate", () => {
   it("is denied exactly the requests that could reach beyond its limits", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const key = parseKeyFile(readFileSync(node.keyFile, "utf8"));
     if (!key.ok) throw new Error("the key file is invalid");
     const authority = await Authority.derive(key.key.node!.secret);

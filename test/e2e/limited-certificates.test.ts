@@ -7,7 +7,7 @@ import { expectFailure } from "../support/e2e/assertions.ts";
 import { mustRun, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { GrpcClient } from "../support/etcd/grpc-client.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
-import { type IssuedCertificate, SecureNode } from "../support/etcd/secure-node.ts";
+import { type IssuedCertificate, SecureCluster } from "../support/etcd/secure-cluster.ts";
 import { readDocument, sectionOf } from "../support/guides.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { freePort } from "../support/sockets.ts";
@@ -22,7 +22,7 @@ if (skipReason !== null) console.warn(`skipped: limited certificates (${skipReas
 const DENIED = /etcdserver: permission denied/;
 
 /** Runs etcdctl and curl with one certificate. */
-function clientOf({ fixture, port }: SecureNode, { ca, cert, key }: IssuedCertificate) {
+function clientOf({ fixture, port }: SecureCluster, { ca, cert, key }: IssuedCertificate) {
   const files = ["--cacert", ca, "--cert", cert, "--key", key];
   const flags = [`--endpoints=127.0.0.1:${port}`, "--dial-timeout=20s", "--command-timeout=20s"];
   const ctl = async (...args: string[]): Promise<string> => {
@@ -45,7 +45,7 @@ function clientOf({ fixture, port }: SecureNode, { ca, cert, key }: IssuedCertif
 }
 
 /** Puts the key "a" with OpenSSL's client, and returns all that it prints. */
-async function putWithOpenssl({ fixture, port }: SecureNode, ca: string, ...flags: string[]) {
+async function putWithOpenssl({ fixture, port }: SecureCluster, ca: string, ...flags: string[]) {
   const body = '{"key":"YQ=="}';
   const stdin = `POST /v3/kv/put HTTP/1.1\r\nConnection: close\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
   const args = ["s_client", "-ign_eof", "-CAfile", ca, "-connect", `127.0.0.1:${port}`, ...flags];
@@ -54,7 +54,7 @@ async function putWithOpenssl({ fixture, port }: SecureNode, ca: string, ...flag
 
 describe.skipIf(skipReason !== null)("a limited certificate", () => {
   it("allows etcdctl its keys, locks and health checks, and nothing else", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const root = clientOf(node, await node.issue("root"));
     const issued = await node.issue("shop", "--prefix", "/shop/", "--prefix=/größe/");
     expect(issued).toMatchObject({ prefixes: ["/shop/", "/größe/"], readOnly: false });
@@ -95,7 +95,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   });
 
   it("shows its limits with the command from the guide's key rotation", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const { cert } = await node.issue("app", "--prefix", "/app/", "--read-only");
     const guide = sectionOf(readDocument("src/docs/operations.md"), "Rotate the cluster key");
     const args = /^ *openssl (.*)$/m.exec(guide)![1]!.split(" ");
@@ -105,7 +105,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   });
 
   it("keeps the leases of its name through a reissue, a snapshot and a restart", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const unlimited = clientOf(node, await node.issue("shop"));
     const shop = clientOf(node, await node.issue("shop", "--prefix", "/shop/"));
     const other = clientOf(node, await node.issue("other", "--prefix", "/shop/"));
@@ -142,7 +142,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
 
   it("gets the monitoring paths of the HTTP gateway, but not the log", async () => {
     const httpPort = await freePort();
-    const node = await SecureNode.start("--http", `0.0.0.0:${httpPort}`, "--http-tls");
+    const node = await SecureCluster.startOneNode("--http", `0.0.0.0:${httpPort}`, "--http-tls");
     const monitor = clientOf(node, await node.issue("monitor", "--read-only"));
     const url = `https://127.0.0.1:${httpPort}`;
     await node.process.waitForLine(new RegExp(url.replace("127.0.0.1", ".*")));
@@ -157,7 +157,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   it.each(["-tls1_2", "-tls1_3"])(
     "keeps its limits in a resumed session with %s",
     async (version) => {
-      const node = await SecureNode.start();
+      const node = await SecureCluster.startOneNode();
       const { ca, cert, key } = await node.issue("monitor", "--read-only");
       const session = join(node.directory, "session");
       const put = (...flags: string[]) => putWithOpenssl(node, ca, version, ...flags);
@@ -168,7 +168,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   );
 
   it("loses its open connections when it expires", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const root = clientOf(node, await node.issue("root"));
     await root.ctl("put", "a", "before");
     const issued = await node.issue("guest", "--read-only", "--lifetime", "6s");
@@ -182,7 +182,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   });
 
   it("cannot take all calls of a server, which others need to renew their leases", async () => {
-    const node = await SecureNode.start();
+    const node = await SecureCluster.startOneNode();
     const { credentials } = await node.issue("monitor", "--read-only");
     const flood = new GrpcClient(node.port, credentials);
     onTestFinished(() => flood.close());
@@ -211,7 +211,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     sign("team", "ca");
     sign("escaped", "shop");
     sign("member", "team");
-    const node = await SecureNode.start(
+    const node = await SecureCluster.startOneNode(
       "--tls-cert",
       pathOf("server.crt"),
       "--tls-key",
@@ -248,7 +248,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   });
 
   it("is not issued for bad input", async () => {
-    const { fixture, directory } = await SecureNode.start();
+    const { fixture, directory } = await SecureCluster.startOneNode();
     const out = join(directory, "out");
     const refusals: [string[], RegExp][] = [
       [["--prefix", ""], /an empty prefix would allow all keys/],
