@@ -54,7 +54,7 @@ export const GATE_CAMPAIGNS = ["kill", "kv"];
 
 /** Unit tests that take several seconds. `npm test` omits them. */
 const longUnits = [
-  "test/unit/client/{admin,reader-properties}.test.ts",
+  "test/unit/client/{admin,binding,leader-change,merged-calls,reader-properties}.test.ts",
   "test/unit/kv/{store/model,etcd/transport/grpc}.test.ts",
   "test/unit/node/replica/responses.test.ts",
   "test/unit/storage/{log/disk-reader,log/full-disk,recovery/backup,recovery/store-in-backup}.test.ts",

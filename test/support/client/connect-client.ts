@@ -1,24 +1,21 @@
-/** Connects a real `RaftClient` to a `FakeCluster`, and waits for calls that should fail. */
+/** Connects a `RaftClient` to a simulated cluster, and waits for calls that should fail. */
 
-import { RaftClient } from "../../../src/client/client.ts";
+import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { FakeCluster } from "./fake-cluster.ts";
-import { KEY } from "./sample-messages.ts";
+import type { RunPlan } from "../simulator/plan.ts";
+import { InterceptedCluster } from "./intercepted-cluster.ts";
 
-/**
- * Creates a fake cluster of `size` nodes and a client for that cluster.
- *
- * @param leader - The ID of the leader, or null for a cluster without a leader.
- * @param seed - The seed for the delay, loss and duplication of messages.
- */
+/** A page size at which a page holds about five records with one short entry each. */
+export const SMALL_PAGE_BYTES = 320;
+
+/** Creates a cluster of `size` nodes that node 1 leads, and a client that has sent nothing yet. */
 export async function createClient(
   size = 3,
-  leader: number | null = 1,
-  seed = 1,
-): Promise<{ readonly cluster: FakeCluster; readonly client: RaftClient }> {
-  const cluster = new FakeCluster(size, seed);
-  if (leader !== null) cluster.elect(leader);
-  return { cluster, client: await connectClient(cluster) };
+  overrides: Partial<RunPlan> = {},
+): Promise<{ readonly cluster: InterceptedCluster; readonly client: RaftClient }> {
+  const cluster = new InterceptedCluster(size, overrides);
+  await cluster.bootstrap();
+  return { cluster, client: await cluster.connect() };
 }
 
 /**
@@ -27,40 +24,36 @@ export async function createClient(
  */
 export async function createClientWithEntry(entry: string): ReturnType<typeof createClient> {
   const { cluster, client } = await createClient();
-  await cluster.time.settled(client.send(entry));
+  await cluster.settled(client.send(entry));
   return { cluster, client };
 }
 
 /**
- * Creates a three-node cluster and a client, and appends `count` entries ("e0", "e1", ...) starting
- * at index 2. Clears `FakeCluster.requests` afterward, so that a test sees only its own requests.
+ * Creates a three-node cluster with small pages and a client, and appends `count` entries ("e0",
+ * "e1", ...) starting at index 2. Clears the recorded requests afterward, so that a test sees only
+ * its own requests.
  */
 export async function createClientWithEntries(count: number): ReturnType<typeof createClient> {
   const { cluster, client } = await createClient();
-  for (let i = 0; i < count; i++) await cluster.time.settled(client.send(`e${i}`));
+  cluster.maxPageBytes = SMALL_PAGE_BYTES;
+  for (let i = 0; i < count; i++) await cluster.settled(client.send(`e${i}`));
+  // Let the followers learn the commit index.
+  await cluster.runFor(2 * cluster.plan.timings.heartbeatMs);
   cluster.requests.length = 0;
   return { cluster, client };
 }
 
 /**
- * Creates a client for an existing fake cluster. The new client replaces any earlier client as the
- * receiver of the cluster's events.
- */
-export function connectClient({ environment }: FakeCluster): Promise<RaftClient> {
-  return RaftClient.connectWith({ key: KEY, userHost: "ana@lab-07" }, environment);
-}
-
-/**
- * Advances the virtual time until a call fails, and returns the error.
+ * Runs the cluster until a call fails, and returns the error.
  *
  * @throws If the call succeeds, fails with anything other than a `RaftError`, or is still pending
- *   after one minute of virtual time.
+ *   after one minute of simulated time.
  */
 export async function expectFailure(
-  cluster: FakeCluster,
+  cluster: InterceptedCluster,
   promise: Promise<unknown>,
 ): Promise<RaftError> {
-  const error = await cluster.time.settled(promise.catch((reason: unknown) => reason));
+  const error = await cluster.settled(promise.catch((reason: unknown) => reason));
   if (!(error instanceof RaftError)) throw new Error(`expected a RaftError, got ${String(error)}`);
   return error;
 }

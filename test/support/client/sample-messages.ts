@@ -1,4 +1,4 @@
-/** Builds the status reports, beacons and rejections that fake nodes send to a client. */
+/** Builds samples of the status reports, beacons and rejections that nodes send to a client. */
 
 import type { Address } from "../../../src/base/hosts.ts";
 import type { Beacon } from "../../../src/network/discovery/beacon.ts";
@@ -10,7 +10,7 @@ import { keyTagOf, unauthenticatedKey } from "../../../src/network/transport/key
 import { beaconOf } from "../discovery/discovery-fixture.ts";
 import { REPORT } from "../fuzz/sample-frames.ts";
 
-/** The key of the fake cluster, which is named "raft" and uses no authentication. */
+/** The key of the sample cluster, which is named "raft" and uses no authentication. */
 export const KEY = unauthenticatedKey("raft");
 
 /** The ID of the cluster to which all sample nodes belong by default. */

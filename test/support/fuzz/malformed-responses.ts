@@ -1,5 +1,5 @@
 /**
- * Fuzzes the client library with malformed responses, on a virtual clock. Responses have mutated
+ * Fuzzes the client library with malformed responses, in the simulator. Responses have mutated
  * bytes, replaced fields or the wrong type. Every call must still end in time with a result or a
  * `RaftError`.
  */
@@ -8,21 +8,20 @@ import * as fc from "fast-check";
 import { unpack } from "msgpackr/unpack";
 import { expect } from "vitest";
 import type { MsgpackValue } from "../../../src/base/msgpack.ts";
-import { RaftClient } from "../../../src/client/client.ts";
+import type { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/environment.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { Frame } from "../../../src/network/protocol/frames.ts";
 import { encodeResponse } from "../../../src/network/protocol/request-codec.ts";
-import { FakeCluster } from "../client/fake-cluster.ts";
-import { KEY } from "../client/sample-messages.ts";
+import { InterceptedCluster } from "../client/intercepted-cluster.ts";
 import { mutate, FuzzRandom } from "./bytes.ts";
 import { BOUNDARY_NUMBERS, mutateStructure, packHostile } from "./malformed-msgpack.ts";
 import { allResponses } from "./sample-frames.ts";
 
 const timeoutMs = 400;
 /**
- * The virtual time that a client call may take beyond its timeout, to wait for final responses from
- * the nodes.
+ * The simulated time that a client call may take beyond its timeout, to wait for final responses
+ * from the nodes.
  */
 const GRACE_MS = 2_000;
 const CALLS_PER_CLUSTER = 12;
@@ -39,7 +38,7 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
 ];
 
 /**
- * Runs random client calls against fake clusters whose responses are corrupted.
+ * Runs random client calls against simulated clusters whose responses are corrupted.
  *
  * @param clusters - The number of clusters to test. Each has its own client.
  * @throws If a call overruns its timeout or fails with an error other than `RaftError`.
@@ -47,31 +46,28 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
 export async function fuzzClient(clusters: number, seed?: number): Promise<void> {
   const property = fc.asyncProperty(fc.nat(), async (runSeed) => {
     const random = new FuzzRandom(runSeed);
-    const cluster = new FakeCluster(3, runSeed);
-    cluster.elect(1);
-    const client = await RaftClient.connectWith(
-      { key: KEY },
-      corruptingEnvironment(cluster, random),
+    const cluster = new InterceptedCluster(3, { seed: runSeed });
+    await cluster.bootstrap();
+    const client = await cluster.connect({}, (environment) =>
+      corruptingEnvironment(environment, random),
     );
     for (let call = 0; call < CALLS_PER_CLUSTER; call++) {
-      const startedMs = cluster.time.nowMs;
-      const failure: unknown = await cluster.time.settled(random.pick(CALLS)(client)).then(
+      const startedMs = cluster.nowMs;
+      const failure: unknown = await cluster.settled(random.pick(CALLS)(client)).then(
         () => null,
         (error: unknown) => error,
       );
       if (failure !== null && !(failure instanceof RaftError)) throw failure;
-      expect(cluster.time.nowMs - startedMs).toBeLessThanOrEqual(timeoutMs + GRACE_MS);
+      expect(cluster.nowMs - startedMs).toBeLessThanOrEqual(timeoutMs + GRACE_MS);
     }
-    await cluster.time.settled(client.close());
+    await cluster.settled(client.close());
   });
   await fc.assert(property, { numRuns: clusters, ...(seed === undefined ? {} : { seed }) });
 }
 
-/**
- * Returns a client environment for the fake cluster that corrupts half of the responses in transit.
- */
+/** Returns a client environment that corrupts half of the responses in transit. */
 function corruptingEnvironment(
-  { environment }: FakeCluster,
+  environment: ClientEnvironment,
   random: FuzzRandom,
 ): ClientEnvironment {
   return {

@@ -52,8 +52,6 @@ export class FakeLeader {
   firstReadableIndex = 1;
   readonly isStateKnown = true;
   readonly durableIndex = Infinity;
-  /** The IDs of the clients whose sessions count as evicted. */
-  readonly evictedSessions = new Set<string>();
   nowMs = 0;
   /** The encoded payloads of each record, stored at the index of the record's first entry. */
   readonly payloads: Uint8Array[] = [];
@@ -113,11 +111,8 @@ export class FakeLeader {
     );
   }
 
-  /**
-   * Returns a client's session, or undefined if it has been evicted or the client has no entries.
-   */
+  /** Returns a client's session, or undefined if the client has no entries. */
   session(clientId: string): ClientSession | undefined {
-    if (this.evictedSessions.has(clientId)) return undefined;
     const last = this.headers.findLast(
       (header) => header.clientId === clientId && header.kind === RECORD_KIND.client,
     );

@@ -48,9 +48,12 @@ export class FaultyCluster extends SimCluster {
   securityBreach: string | null = null;
   readonly #observer: FaultyClusterObserver;
 
-  constructor(plan: RunPlan, observer: FaultyClusterObserver = {}) {
-    // The store's servers run on machines of their own, where only a key gives them permission.
-    super(plan, observer, plan.store);
+  /**
+   * @param hasKey - Whether the cluster has a secret key. The store's servers run on machines of
+   *   their own, where only a key gives them permission.
+   */
+  constructor(plan: RunPlan, observer: FaultyClusterObserver = {}, hasKey = plan.store) {
+    super(plan, observer, hasKey);
     this.#observer = observer;
   }
 

@@ -24,7 +24,8 @@ export function numberedEntries(from: number, to: number): readonly string[] {
   return Array.from({ length: to - from + 1 }, (_, at) => `entry ${from + at}`);
 }
 
-const DEFAULT_PLAN: RunPlan = {
+/** The plan of a cluster with three nodes and no faults. */
+export const DEFAULT_PLAN: RunPlan = {
   // A scenario must pass with any seed. Set RAFT_SEED to try another one.
   seed: Number(process.env["RAFT_SEED"] ?? 1),
   nodes: 3,

@@ -8,8 +8,8 @@ import type { Request } from "../../../src/network/protocol/requests.ts";
 import type { Response } from "../../../src/network/protocol/responses.ts";
 import type { NodeReport } from "../../../src/network/protocol/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
-import type { FakeCluster } from "../../support/client/fake-cluster.ts";
-import { memberOf, rejectionOf } from "../../support/client/sample-messages.ts";
+import type { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
+import { memberOf, peerReportOf, rejectionOf } from "../../support/client/sample-messages.ts";
 import { createClient, expectFailure } from "../../support/client/connect-client.ts";
 
 const TRANSFER_STARTED: Response = { type: "done", text: "node 2 takes over", configuration: null };
@@ -22,7 +22,7 @@ async function setUp() {
   const { cluster, client } = await createClient();
   return {
     cluster,
-    succeed: <T>(call: (client: RaftClient) => Promise<T>) => cluster.time.settled(call(client)),
+    succeed: <T>(call: (client: RaftClient) => Promise<T>) => cluster.settled(call(client)),
     fail: (call: (client: RaftClient) => Promise<unknown>): Promise<RaftError> =>
       expectFailure(cluster, call(client)),
   };
@@ -30,35 +30,30 @@ async function setUp() {
 
 type ReportChange = (report: NodeReport) => Partial<NodeReport>;
 
-/**
- * Applies `change` to all future status reports of node `id`. If `id` is 0, every node responds
- * with the changed report of node 1.
- */
-function alterReport(cluster: FakeCluster, id: number, change: ReportChange): void {
-  const altered = (): Response => {
-    const report = cluster.report(cluster.node(id === 0 ? 1 : id));
-    return { type: "status", report: { ...report, ...change(report) } };
-  };
-  cluster.intercept("status", altered, id);
+/** Applies `change` to all future status reports of node `id`, or of all nodes if `id` is 0. */
+function alterReport(cluster: InterceptedCluster, id: number, change: ReportChange): void {
+  cluster.alter("status", ({ report }) =>
+    id === 0 || id === report.id ? { report: { ...report, ...change(report) } } : {},
+  );
 }
 
 describe("RaftClient.stopNode", () => {
   it("does not stop a restarted node again when it retransmits the stop request", async () => {
     const { cluster, succeed } = await setUp();
-    await cluster.time.run(20);
-    let attempts = 0;
-    cluster.intercept(
-      "stop",
-      () => {
-        if (attempts++ > 0) return undefined;
-        // Simulate a node that stops and restarts, and whose response to the stop request is lost.
-        cluster.node(2).bootCount++;
-        return "drop";
-      },
-      2,
-    );
+    await cluster.runFor(20);
+    const machine = cluster.machine(2);
+    const { process } = machine;
+    // The node stops and restarts, and its response to the stop request is lost.
+    cluster.intercept("stop", () => {
+      if (machine.process !== process) return undefined;
+      machine.kill();
+      machine.start();
+      return "drop";
+    });
     await succeed((client) => client.stopNode(2));
-    expect(cluster.node(2).alive).toBe(true);
+    await cluster.runFor(5_000);
+    expect(cluster.requestsOf("stop").length).toBeGreaterThan(1);
+    expect(machine.running).toBe(true);
   });
 
   it("fails with a specific error if the node is not a member, denies permission, or is unresponsive", async () => {
@@ -75,7 +70,7 @@ describe("RaftClient.stopNode", () => {
       message:
         "node 2 rejected the request: this request requires the cluster key\nNothing was changed. Retrying will not help until this is resolved.",
     });
-    cluster.node(3).alive = false;
+    cluster.machine(3).kill();
     const calls = [
       (client: RaftClient) => client.stopNode(3),
       (client: RaftClient) => client.log({ node: 3, stale: true }).next(),
@@ -88,18 +83,11 @@ describe("RaftClient.stopNode", () => {
 describe("RaftClient.transferLeadership", () => {
   it("returns the new leader as soon as the election is over", async () => {
     const { cluster, succeed } = await setUp();
-    const terms: number[] = [];
-    let electedMs = Infinity;
-    cluster.intercept("transfer", ({ term }) => {
-      terms.push(term);
-      electedMs = cluster.time.nowMs + 12;
-      cluster.time.after(12, () => cluster.elect(2));
-      return TRANSFER_STARTED;
-    });
     const leader = await succeed((client) => client.transferLeadership(2));
-    expect(leader).toMatchObject({ id: 2, term: 3, wasAlreadyLeader: false });
-    expect(terms).toEqual([2]);
-    expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
+    expect(leader).toMatchObject({ id: 2, term: 2, wasAlreadyLeader: false });
+    const requests = cluster.requestsOf("transfer");
+    expect(requests.map(({ request }) => request.term)).toEqual([1]);
+    expect(cluster.nowMs - requests[0]!.atMs).toBeLessThan(10);
   });
 
   it.each([
@@ -111,18 +99,20 @@ describe("RaftClient.transferLeadership", () => {
     [
       "fails if a node other than the target has won an election in the meantime",
       3,
-      "leadership was not transferred as requested: node 3 won the election for term 3\nIt is safe to retry. A node passes leadership on if its disk is full or its store service is not ready, which 'raft status' shows.",
+      "leadership was not transferred as requested: node 3 won the election for term 2\nIt is safe to retry. A node passes leadership on if its disk is full or its store service is not ready, which 'raft status' shows.",
     ],
   ])("%s", async (_, winner, message) => {
     const { cluster, succeed, fail } = await setUp();
     cluster.intercept("transfer", () => {
-      cluster.elect(winner);
-      return rejectionOf("outdated", "the leader changed meanwhile");
+      if (cluster.leader.core.term > 1)
+        return rejectionOf("outdated", "the leader changed meanwhile");
+      cluster.startElection(winner);
+      return "drop";
     });
     if (message === null)
       expect(await succeed((client) => client.transferLeadership(2))).toMatchObject({
         id: 2,
-        term: 3,
+        term: 2,
       });
     else
       expect(await fail((client) => client.transferLeadership(2))).toMatchObject({
@@ -136,13 +126,12 @@ describe("RaftClient.transferLeadership", () => {
       const { cluster, succeed, fail } = await setUp();
       const terms: number[] = [];
       cluster.intercept("transfer", ({ term }) => {
-        if (terms.push(term) === 3 && succeeds) cluster.elect(2);
-        return TRANSFER_STARTED;
+        return terms.push(term) === 3 && succeeds ? undefined : TRANSFER_STARTED;
       });
       const transfer = (client: RaftClient) => client.transferLeadership(2, { timeoutMs: 20_000 });
-      if (succeeds) expect(await succeed(transfer)).toMatchObject({ id: 2, term: 3 });
+      if (succeeds) expect(await succeed(transfer)).toMatchObject({ id: 2, term: 2 });
       else expect((await fail(transfer)).code).toBe("TRANSFER_FAILED");
-      expect(terms).toEqual([2, 2, 2]);
+      expect(terms).toEqual([1, 1, 1]);
     }
   });
 
@@ -205,8 +194,9 @@ describe("RaftClient.removeMember", () => {
       // Simulate a leader that has been cut off from the other nodes but has not noticed yet.
       return "drop";
     });
+    const startMs = cluster.nowMs;
     expect((await fail((client) => client.removeMember(3))).code).toBe("OUTCOME_UNKNOWN");
-    expect(cluster.time.nowMs).toBeLessThan(15_500);
+    expect(cluster.nowMs - startMs).toBeLessThan(15_500);
   });
 
   it("retries a removal while the leader rejects it for a temporary reason", async () => {
@@ -232,6 +222,9 @@ describe("RaftClient.setRetention", () => {
     const { cluster, succeed, fail } = await setUp();
     const policy = { bytes: 5, ageMs: null };
     const reason = "another client changed the retention policy in the meantime, at index 9";
+    alterReport(cluster, 0, ({ retention }) => ({
+      retention: retention && { ...retention, index: 3 },
+    }));
     const received: Request[] = [];
     cluster.intercept("retention", (request) =>
       received.push(request) < 3
@@ -253,11 +246,11 @@ describe("RaftClient.setRetention", () => {
 
 describe("RaftClient.addMember and RaftClient.replaceMember", () => {
   /**
-   * Creates a cluster in which node 4 is joining. A test changes `joiningNode` to set the role that
-   * the leader reports for node 4, and how many of the 100 entries node 4 has copied.
+   * Creates a cluster whose leader reports that node 4 is joining. A test changes `joiningNode` to
+   * set the reported role of node 4, and how many of the 100 entries node 4 has copied.
    */
-  async function setUpJoiningNode() {
-    const { cluster, client } = await createClient(4);
+  async function setUpJoiningNode(runningNodes = 1) {
+    const { cluster, client } = await createClient(runningNodes);
     const joiningNode: { role: Member["role"] | null; entries: number } = {
       role: "joining",
       entries: 0,
@@ -271,8 +264,8 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
       text: "",
       configuration: configuration(),
     }));
-    alterReport(cluster, 1, (report) => {
-      const peers = report.peers.map((peer) => ({ ...peer, matchIndex: joiningNode.entries }));
+    alterReport(cluster, 1, () => {
+      const peers = [2, 3, 4].map((id) => peerReportOf(id, { matchIndex: joiningNode.entries }));
       return { commitIndex: 100, configuration: configuration(), peers };
     });
     return { cluster, client, joiningNode };
@@ -284,18 +277,18 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     const onJoining = ({ entries, totalEntries }: JoiningDiagnostic): void =>
       void progress.add(entries / totalEntries);
     const adding = client.addMember(4, { onProgress: onJoining });
-    await cluster.time.run(500);
+    await cluster.runFor(500);
     joiningNode.entries = 61;
-    await cluster.time.run(500);
+    await cluster.runFor(500);
     joiningNode.role = "voter";
-    expect(await cluster.time.settled(adding)).toMatchObject({ index: 7 });
+    expect(await cluster.settled(adding)).toMatchObject({ index: 7 });
     expect([...progress]).toEqual([0, 0.61]);
   });
 
   it("fails with JOIN_INCOMPLETE if the new member is still catching up at the timeout", async () => {
+    const { cluster, client, joiningNode } = await setUpJoiningNode();
+    joiningNode.entries = 61;
     for (let timeoutMs = 400; timeoutMs < 500; timeoutMs += 3) {
-      const { cluster, client, joiningNode } = await setUpJoiningNode();
-      joiningNode.entries = 61;
       expect(await expectFailure(cluster, client.replaceMember(4, { timeoutMs }))).toMatchObject({
         code: "JOIN_INCOMPLETE",
         summary:
@@ -307,25 +300,25 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
   it("gives up only after the new member has made no progress for a minute", async () => {
     const { cluster, client, joiningNode } = await setUpJoiningNode();
     const adding = client.addMember(4).catch(String);
-    for (; joiningNode.entries < 20; joiningNode.entries += 10) await cluster.time.run(50_000);
-    expect(await cluster.time.settled(adding, 70_000)).toContain("has copied 20% of the log");
-    expect(cluster.time.nowMs).toBeGreaterThan(150_000);
+    for (; joiningNode.entries < 20; joiningNode.entries += 10) await cluster.runFor(50_000);
+    expect(await cluster.settled(adding, 70_000)).toContain("has copied 20% of the log");
+    expect(cluster.nowMs).toBeGreaterThan(150_000);
   });
 
   it("keeps waiting for a leader for as long as the timeout allows", async () => {
-    const { cluster, client, joiningNode } = await setUpJoiningNode();
+    const { cluster, client, joiningNode } = await setUpJoiningNode(3);
     joiningNode.role = "voter";
-    cluster.clearLeader();
+    await cluster.loseLeader();
     const replacing = client.replaceMember(4, { timeoutMs: 15_000 });
-    await cluster.time.run(5_000);
-    cluster.elect(1);
-    expect(await cluster.time.settled(replacing)).toMatchObject({ index: 7 });
+    await cluster.runFor(5_000);
+    await cluster.elect(1);
+    expect(await cluster.settled(replacing)).toMatchObject({ index: 7 });
   });
 
   it("tells the caller that the member was already added if the leader fails during the member's catch-up", async () => {
-    const { cluster, client } = await setUpJoiningNode();
+    const { cluster, client } = await setUpJoiningNode(3);
     const adding = expectFailure(cluster, client.addMember(4, { timeoutMs: 4_000 }));
-    cluster.time.after(500, () => cluster.clearLeader());
+    cluster.after(500, () => cluster.isolateNodes());
     const { code, message } = await adding;
     expect(code).toBe("NO_LEADER");
     expect(message).toMatch(/^node 4 is joining, .*no leader[^]*The membership change was applied/);
@@ -346,7 +339,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
   it("fails if the new member is removed before it becomes a voter", async () => {
     const { cluster, client, joiningNode } = await setUpJoiningNode();
     const adding = expectFailure(cluster, client.addMember(4));
-    cluster.time.after(500, () => (joiningNode.role = null));
+    cluster.after(500, () => (joiningNode.role = null));
     expect((await adding).message).toContain(
       "node 4 was removed from the cluster before it became a voter",
     );
@@ -356,22 +349,28 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
 describe("RaftClient.leader", () => {
   it("returns the leader of the highest term even if a node names an older leader", async () => {
     const { cluster, succeed } = await setUp();
-    cluster.elect(3);
-    cluster.node(1).leader = { id: 1, term: 2, address: cluster.node(1).address };
-    const { address } = cluster.node(3);
-    expect(await succeed((client) => client.leader())).toEqual({ id: 3, term: 3, address });
+    await cluster.elect(3);
+    cluster.alter("leader", (_, node) =>
+      node === 1 ? { leader: { id: 1, term: 1, address: null } } : {},
+    );
+    // Let the client connect to all nodes.
+    await cluster.runFor(20);
+    const address = { host: cluster.machine(3).host, port: expect.any(Number) };
+    expect(await succeed((client) => client.leader())).toEqual({ id: 3, term: 2, address });
   });
 
   it("finds the leader while waiting, even if every response takes a second", async () => {
     const { cluster, succeed } = await setUp();
-    cluster.latencyMs = 400;
+    cluster.setClientLinks({ minDelayMs: 400, maxDelayMs: 800 });
     const leader = await succeed((client) => client.leader({ wait: true, timeoutMs: 20_000 }));
     expect(leader.id).toBe(1);
   });
 
   it("fails quickly with NO_LEADER and an explanation if there is no leader", async () => {
     const { cluster, fail } = await setUp();
-    cluster.kill(1);
+    cluster.machine(1).kill();
+    await cluster.loseLeader();
+    const startMs = cluster.nowMs;
     const { code, message } = await fail((client) => client.leader());
     expect([code, message]).toEqual([
       "NO_LEADER",
@@ -379,7 +378,7 @@ describe("RaftClient.leader", () => {
         /^the cluster has no leader\nNode 1 has not responded[^]*\nNothing was changed/,
       ),
     ]);
-    expect(cluster.time.nowMs).toBeLessThan(1_800);
+    expect(cluster.nowMs - startMs).toBeLessThan(1_800);
   });
 });
 
@@ -392,13 +391,19 @@ describe("RaftClient.status", () => {
   });
 
   it("fails with AMBIGUOUS_CLUSTER if a second cluster has the same name, even if that cluster responds late", async () => {
-    const { cluster, client } = await createClient(2);
-    const otherClusterNode = cluster.node(2);
-    const members = [memberOf(1)];
-    alterReport(cluster, 1, () => ({ configuration: { index: 0, members }, peers: [] }));
-    Object.assign(otherClusterNode, { clusterId: "77".repeat(16), receivesFromClient: false });
+    const { cluster } = await createClient(1);
+    const other = cluster.addMachine(2);
+    Object.assign(other.overrides, { initialVoters: [2], hasExplicitVoters: true });
+    cluster.isolateNodes();
+    other.start();
+    await cluster.runFor(5_000);
+    // The client discovers node 2 at once, but cannot connect to it for 500 ms.
+    const { port } = other.node!.address;
+    cluster.network.interceptor = (_, to) =>
+      to.host === other.host && to.port === port ? Infinity : 0;
+    const client = await cluster.connect();
     const status = expectFailure(cluster, client.status());
-    cluster.time.after(500, () => (otherClusterNode.receivesFromClient = true));
+    cluster.after(500, () => (cluster.network.interceptor = null));
     expect((await status).code).toBe("AMBIGUOUS_CLUSTER");
   });
 });
@@ -407,11 +412,11 @@ describe("a membership change for a node that is not running", () => {
   it.each(["addMember", "replaceMember"] as const)("fails after 3 s in %s", async (method) => {
     const { cluster, fail } = await setUp();
     cluster.intercept("members", () => ({ ...rejectionOf("busy"), text: "start the node first" }));
-    const startedMs = cluster.time.nowMs;
+    const startedMs = cluster.nowMs;
     expect(await fail((client) => client[method](4))).toMatchObject({
       code: "BUSY",
       summary: "start the node first",
     });
-    expect(Math.round((cluster.time.nowMs - startedMs) / 1_000)).toBe(3);
+    expect(Math.round((cluster.nowMs - startedMs) / 1_000)).toBe(3);
   });
 });

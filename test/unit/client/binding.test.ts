@@ -1,35 +1,64 @@
 /** Tests that a client binds to one cluster ID and never switches to another cluster. */
 
 import { describe, expect, it } from "vitest";
-import type { BootstrapRecord } from "../../../src/base/types.ts";
-import { RaftClient } from "../../../src/client/client.ts";
+import type { RaftClient } from "../../../src/client/client.ts";
 import { isClusterReplaced } from "../../../src/client/errors.ts";
 import { clusterIdOf } from "../../../src/network/protocol/cluster-id.ts";
-import { FakeCluster } from "../../support/client/fake-cluster.ts";
-import { KEY, rejectionOf } from "../../support/client/sample-messages.ts";
-import {
-  connectClient,
-  createClientWithEntry,
-  expectFailure,
-} from "../../support/client/connect-client.ts";
+import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
+import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
+import type { FaultyMachine } from "../../support/simulator/faulty-machine.ts";
 
-const OLD_CLUSTER_ID = "5f".repeat(16);
-const NEW_CLUSTER_ID = "77".repeat(16);
 const REPLACED = { code: "CLUSTER_REPLACED" };
 
-/** Stops all nodes, and restarts the nodes with the given IDs as a new cluster. */
-function replaceCluster(cluster: FakeCluster, ids: readonly [number, ...number[]]): void {
-  for (const id of cluster.nodes.keys()) cluster.kill(id);
-  for (const id of ids) Object.assign(cluster.node(id), { alive: true, clusterId: NEW_CLUSTER_ID });
-  cluster.elect(ids[0]);
+/** Returns the ID of the cluster to which node `id` belongs. */
+function clusterIdOn(cluster: InterceptedCluster, id: number): string {
+  return clusterIdOf(inspectDisk(cluster.machine(id).disk)!.identity!.bootstrapRecord!);
+}
+
+/** Restarts a machine with an empty disk, as one of the initial voters of a new cluster. */
+function startEmpty(machine: FaultyMachine, initialVoters: readonly number[]): void {
+  machine.wipe();
+  Object.assign(machine.overrides, { initialVoters, hasExplicitVoters: true });
+  machine.start();
+}
+
+/** Kills all nodes, and restarts the nodes with the given IDs as a new cluster. */
+async function replaceCluster(
+  cluster: InterceptedCluster,
+  ids: readonly [number, ...number[]],
+): Promise<void> {
+  for (const machine of cluster.machines.values()) machine.kill();
+  // The client does not see the new nodes start.
+  cluster.cutResponsesFrom(...ids);
+  for (const id of ids) startEmpty(cluster.machine(id), ids);
+  await cluster.elect(ids[0]);
+  cluster.network.healAll();
   cluster.requests.length = 0;
 }
 
-/** Returns the types of the requests that the nodes received, except leader and status queries. */
-function nonQueryRequestTypes({ requests }: FakeCluster): readonly string[] {
+/**
+ * Returns the types of the requests that the client has sent to other clusters than its own, except
+ * leader and status queries.
+ */
+function requestTypesToOthers({ requests }: InterceptedCluster, client: RaftClient): string[] {
   return requests
+    .filter(({ clusterId }) => clusterId !== client.clusterId)
     .map(({ request }) => request.type)
     .filter((type) => type !== "leader" && type !== "status");
+}
+
+/** Creates a cluster that was recovered on node 3. Node 2 of the old cluster knows of that. */
+async function recoveredClusterWithOldNode(): Promise<InterceptedCluster> {
+  const cluster = new InterceptedCluster();
+  await cluster.bootstrap();
+  await cluster.commit("old");
+  for (const id of [1, 3]) cluster.machine(id).kill();
+  await cluster.loseLeader();
+  await cluster.recover(3);
+  cluster.network.healAll();
+  await cluster.runFor(5_000);
+  return cluster;
 }
 
 const CALLS: Readonly<Record<string, (client: RaftClient) => Promise<unknown>>> = {
@@ -56,39 +85,45 @@ describe.each([
     "fails with CLUSTER_REPLACED and does not modify the new cluster (call: %s)",
     async (_, call) => {
       const { cluster, client } = await createClientWithEntry("before");
-      replaceCluster(cluster, ids);
+      const oldClusterId = clusterIdOn(cluster, 1);
+      await replaceCluster(cluster, ids);
       expect(await expectFailure(cluster, call(client))).toMatchObject(REPLACED);
-      expect(nonQueryRequestTypes(cluster)).toEqual([]);
-      expect(client.clusterId).toBe(OLD_CLUSTER_ID);
+      expect(requestTypesToOthers(cluster, client)).toEqual([]);
+      expect(client.clusterId).toBe(oldClusterId);
     },
   );
 
   it("reports an unknown outcome for a write in flight, and rejects later writes", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    replaceCluster(cluster, ids);
+    await replaceCluster(cluster, ids);
     const inFlight = await expectFailure(cluster, client.send("in flight"));
     expect(inFlight).toMatchObject({
       code: "OUTCOME_UNKNOWN",
       details: { isClusterReplaced: true },
     });
+    const [oldId, newId] = [client.clusterId!, clusterIdOn(cluster, ids[0])].map((id) =>
+      id.slice(0, 8),
+    );
     for (const requestId of [undefined, inFlight.requestId!, "order 67"]) {
       const later = await expectFailure(cluster, client.send("later", { requestId }));
       expect(later).toMatchObject(REPLACED);
       expect(later.message).toMatch(
-        /replaced .*\n.*old cluster \(ID 5f5f5f5f\).*new cluster \(ID 77777777\)/,
+        new RegExp(`replaced .*\n.*old cluster \\(ID ${oldId}\\).*new cluster \\(ID ${newId}\\)`),
       );
     }
-    expect(nonQueryRequestTypes(cluster)).toEqual([]);
+    expect(requestTypesToOthers(cluster, client)).toEqual([]);
   });
 });
 
 describe("RaftClient that connects before the cluster is bootstrapped", () => {
   async function connectEarly(): ReturnType<typeof createClientWithEntry> {
-    const cluster = new FakeCluster(3);
-    for (const node of cluster.nodes.values()) node.clusterId = null;
-    const client = await connectClient(cluster);
-    await cluster.time.run(100);
-    expect(cluster.connections).toHaveLength(3);
+    const cluster = new InterceptedCluster(3);
+    cluster.isolateNodes();
+    for (const machine of cluster.machines.values()) machine.start();
+    const client = await cluster.connect();
+    await cluster.runFor(100);
+    const { nodes } = await cluster.settled(client.status());
+    expect(nodes).toHaveLength(3);
     expect(client.clusterId).toBeNull();
     return { cluster, client };
   }
@@ -102,14 +137,13 @@ describe("RaftClient that connects before the cluster is bootstrapped", () => {
     "stays with the first cluster that it uses, even if another cluster replaces that one (first call: %s)",
     async (_, call) => {
       const { cluster, client } = await connectEarly();
-      for (const node of cluster.nodes.values()) node.clusterId = OLD_CLUSTER_ID;
-      cluster.elect(1);
-      await cluster.time.run(10);
-      await cluster.time.settled<unknown>(call(client));
-      expect(client.clusterId).toBe(OLD_CLUSTER_ID);
-      replaceCluster(cluster, [1, 2, 3]);
+      await cluster.elect(1);
+      await cluster.runFor(10);
+      await cluster.settled<unknown>(call(client));
+      expect(client.clusterId).toBe(clusterIdOn(cluster, 1));
+      await replaceCluster(cluster, [1, 2, 3]);
       expect(isClusterReplaced(await expectFailure(cluster, client.send("after")))).toBe(true);
-      expect(nonQueryRequestTypes(cluster)).toEqual([]);
+      expect(requestTypesToOthers(cluster, client)).toEqual([]);
     },
   );
 });
@@ -117,104 +151,98 @@ describe("RaftClient that connects before the cluster is bootstrapped", () => {
 describe("RaftClient that has already used a cluster", () => {
   it("fails pending calls as soon as it learns that the cluster was replaced", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    replaceCluster(cluster, [1]);
+    await replaceCluster(cluster, [1]);
     const longTimeout = { timeoutMs: 3_600_000 };
     const calls = [
       client.send("a", longTimeout),
       client.send("b", longTimeout),
       client.log(longTimeout).next(),
     ];
-    const outcomes = await cluster.time.settled(Promise.allSettled(calls), 5_000);
+    const outcomes = await cluster.settled(Promise.allSettled(calls), 5_000);
     const reasons = outcomes.map((outcome) => outcome.status === "rejected" && outcome.reason);
     expect(reasons.map(isClusterReplaced)).toEqual(calls.map(() => true));
   });
 
   it("fails with CLUSTER_REPLACED if a new cluster with the same name takes the dead cluster's place", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    await cluster.time.run(5_000);
-    replaceCluster(cluster, [3]);
-    cluster.announce(3);
-    await cluster.time.run(10);
+    await cluster.runFor(5_000);
+    for (const machine of cluster.machines.values()) machine.kill();
+    startEmpty(cluster.machine(3), [3]);
+    await cluster.elect(3);
     expect(await expectFailure(cluster, client.log().next())).toMatchObject(REPLACED);
   });
 
   it("refuses to read from a node that has joined a different cluster since the client connected", async () => {
-    const cluster = new FakeCluster(4);
-    cluster.elect(1);
-    Object.assign(cluster.node(4), { clusterId: null, leader: null });
-    const client = await connectClient(cluster);
-    await cluster.time.settled(client.send("before"));
-    cluster.node(4).clusterId = NEW_CLUSTER_ID;
+    const { cluster, client } = await createClientWithEntry("before");
+    // Nodes 4 and 5 cannot reach the first cluster, and form their own as soon as both are running.
+    const members = [...cluster.machines.values()];
+    cluster.partition(members, [cluster.addMachine(4), cluster.addMachine(5)]);
+    startEmpty(cluster.machine(4), [4, 5]);
+    await cluster.runFor(1_000);
+    cluster.cutResponsesFrom(5);
+    startEmpty(cluster.machine(5), [4, 5]);
+    await cluster.runFor(3_000);
     const read = client.log({ node: 4, stale: true }).next();
     expect((await expectFailure(cluster, read)).message).toContain("two clusters are named");
   });
 
   it("does not ask a node of another cluster to forward a write", async () => {
-    const { cluster, client } = await createClientWithEntry("before");
-    for (const id of [2, 3]) cluster.kill(id);
-    const successors = [{ clusterId: OLD_CLUSTER_ID, resumed: false }];
-    Object.assign(cluster.node(3), {
-      alive: true,
-      clusterId: NEW_CLUSTER_ID,
-      hello: { successors },
-    });
-    cluster.node(1).receivesFromClient = false;
+    // Node 2 remains of a cluster that was replaced by a recovery, so it causes no name conflict.
+    const cluster = await recoveredClusterWithOldNode();
+    const client = await cluster.connect();
+    await cluster.settled(client.send("before"));
+    cluster.cutRequestsTo(3);
     cluster.requests.length = 0;
     await expectFailure(cluster, client.send("forwarded"));
-    expect(cluster.requests.some(({ node }) => node === 3)).toBe(true);
-    expect(nonQueryRequestTypes(cluster)).toEqual([]);
+    expect(cluster.requests.some(({ node }) => node === 2)).toBe(true);
+    expect(requestTypesToOthers(cluster, client)).toEqual([]);
   });
 
   it("resumes writing when the original cluster returns after a temporary replacement", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    replaceCluster(cluster, [3]);
+    await replaceCluster(cluster, [3]);
     expect(await expectFailure(cluster, client.leader({ wait: true }))).toMatchObject(REPLACED);
-    cluster.kill(3);
-    for (const id of [1, 2]) cluster.node(id).alive = true;
-    cluster.elect(1);
-    await cluster.time.run(1_000);
-    await cluster.time.settled(client.send("after"));
+    cluster.machine(3).kill();
+    for (const id of [1, 2]) cluster.machine(id).start();
+    await cluster.elect(1);
+    await cluster.runFor(1_000);
+    await cluster.settled(client.send("after"));
     expect(cluster.committed()).toEqual(["before", "after"]);
   });
 });
 
 describe("RaftClient of an old cluster, after disaster recovery created a new cluster", () => {
-  const originalRecord: BootstrapRecord = {
-    cluster: "raft",
-    initialMembers: [],
-    predecessor: null,
-  };
-  const supersededHello = {
-    bootstrapRecord: originalRecord,
-    successors: [{ clusterId: NEW_CLUSTER_ID, resumed: false }],
-  };
-
+  /**
+   * Kills node 1, and recovers node 3 while it can reach neither node 2 nor the client. Node 2 is
+   * all that remains of the old cluster.
+   */
   async function recoverNode3(): ReturnType<typeof createClientWithEntry> {
-    const predecessor = {
-      clusterId: clusterIdOf(originalRecord),
-      index: 2,
-      term: 1,
-      checksum: 0,
-      gapEnd: 1e9,
-      clockMs: null,
-      firstIndex: 1,
-      earlierGaps: [],
-    };
-    const cluster = new FakeCluster(3);
-    for (const node of cluster.nodes.values()) node.hello = { bootstrapRecord: originalRecord };
-    cluster.elect(1);
-    const client = await connectClient(cluster);
-    await cluster.time.settled(client.send("before"));
-    await cluster.time.run(5_000);
-    for (const id of [1, 3]) cluster.kill(id);
-    const hello = { bootstrapRecord: { ...originalRecord, predecessor } };
-    Object.assign(cluster.node(3), { alive: true, clusterId: NEW_CLUSTER_ID, hello });
+    const { cluster, client } = await createClientWithEntry("before");
+    await cluster.runFor(5_000);
+    for (const id of [1, 3]) cluster.machine(id).kill();
+    cluster.isolateNodes();
+    cluster.cutResponsesFrom(3);
+    await cluster.recover(3);
     return { cluster, client };
+  }
+
+  /** Restarts the node on `machine`, which then announces itself. */
+  function restart(machine: FaultyMachine): void {
+    machine.kill();
+    machine.start();
+  }
+
+  async function showNode3OnlyToClient(cluster: InterceptedCluster): Promise<void> {
+    cluster.network.healAll();
+    cluster.isolateNodes();
+    restart(cluster.machine(3));
+    await cluster.runFor(20);
   }
 
   it("fails with CLUSTER_REPLACED when a node of the old cluster reports the recovery", async () => {
     const { cluster, client } = await recoverNode3();
-    cluster.node(2).hello = supersededHello;
+    cluster.network.healAll();
+    await cluster.runFor(5_000);
     expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
       REPLACED,
     );
@@ -222,9 +250,11 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
 
   it("fails with CLUSTER_REPLACED even if it discovers the new cluster before the old nodes do", async () => {
     const { cluster, client } = await recoverNode3();
-    cluster.announce(3);
-    cluster.time.after(300, () => (cluster.node(2).hello = supersededHello));
-    await cluster.time.run(20);
+    await showNode3OnlyToClient(cluster);
+    cluster.after(300, () => {
+      cluster.network.healAll();
+      restart(cluster.machine(3));
+    });
     expect(await expectFailure(cluster, client.follow({ from: 50 }).next())).toMatchObject(
       REPLACED,
     );
@@ -232,7 +262,7 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
 
   it("fails with AMBIGUOUS_CLUSTER if a node of the old cluster keeps running, unaware of the recovery", async () => {
     const { cluster, client } = await recoverNode3();
-    cluster.announce(3);
+    await showNode3OnlyToClient(cluster);
     const error = await expectFailure(cluster, client.follow({ from: 50 }).next());
     expect(error.code).toBe("AMBIGUOUS_CLUSTER");
   });
@@ -240,31 +270,21 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
 
 describe("RaftClient that has not used a cluster yet", () => {
   it("prefers a recovered cluster to its predecessor, even if the predecessor responds first", async () => {
-    const cluster = new FakeCluster(2);
-    cluster.elect(2);
-    const successors = [{ clusterId: NEW_CLUSTER_ID, resumed: false }];
-    Object.assign(cluster.node(1), { leader: null, hello: { successors } });
-    cluster.intercept("read", () => rejectionOf("bad request", "read from the old cluster"), 1);
-    cluster.node(2).clusterId = NEW_CLUSTER_ID;
-    const client = await connectClient(cluster);
-    await cluster.time.settled(client.log({ stale: true }).next());
-    expect(client.clusterId).toBe(NEW_CLUSTER_ID);
+    const cluster = await recoveredClusterWithOldNode();
+    cluster.network.interceptor = (from) => (from.host === cluster.machine(3).host ? 20 : 0);
+    const client = await cluster.connect();
+    await cluster.settled(client.log({ stale: true }).next());
+    expect(client.clusterId).toBe(clusterIdOn(cluster, 3));
   });
 
   it("writes only to the cluster whose ID is given in the clusterId option", async () => {
-    const cluster = new FakeCluster(3);
-    cluster.elect(1);
-    const mismatched = await RaftClient.connectWith(
-      { key: KEY, clusterId: NEW_CLUSTER_ID },
-      cluster.environment,
-    );
+    const cluster = new InterceptedCluster(3);
+    await cluster.bootstrap(1);
+    const mismatched = await cluster.connect({ clusterId: "77".repeat(16) });
     expect(await expectFailure(cluster, mismatched.send("never"))).toMatchObject(REPLACED);
     await mismatched.close();
-    const matching = await RaftClient.connectWith(
-      { key: KEY, clusterId: OLD_CLUSTER_ID },
-      cluster.environment,
-    );
-    await cluster.time.settled(matching.send("added"));
+    const matching = await cluster.connect({ clusterId: clusterIdOn(cluster, 1) });
+    await cluster.settled(matching.send("added"));
     expect(cluster.committed()).toEqual(["added"]);
   });
 });

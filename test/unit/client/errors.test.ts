@@ -1,12 +1,10 @@
 /** Tests the properties and messages of the errors that the client throws. */
 
 import { describe, expect, it } from "vitest";
-import { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError, RaftError } from "../../../src/client/errors.ts";
 import { generateKey } from "../../../src/tools/npm/keys.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
-import { FakeCluster } from "../../support/client/fake-cluster.ts";
-import { KEY } from "../../support/client/sample-messages.ts";
+import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 
 describe("RaftError", () => {
   it("is not retryable if the client has been closed", async () => {
@@ -17,12 +15,9 @@ describe("RaftError", () => {
   });
 
   it("mentions a possibly wrong cluster key in its full message, but not in its summary or advice", async () => {
-    const cluster = new FakeCluster(3);
-    for (const node of cluster.nodes.values()) node.receivesFromClient = false;
-    const client = await RaftClient.connectWith(
-      { key: generateKey(KEY.cluster) },
-      cluster.environment,
-    );
+    const cluster = new InterceptedCluster(3);
+    await cluster.bootstrap();
+    const client = await cluster.connect({ key: generateKey(cluster.key.cluster) });
     const error = await expectFailure(cluster, client.send("x"));
     expect(error.code).toBe("UNREACHABLE");
     expect(error.message).toMatch(/cluster key|no authentication/);
@@ -30,11 +25,11 @@ describe("RaftError", () => {
   });
 
   it("names the other clusters that were discovered if its own is unreachable", async () => {
-    const cluster = new FakeCluster(3);
-    for (const node of cluster.nodes.values()) node.receivesFromClient = false;
-    const client = await RaftClient.connectWith({ key: generateKey("typo") }, cluster.environment);
+    const cluster = new InterceptedCluster(3);
+    await cluster.bootstrap();
+    const client = await cluster.connect({ key: generateKey("typo") });
     const error = await expectFailure(cluster, client.send("x"));
-    expect(error.hint).toContain(`Other clusters were found: "${KEY.cluster}".`);
+    expect(error.hint).toContain(`Other clusters were found: "${cluster.key.cluster}".`);
   });
 });
 

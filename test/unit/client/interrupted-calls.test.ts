@@ -21,13 +21,14 @@ describe.each<[event: string, code: string, interrupt: (handles: Handles) => unk
   ["the session was closed", "CLOSED", ({ session }) => session.close()],
   ["the call was aborted", "ABORTED", ({ controller }) => controller.abort()],
 ])("a pending send after %s", (event, code, interrupt) => {
-  /** Starts a call that cannot commit, interrupts it after `afterMs`, and returns its error. */
+  /** Starts a call that is never confirmed, interrupts it after `afterMs`, and returns its
+   *  error. */
   async function interruptSend(afterMs: number | null, requestId?: string) {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.commitDelayMs = 60_000;
+    cluster.confirmationDelayMs = 60_000;
     const [session, controller] = [client.session(), new AbortController()];
     const sent = session.send("x", { signal: controller.signal, requestId });
-    if (afterMs !== null) await cluster.time.run(afterMs);
+    if (afterMs !== null) await cluster.runFor(afterMs);
     interrupt({ client, session, controller });
     return expectFailure(cluster, sent);
   }
@@ -67,17 +68,17 @@ describe("other pending calls after the client was closed", () => {
     ["log", (client) => client.log().next()],
     ["follow", (client) => client.follow().next()],
   ])("%s fails with CLOSED", async (_, call) => {
-    const { cluster, client } = await createClient(1, null);
-    cluster.node(1).alive = false;
+    const { cluster, client } = await createClient(1);
+    cluster.machine(1).kill();
     const pending = call(client);
-    cluster.time.after(100, () => void client.close());
+    cluster.after(100, () => void client.close());
     expect(await expectFailure(cluster, pending)).toMatchObject({ code: "CLOSED", hint: null });
   });
 
   it("does not blame a healthy leader for a long poll that was still waiting", async () => {
     const { cluster, client } = await createClientWithEntry("before");
     const pending = client.follow({ from: 3 }).next();
-    cluster.time.after(990, () => void client.close());
+    cluster.after(990, () => void client.close());
     expect(await expectFailure(cluster, pending)).toMatchObject({ code: "CLOSED", hint: null });
   });
 
@@ -85,7 +86,7 @@ describe("other pending calls after the client was closed", () => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.intercept("trim", () => "drop");
     const pending = client.trim(1);
-    cluster.time.after(100, () => void client.close());
+    cluster.after(100, () => void client.close());
     expect(await expectFailure(cluster, pending)).toMatchObject({
       code: "OUTCOME_UNKNOWN",
       summary: expect.stringContaining("when the client was closed"),

@@ -1,32 +1,26 @@
 /** Tests how quickly a client recovers from a leader change, and how many requests it sends. */
 
 import { describe, expect, it } from "vitest";
-import { RaftClient } from "../../../src/client/client.ts";
-import type { ClientEnvironment } from "../../../src/client/environment.ts";
-import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
-import { FakeCluster } from "../../support/client/fake-cluster.ts";
-import { KEY } from "../../support/client/sample-messages.ts";
-import { createClientWithEntry } from "../../support/client/connect-client.ts";
+import type { RaftClient } from "../../../src/client/client.ts";
+import { createClient, createClientWithEntry } from "../../support/client/connect-client.ts";
+import type { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
+import { timingsOf } from "../../support/simulator/plan.ts";
 
-/** Returns the session start index of the most recent append request. */
-function lastSessionStartIndex({ requests }: FakeCluster): number | undefined {
-  return requests
-    .flatMap(({ request }) => (request.type === "append" ? [request.sessionStartIndex] : []))
-    .at(-1);
+/** Kills the leader, node 1, and prevents the other nodes from replacing it until `elect`. */
+function killLeader(cluster: InterceptedCluster): void {
+  cluster.machine(1).kill();
+  cluster.isolateNodes();
 }
 
 /**
- * Starts an append while there is no leader, elects node 2, and has node 3 announce the result.
- * Checks that the append then completes within 10 ms.
+ * Starts an append while there is no leader, and elects node 2. Checks that the append then
+ * completes within 10 ms.
  */
-async function expectFastFailover(cluster: FakeCluster, client: RaftClient): Promise<void> {
+async function expectFastFailover(cluster: InterceptedCluster, client: RaftClient): Promise<void> {
   const sent = client.send("after");
-  await cluster.time.run(300);
-  cluster.elect(2);
-  const electedMs = cluster.time.nowMs;
-  cluster.pushLeaderHint(3);
-  await cluster.time.settled(sent);
-  expect(cluster.time.nowMs - electedMs).toBeLessThan(10);
+  await cluster.runFor(300);
+  await cluster.elect(2);
+  await cluster.settled(sent, 10);
   expect(cluster.committed()).toEqual(["before", "after"]);
 }
 
@@ -43,12 +37,11 @@ describe("RaftClient with a pending append", () => {
     async (condition, elapsedMs, types) => {
       const { cluster, client } = await createClientWithEntry("before");
       const before = cluster.requests.length;
-      cluster.commitDelayMs = 10_000;
-      cluster.node(1).reachesClient = condition === "is slow";
+      cluster.confirmationDelayMs = 10_000;
+      if (condition !== "is slow") cluster.cutResponsesFrom(1);
       client.send("late").catch(() => {});
-      if (condition.includes("replaced"))
-        cluster.time.after(600, () => (cluster.elect(2), cluster.pushLeaderHint(3)));
-      await cluster.time.run(elapsedMs);
+      if (condition.includes("replaced")) cluster.after(600, () => cluster.startElection(2));
+      await cluster.runFor(elapsedMs);
       const requests = cluster.requests.slice(before).map(({ request }) => request.type);
       expect([...new Set(requests)]).toEqual(types);
     },
@@ -58,56 +51,50 @@ describe("RaftClient with a pending append", () => {
 describe("RaftClient when the leader fails or changes", () => {
   it("sends fewer than five requests per second while the cluster has no leader", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.kill(1);
-    for (const id of [2, 3]) cluster.node(id).leader = null;
+    killLeader(cluster);
     client.send("after", { timeoutMs: 60_000 }).catch(() => {});
-    await cluster.time.run(2_000);
+    await cluster.runFor(2_000);
     const before = cluster.requests.length;
-    await cluster.time.run(10_000);
+    await cluster.runFor(10_000);
     expect(cluster.requests.length - before).toBeLessThan(50);
   });
 
   it("completes a pending append through a follower within 100 ms if the newly elected leader is unreachable", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.kill(1);
-    for (const id of [2, 3]) cluster.node(id).leader = null;
+    killLeader(cluster);
     const sent = client.send("after", { timeoutMs: 60_000 });
-    await cluster.time.run(2_000);
-    cluster.node(2).receivesFromClient = false;
-    await cluster.time.run(21_000);
-    cluster.elect(2);
-    cluster.pushLeaderHint(3);
-    await cluster.time.settled(sent, 100);
+    await cluster.runFor(2_000);
+    cluster.cutRequestsTo(2);
+    cluster.cutResponsesFrom(2);
+    await cluster.runFor(21_000);
+    await cluster.elect(2);
+    await cluster.settled(sent, 100);
   });
 
   it("resends a pending append immediately when a node announces the new leader", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.kill(1);
+    killLeader(cluster);
     await expectFastFailover(cluster, client);
   });
 
   it("reconnects and resends a pending append immediately if the new leader is a restarted node", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.kill(2);
-    cluster.node(2).alive = true;
-    cluster.kill(1);
+    cluster.machine(2).kill();
+    cluster.machine(2).start();
+    killLeader(cluster);
     await expectFastFailover(cluster, client);
   });
 
   it("sends directly to the new leader, however long the old leader was unresponsive", async () => {
     for (let leaderlessMs = 60; leaderlessMs < 900; leaderlessMs += 60) {
       const { cluster, client } = await createClientWithEntry("before");
-      cluster.kill(1);
+      killLeader(cluster);
       const sent = client.send("after");
-      await cluster.time.run(leaderlessMs);
-      cluster.elect(2);
-      const before = cluster.requests.length;
-      cluster.pushLeaderHint(3);
-      await cluster.time.settled(sent);
-      const first = cluster.requests
-        .slice(before)
-        .findLast((received) => received.request.type === "append");
-      expect(first).toMatchObject({ node: 2, hops: 0 });
+      await cluster.runFor(leaderlessMs);
+      cluster.network.healAll();
+      await cluster.settled(sent);
+      const { id } = cluster.leaders().at(-1)!;
+      expect(cluster.requestsOf("append").at(-1)).toMatchObject({ node: id, hops: 0 });
       await client.close();
     }
   });
@@ -116,12 +103,12 @@ describe("RaftClient when the leader fails or changes", () => {
     "forwards appends through the only reachable follower if the leader is unreachable (unreachable follower: %i)",
     async (unreachableId) => {
       const { cluster, client } = await createClientWithEntry("before");
-      for (const id of [1, unreachableId]) cluster.node(id).receivesFromClient = false;
+      cluster.cutRequestsTo(1, unreachableId);
       const durationsMs: number[] = [];
       for (const entry of ["first", "second"]) {
-        const startMs = cluster.time.nowMs;
-        await cluster.time.settled(client.send(entry));
-        durationsMs.push(cluster.time.nowMs - startMs);
+        const startMs = cluster.nowMs;
+        await cluster.settled(client.send(entry));
+        durationsMs.push(cluster.nowMs - startMs);
       }
       expect(durationsMs[0]).toBeLessThan(1_000);
       expect(durationsMs[1]).toBeLessThan(150);
@@ -130,23 +117,23 @@ describe("RaftClient when the leader fails or changes", () => {
   );
 
   it("sends few status requests while the leader is reachable only through a follower", async () => {
-    const { cluster, client } = await createClientWithEntry("before");
-    cluster.node(1).receivesFromClient = false;
+    // Rare heartbeats make the two minutes cheaper to simulate.
+    const { cluster, client } = await createClient(3, { timings: timingsOf(1_000) });
+    await cluster.settled(client.send("before"));
+    cluster.cutRequestsTo(1);
     for (let second = 0; second < 120; second++) {
-      await cluster.time.settled(client.send("forwarded"));
-      await cluster.time.run(1_000);
+      await cluster.settled(client.send("forwarded"));
+      await cluster.runFor(1_000);
     }
-    const requests = cluster.requests.filter(({ request }) => request.type === "status");
-    expect(requests.filter(({ atMs }) => atMs > cluster.time.nowMs - 60_000).length).toBeLessThan(
-      10,
-    );
+    const requests = cluster.requestsOf("status");
+    expect(requests.filter(({ atMs }) => atMs > cluster.nowMs - 60_000).length).toBeLessThan(10);
   });
 
   it("blames the slow new leader, not the former leader, in the error message when an append times out", async () => {
     const { cluster, client } = await createClientWithEntry("before");
-    cluster.elect(2);
-    cluster.commitDelayMs = 10_000;
-    const sent = cluster.time.settled(client.send("slow"));
+    await cluster.elect(2);
+    cluster.confirmationDelayMs = 10_000;
+    const sent = cluster.settled(client.send("slow"));
     await expect(sent).rejects.toThrow(
       /^outcome unknown: .* node 2, which did not complete the request within 5.0 s\nThe append may or may not .* request ID \S+\.$/,
     );
@@ -154,8 +141,8 @@ describe("RaftClient when the leader fails or changes", () => {
 
   it("queries every node occasionally while idle, so that no node drops the connection", async () => {
     const { cluster, client } = await createClientWithEntry("first");
-    const startMs = cluster.time.nowMs;
-    await cluster.time.run(60_000);
+    const startMs = cluster.nowMs;
+    await cluster.runFor(60_000);
     for (const id of [1, 2, 3]) {
       const requests = cluster.requests.filter(({ node, atMs }) => node === id && atMs > startMs);
       expect(requests.map(({ request }) => request.type)).toContain("leader");
@@ -169,52 +156,32 @@ describe("RaftClient that discovers a second cluster with the same name", () => 
   it.each(["order 67", undefined])(
     "completes a pending append in the original cluster, never in the second one (request ID: %s)",
     async (requestId) => {
-      const cluster = new FakeCluster(4);
-      const other = cluster.node(4);
-      Object.assign(other, { alive: false, clusterId: "77".repeat(16), leader: null });
-      cluster.elect(1);
-      other.leader = null;
-      const { environment } = cluster;
-      let discover: (node: DiscoveredNode) => void = () => {};
-      const openNetwork: ClientEnvironment["openNetwork"] = (options, listener) => {
-        discover = (node) => listener.onDiscovered(node);
-        return environment.openNetwork(options, listener);
-      };
-      const client = await RaftClient.connectWith({ key: KEY }, { ...environment, openNetwork });
-      await cluster.time.settled(client.send("before"));
-      let appends = 0;
-      other.script = (request) => {
-        if (request.type === "append") appends += 1;
-        if (request.type !== "leader") return undefined;
-        return {
-          type: "leader",
-          leader: { id: 4, term: 99, address: other.address },
-          commitIndex: 500_000,
-          bootId: "ab".repeat(16),
-          configurationIndex: 0,
-        };
-      };
-      for (const id of [1, 2, 3]) cluster.intercept("append", () => "drop", id);
+      const { cluster, client } = await createClientWithEntry("before");
+      cluster.intercept("append", () => "drop");
       const sent = client.send("meanwhile", requestId === undefined ? {} : { requestId });
-      await cluster.time.run(20);
-      other.alive = true;
-      discover(cluster.discoveredNodeOf(4));
-      await cluster.time.run(3_000);
-      await expect(cluster.time.settled(client.send("new"))).rejects.toMatchObject({
-        code: "AMBIGUOUS_CLUSTER",
-        message: expect.stringContaining("(ana@lab-01, 10.0.0.1), and the other includes node 4"),
-      });
-      expect(appends).toBe(0);
-      // Stop the second cluster. The pending append must then complete in the original cluster.
-      cluster.kill(4);
-      cluster.connections = cluster.connections.filter(
-        ({ remote }) => remote.address !== other.address,
+      await cluster.runFor(20);
+      const other = cluster.addOutsider(4, "10.0.0.4", cluster.key);
+      Object.assign(other.overrides, { initialVoters: [4] });
+      other.start();
+      // The client must not use the terms and indexes of the second cluster.
+      cluster.alter("leader", (_, node) =>
+        node === 4 ? { leader: { id: 4, term: 99, address: null }, commitIndex: 500_000 } : {},
       );
-      for (const id of [1, 2, 3]) cluster.node(id).script = null;
-      await cluster.time.settled(sent);
-      const { index } = await cluster.time.settled(client.send("after", { requestId: "order 68" }));
+      await cluster.runFor(3_000);
+      await expect(cluster.settled(client.send("new"))).rejects.toMatchObject({
+        code: "AMBIGUOUS_CLUSTER",
+        message: expect.stringMatching(
+          /\(ana@lab-\d, 10\.0\.0\.\d\), and the other includes node 4/,
+        ),
+      });
+      expect(cluster.requestsOf("append").filter(({ node }) => node === 4)).toEqual([]);
+      // Stop the second cluster. The pending append must then complete in the original cluster.
+      other.kill();
+      cluster.stopIntercepting();
+      await cluster.settled(sent);
+      const { index } = await cluster.settled(client.send("after", { requestId: "order 68" }));
       expect(cluster.committed()).toEqual(["before", "meanwhile", "after"]);
-      expect(lastSessionStartIndex(cluster)).toBeLessThan(index);
+      expect(cluster.requestsOf("append").at(-1)?.request.sessionStartIndex).toBeLessThan(index);
       await client.close();
     },
   );

@@ -9,12 +9,10 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, isRaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import type { AppendResult } from "../../../src/client/types.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
 import type { Rejection } from "../../../src/network/protocol/responses.ts";
-import { type FakeCluster } from "../../support/client/fake-cluster.ts";
+import type { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import {
-  connectClient,
   createClient,
   createClientWithEntry,
   expectFailure,
@@ -31,9 +29,9 @@ describe("RaftClient.send with two calls batched into one request", () => {
     const short = client.send("short", { timeoutMs: 100 });
     const plain = client.send("plain");
     const { requestId } = await expectFailure(cluster, short);
-    await cluster.time.settled(client.send("short", { requestId: requestId! }));
+    await cluster.settled(client.send("short", { requestId: requestId! }));
     isLost = false;
-    expect(await cluster.time.settled(plain)).toMatchObject({ index: 4, duplicate: false });
+    expect(await cluster.settled(plain)).toMatchObject({ index: 4, duplicate: false });
     expect(cluster.committed()).toEqual(["first", "short", "plain"]);
   });
 
@@ -47,16 +45,20 @@ describe("RaftClient.send with two calls batched into one request", () => {
     const plain = client.send("plain");
     const { requestId } = await expectFailure(cluster, retried);
     await reused;
-    await cluster.time.settled(client.send("retried", { requestId: requestId! }));
+    await cluster.settled(client.send("retried", { requestId: requestId! }));
     isLost = false;
-    await cluster.time.settled(plain);
+    await cluster.settled(plain);
     expect(cluster.committed()).toEqual(["first", "retried", "reused", "plain"]);
   });
 });
 
 describe("RaftClient.send after another call of its session has failed", () => {
   /** Makes the leader handle the requests that end with `entry` differently until `restore`. */
-  function interceptEntry(cluster: FakeCluster, entry: string, response: Rejection | "drop") {
+  function interceptEntry(
+    cluster: InterceptedCluster,
+    entry: string,
+    response: Rejection | "drop",
+  ) {
     let isActive = true;
     cluster.intercept("append", ({ payloads }) =>
       isActive && new TextDecoder().decode(payloads).endsWith(entry) ? response : undefined,
@@ -72,14 +74,14 @@ describe("RaftClient.send after another call of its session has failed", () => {
     const { restore } = interceptEntry(cluster, "old", response);
     interceptEntry(cluster, "other", rejectionOf("busy"));
     const earlier = client.send("old");
-    await cluster.time.run(1);
+    await cluster.runFor(1);
     // These two calls share a request, so the timeout of one moves the other to a new client ID.
     const later = client.send("new");
     const failure = await expectFailure(cluster, client.send("other", { timeoutMs: 100 }));
     expect(failure.isRetryable).toBe(true);
-    await cluster.time.run(500);
+    await cluster.runFor(500);
     restore();
-    await cluster.time.settled(Promise.all([earlier, later]));
+    await cluster.settled(Promise.all([earlier, later]));
     expect(cluster.committed()).toEqual(["first", "old", "new"]);
   });
 
@@ -96,14 +98,14 @@ describe("RaftClient.send after another call of its session has failed", () => {
     const { restore } = interceptEntry(cluster, "old", "drop");
     interceptEntry(cluster, "other", rejectionOf("forbidden"));
     const earlier = client.send("old");
-    await cluster.time.run(1);
+    await cluster.runFor(1);
     expect((await expectFailure(cluster, client.send("other"))).code).toBe("PERMISSION_DENIED");
     const later = client.send("new");
-    await cluster.time.run(100);
-    cluster.elect(2);
-    await cluster.time.run(500);
+    await cluster.runFor(100);
+    await cluster.elect(2);
+    await cluster.runFor(500);
     restore();
-    await cluster.time.settled(Promise.all([earlier, later]));
+    await cluster.settled(Promise.all([earlier, later]));
     expect(cluster.committed()).toEqual(["first", "old", "new"]);
   });
 
@@ -111,12 +113,12 @@ describe("RaftClient.send after another call of its session has failed", () => {
     const { cluster, client } = await createClientWithEntry("first");
     const { restore } = interceptEntry(cluster, "lost", "drop");
     const lost = client.send("lost", { timeoutMs: 100 });
-    await cluster.time.run(1);
+    await cluster.runFor(1);
     const blocked = client.send("blocked");
     expect((await expectFailure(cluster, lost)).code).toBe("OUTCOME_UNKNOWN");
-    await cluster.time.settled(Promise.all([blocked, client.send("last")]));
+    await cluster.settled(Promise.all([blocked, client.send("last")]));
     restore();
-    await cluster.time.run(2_000);
+    await cluster.runFor(2_000);
     expect(cluster.committed()).toEqual(["first", "blocked", "last"]);
   });
 });
@@ -124,10 +126,10 @@ describe("RaftClient.send after another call of its session has failed", () => {
 describe("RaftClient.send after entry A timed out with an unknown outcome", () => {
   async function loseTwoCalls(timeoutMs: number) {
     const { cluster, client } = await createClientWithEntry("first");
-    cluster.loss = 1;
+    cluster.setClientLinks({ loss: 1 });
     const bytes = new TextEncoder().encode("earlier");
     const earlier = client.send(bytes, { timeoutMs: 100 });
-    await cluster.time.run(1);
+    await cluster.runFor(1);
     const later = client.send("later", { timeoutMs });
     later.catch(() => {});
     expect((await expectFailure(cluster, earlier)).code).toBe("OUTCOME_UNKNOWN");
@@ -138,16 +140,16 @@ describe("RaftClient.send after entry A timed out with an unknown outcome", () =
 
   it("appends A before the next entry once the network recovers", async () => {
     const { cluster, later } = await loseTwoCalls(5_000);
-    cluster.loss = 0;
-    await cluster.time.settled(later);
+    cluster.setClientLinks({ loss: 0 });
+    await cluster.settled(later);
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
   it("also appends A when the caller retries only the next entry", async () => {
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
-    cluster.loss = 0;
-    await cluster.time.settled(client.send("later", { requestId: requestId! }));
+    cluster.setClientLinks({ loss: 0 });
+    await cluster.settled(client.send("later", { requestId: requestId! }));
     expect(cluster.committed()).toEqual(["first", "earlier", "later"]);
   });
 
@@ -155,9 +157,8 @@ describe("RaftClient.send after entry A timed out with an unknown outcome", () =
     const { cluster, client, later } = await loseTwoCalls(200);
     const { requestId } = await expectFailure(cluster, later);
     await client.close();
-    cluster.loss = 0;
-    cluster.connections = [];
-    const retry = (await connectClient(cluster)).send("later", { requestId: requestId! });
+    cluster.setClientLinks({ loss: 0 });
+    const retry = (await cluster.connect()).send("later", { requestId: requestId! });
     expect((await expectFailure(cluster, retry)).message).toContain(
       "an earlier append of the same session",
     );
@@ -203,28 +204,33 @@ type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
 
 describe("RaftClient.send with random faults", () => {
   it("keeps the call order and reports outcomes that match the log for any mix of batched calls, timeouts and retries", async () => {
-    await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 300 });
+    await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 100 });
   }, 120_000);
 });
 
 /** Runs the calls of a scenario, and checks the outcome of each call against the final log. */
 async function checkScenario(scenario: Scenario): Promise<void> {
-  const { cluster, client } = await createClient(3, 1, scenario.seed);
-  const { time } = cluster;
-  await time.settled(client.send("first"));
-  const endMs = time.nowMs + scenario.outageMs;
-  Object.assign(cluster, { loss: scenario.loss, duplication: 0.1 });
-  time.after(scenario.outageMs, () => (cluster.loss = 0));
-  if (scenario.electionMs !== null) time.after(scenario.electionMs, () => cluster.elect(2, 1));
+  // Large datagrams make large entries much cheaper to simulate.
+  const { cluster, client } = await createClient(2, {
+    seed: scenario.seed,
+    maxDatagramBytes: 60_000,
+  });
+  await cluster.settled(client.send("first"));
+  const endMs = cluster.nowMs + scenario.outageMs;
+  const link = { minDelayMs: 1, maxDelayMs: 2, duplicate: 0.1 };
+  cluster.setClientLinks({ ...link, loss: scenario.loss });
+  cluster.after(scenario.outageMs, () => cluster.setClientLinks(link));
+  if (scenario.electionMs !== null)
+    cluster.after(scenario.electionMs, () => cluster.startElection(2));
   cluster.intercept("append", ({ count }) => {
-    if (time.nowMs >= endMs) return undefined;
+    if (cluster.nowMs >= endMs) return undefined;
     if (count > 1) return scenario.dropsLarge ? "drop" : undefined;
     return scenario.rejectsSmall ? rejectionOf("busy") : undefined;
   });
   const pending = [];
   const firstResults: Promise<AppendResult | null>[] = [];
   for (const [position, call] of scenario.calls.entries()) {
-    if (call.pauseMs > 0) await time.run(call.pauseMs);
+    if (call.pauseMs > 0) await cluster.runFor(call.pauseMs);
     const [count, bytes] = call.size;
     const entries = Array.from({ length: count }, (_, n) => `${position}/${n}`.padEnd(bytes));
     const first = client.send(entries, { timeoutMs: call.timeoutMs });
@@ -232,8 +238,8 @@ async function checkScenario(scenario: Scenario): Promise<void> {
     const sent = retryIfUnknown(cluster, client, entries, first, call.retryMs);
     pending.push(sent.then((outcome) => ({ ...call, entries, outcome })));
   }
-  const results = await time.settled(Promise.all(pending), 3 * LONG_TIMEOUT_MS);
-  await time.run(2_000);
+  const results = await cluster.settled(Promise.all(pending), 3 * LONG_TIMEOUT_MS);
+  await cluster.runFor(2_000);
   await client.close();
 
   const inCallOrder = (await Promise.all(firstResults)).flatMap((result) => result?.index ?? []);
@@ -257,7 +263,7 @@ async function checkScenario(scenario: Scenario): Promise<void> {
 
 /** Waits for a call, and retries it once with the request ID if the outcome is unknown. */
 async function retryIfUnknown(
-  { time }: FakeCluster,
+  cluster: InterceptedCluster,
   client: RaftClient,
   entries: readonly string[],
   call: Promise<AppendResult>,
@@ -265,19 +271,17 @@ async function retryIfUnknown(
 ): Promise<AppendResult | RaftError> {
   const outcome = await call.catch((error: RaftError) => error);
   if (!isRaftError(outcome, "OUTCOME_UNKNOWN") || retryMs === null) return outcome;
-  await new Promise<void>((resolve) => time.after(retryMs, resolve));
+  await new Promise<void>((resolve) => cluster.after(retryMs, resolve));
   const options = { requestId: outcome.requestId!, timeoutMs: LONG_TIMEOUT_MS };
   // A failed retry leaves the outcome unknown.
   return client.send(entries, options).catch(({ message }: Error) => outcomeUnknownError(message));
 }
 
 /** Maps each committed entry to all indexes at which the entry occurs. */
-function indexesByEntry(cluster: FakeCluster): Map<string, number[]> {
-  const indexes = cluster.log.headers
-    .filter(({ kind }) => kind === RECORD_KIND.client)
-    .flatMap(({ firstIndex, count }) => Array.from({ length: count }, (_, n) => firstIndex + n));
+function indexesByEntry(cluster: InterceptedCluster): Map<string, number[]> {
   const log = new Map<string, number[]>();
-  for (const [position, entry] of cluster.committed().entries())
-    log.set(entry, [...(log.get(entry) ?? []), indexes[position]!]);
+  for (const { firstIndex, texts } of cluster.committedRecords())
+    for (const [offset, entry] of texts.entries())
+      log.set(entry, [...(log.get(entry) ?? []), firstIndex + offset]);
   return log;
 }

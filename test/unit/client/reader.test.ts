@@ -4,9 +4,9 @@ import { describe, expect, it } from "vitest";
 import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
-import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
-import { connectClient, createClientWithEntries } from "../../support/client/connect-client.ts";
+import { createClientWithEntries } from "../../support/client/connect-client.ts";
 
 const formatEntry = ({ index, bytes }: LogEntry): string =>
   `${index} ${new TextDecoder().decode(bytes)}`;
@@ -22,7 +22,7 @@ async function setUp(count: number) {
     return seen;
   };
   const read = (options?: LogOptions): Promise<string[]> =>
-    cluster.time.settled(collect(client.log(options), []));
+    cluster.settled(collect(client.log(options), []));
   /** Follows the log and adds each entry to `seen` until the test calls `end`. */
   const follow = (options: FollowOptions = {}) => {
     const seen: string[] = [];
@@ -30,7 +30,7 @@ async function setUp(count: number) {
     const ended = collect(client.follow({ ...options, signal: stop.signal }), seen);
     const end = (): Promise<string[]> => {
       stop.abort();
-      return cluster.time.settled(ended);
+      return cluster.settled(ended);
     };
     return { seen, end };
   };
@@ -41,57 +41,84 @@ async function setUp(count: number) {
  * Makes node 3 the leader, so that the leader differs from node 1, the follower from which
  * the client reads committed entries.
  */
-async function electNode3(cluster: FakeCluster): Promise<void> {
-  cluster.elect(3);
-  cluster.pushLeaderHint(3);
-  await cluster.time.run(10);
+async function electNode3(cluster: InterceptedCluster): Promise<void> {
+  await cluster.elect(3);
+  await cluster.runFor(100);
   cluster.requests.length = 0;
+}
+
+/** Trims the log, and waits until the followers have done so too. */
+async function trim(cluster: InterceptedCluster, firstEntry: number): Promise<void> {
+  await cluster.asOtherClient((client) => client.trim(firstEntry));
+  await cluster.runFor(100);
+}
+
+/**
+ * Recovers the cluster, which leaves a huge gap in the indexes, and appends the entry "end".
+ * Returns the index of that entry, and a client of the new cluster.
+ */
+async function appendAfterGap(cluster: InterceptedCluster) {
+  for (const machine of cluster.machines.values()) machine.kill();
+  await cluster.recover(1);
+  const endIndex = await cluster.commit("end");
+  const client = await cluster.connect();
+  await cluster.settled(client.leader());
+  cluster.requests.length = 0;
+  return { client, endIndex };
 }
 
 describe("RaftClient.log", () => {
   it("prefetches exactly one page while the caller processes the current page", async () => {
     const { cluster, client } = await setUp(12);
-    await cluster.time.settled(client.log().next());
-    await cluster.time.run(1_000);
+    await cluster.settled(client.log().next());
+    await cluster.runFor(1_000);
     expect(cluster.requests.map(({ request }) => request.type)).toEqual(["read", "read"]);
   });
 
-  it("reads the first page from the leader, and later pages from a live follower", async () => {
+  it("reads the first page from the leader, and later pages from the nearest live node", async () => {
     const { cluster, client } = await setUp(40);
     await electNode3(cluster);
     const seen: string[] = [];
     const reading = (async () => {
       for await (const entry of client.log()) {
-        if (seen.push(formatEntry(entry)) === 20) cluster.kill(1);
+        if (seen.push(formatEntry(entry)) === 20) cluster.machine(1).kill();
       }
     })();
-    await cluster.time.settled(reading);
+    await cluster.settled(reading);
     expect(seen).toEqual(Array.from({ length: 40 }, (_, i) => `${i + 2} e${i}`));
     const reads = cluster.requests.flatMap(({ node, request }) =>
       request.type === "read" ? [`node ${node}, ${request.consistency}`] : [],
     );
-    expect([...new Set(reads)]).toEqual(["node 3, linearizable", "node 1, stale", "node 2, stale"]);
+    expect([...new Set(reads)]).toEqual([
+      "node 3, linearizable",
+      "node 1, stale",
+      expect.stringMatching(/^node [23], stale$/),
+    ]);
   });
 
   it("falls back to the leader if a follower rejects a read", async () => {
     const { cluster, read } = await setUp(20);
     await electNode3(cluster);
     const expected = Array.from({ length: 20 }, (_, i) => `${i + 2} e${i}`);
-    cluster.intercept("read", () => rejectionOf("trimmed", "", { number: 20 }), 1);
+    cluster.intercept("read", (_, node) =>
+      node === 1 ? rejectionOf("trimmed", "", { number: 20 }) : undefined,
+    );
     expect(await read()).toEqual(expected);
+    expect(cluster.requestsOf("read").map(({ node }) => node)).toContain(1);
   });
 
   it("finds the last N entries in a few requests, even if the log's indexes have a huge gap", async () => {
-    const { cluster, read } = await setUp(100);
-    cluster.log.appendRecord("0".repeat(32), 0, 1e9 - 101, RECORD_KIND.successor);
-    cluster.commit(["end"]);
-    expect(await read({ last: 4 })).toEqual(["99 e97", "100 e98", "101 e99", "1000000001 end"]);
+    const { cluster } = await setUp(100);
+    const { client, endIndex } = await appendAfterGap(cluster);
+    const entries = await cluster.settled(Array.fromAsync(client.log({ last: 4 }), formatEntry));
+    expect(entries).toEqual(["99 e97", "100 e98", "101 e99", `${endIndex} end`]);
+    expect(endIndex).toBeGreaterThan(1e9);
     expect(cluster.requests.length).toBeLessThan(6);
   });
 
   it("fails with TRIMMED if the requested range includes trimmed entries", async () => {
     const { cluster, read } = await setUp(5);
-    cluster.trim(4);
+    await trim(cluster, 4);
     await expect(read()).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
     expect(await read({ from: "oldest" })).toEqual(["4 e2", "5 e3", "6 e4"]);
     expect(await read({ last: 9 })).toEqual(["4 e2", "5 e3", "6 e4"]);
@@ -110,11 +137,11 @@ describe("RaftClient.log", () => {
 
 describe("RaftClient.pages", () => {
   it("returns the next existing index if a read starts in a gap in the log's indexes", async () => {
-    const { cluster, client } = await setUp(100);
-    cluster.log.appendRecord("0".repeat(32), 0, 1e9 - 101, RECORD_KIND.successor);
-    cluster.commit(["end"]);
-    const { value } = await cluster.time.settled(client.pages({ from: 102, to: 1_101 }).next());
-    expect(value?.next).toBe(1e9 + 1);
+    const { cluster } = await setUp(100);
+    const { client, endIndex } = await appendAfterGap(cluster);
+    const { value } = await cluster.settled(client.pages({ from: 102, to: 1_101 }).next());
+    // The gap is followed by the no-op entry of the new leader, and then by "end".
+    expect(value?.next).toBe(endIndex - 1);
   });
 });
 
@@ -127,10 +154,8 @@ describe("RaftClient.entry", () => {
         : { type: "entries", payloads: indexes.slice(0, 2).map((index) => Uint8Array.of(index)) },
     );
     const reads = [5, 2, 3, 5, 4].map((index) => client.entry(index).then(String, () => "failed"));
-    expect(await cluster.time.settled(Promise.all(reads))).toEqual(["5", "failed", "3", "5", "4"]);
-    const sent = cluster.requests.flatMap(({ request }) =>
-      request.type === "readEntries" ? [request.indexes] : [],
-    );
+    expect(await cluster.settled(Promise.all(reads))).toEqual(["5", "failed", "3", "5", "4"]);
+    const sent = cluster.requestsOf("readEntries").map(({ request }) => request.indexes);
     expect(sent).toEqual([[2, 3, 4, 5], [3, 4, 5], [5]]);
   });
 });
@@ -138,18 +163,23 @@ describe("RaftClient.entry", () => {
 describe("RaftClient.follow", () => {
   it("fails with TRIMMED if the log was trimmed and no start index is given", async () => {
     const { cluster, client } = await setUp(5);
-    cluster.trim(4);
-    const first = cluster.time.settled(client.follow().next());
+    await trim(cluster, 4);
+    const first = cluster.settled(client.follow().next());
     await expect(first).rejects.toMatchObject({ code: "TRIMMED", details: { firstIndex: 4 } });
   });
 
   it("fails with TRIMMED if a trim overtakes a reader that started at the oldest entry", async () => {
     const { cluster, client } = await setUp(5);
-    cluster.trim(6);
+    await trim(cluster, 6);
     const followed = client.follow({ from: "oldest" });
-    expect((await cluster.time.settled(followed.next())).value).toMatchObject({ index: 6 });
-    cluster.trim(9);
-    const trimmedRead = cluster.time.settled(followed.next());
+    expect((await cluster.settled(followed.next())).value).toMatchObject({ index: 6 });
+    // The client must not fetch the next page before the trim.
+    cluster.cutRequestsTo(1, 2, 3);
+    cluster.cutResponsesFrom(1, 2, 3);
+    await cluster.commit("f0", "f1");
+    await trim(cluster, 9);
+    cluster.network.healAll();
+    const trimmedRead = cluster.settled(followed.next());
     await expect(trimmedRead).rejects.toMatchObject({
       code: "TRIMMED",
       details: { firstIndex: 9 },
@@ -163,8 +193,8 @@ describe("RaftClient.follow", () => {
     );
     const followed = client.follow({ last: 2 });
     for (const index of [5, 6])
-      expect((await cluster.time.settled(followed.next())).value).toMatchObject({ index });
-    const trimmedRead = cluster.time.settled(followed.next());
+      expect((await cluster.settled(followed.next())).value).toMatchObject({ index });
+    const trimmedRead = cluster.settled(followed.next());
     await expect(trimmedRead).rejects.toMatchObject({
       code: "TRIMMED",
       details: { firstIndex: 9 },
@@ -174,14 +204,14 @@ describe("RaftClient.follow", () => {
   it("resumes within a second if its requests stop reaching the leader", async () => {
     const { cluster, follow } = await setUp(1);
     const { seen, end } = follow();
-    await cluster.time.run(100);
-    cluster.node(1).receivesFromClient = false;
+    await cluster.runFor(100);
+    cluster.cutRequestsTo(1);
     // The leader returns "f0" for a read request that arrived before the fault. The client's next
     // request is lost, so it must get "f1" another way.
-    cluster.commit(["f0"]);
-    await cluster.time.run(50);
-    cluster.commit(["f1"]);
-    await cluster.time.run(1_000);
+    await cluster.commit("f0");
+    await cluster.runFor(50);
+    await cluster.commit("f1");
+    await cluster.runFor(1_000);
     expect(seen).toEqual(["2 e0", "3 f0", "4 f1"]);
     await end();
   });
@@ -192,43 +222,46 @@ describe("RaftClient.follow", () => {
     const { end } = follow({
       onUnavailable: (reason) => void notifications.push(reason?.summary ?? "available"),
     });
-    await cluster.time.run(100);
-    cluster.kill(1);
-    await cluster.time.run(10_000);
+    await cluster.runFor(100);
+    cluster.machine(1).kill();
+    cluster.isolateNodes();
+    await cluster.runFor(10_000);
     expect(notifications.at(-1)).toMatch(/^the cluster has no leader/);
-    cluster.elect(2);
-    await cluster.time.settled(client.send("f0"));
-    await cluster.time.run(5_000);
+    await cluster.elect(2);
+    const { index } = await cluster.settled(client.send("f0"));
+    await cluster.runFor(5_000);
     expect(notifications.at(-1)).toBe("available");
-    expect(await end()).toEqual(["2 e0", "4 f0"]);
+    expect(await end()).toEqual(["2 e0", `${index} f0`]);
   });
 
   it("stops calling onUnavailable after the caller has closed the iterator", async () => {
     const { cluster, client } = await setUp(1);
     const notifications: unknown[] = [];
     const following = client.follow({ onUnavailable: (reason) => void notifications.push(reason) });
-    await cluster.time.settled(following.next());
-    await cluster.time.settled(following.return());
+    await cluster.settled(following.next());
+    await cluster.settled(following.return());
     notifications.length = 0;
-    cluster.kill(1);
-    await cluster.time.run(10_000);
+    cluster.machine(1).kill();
+    cluster.isolateNodes();
+    await cluster.runFor(10_000);
     expect(notifications).toEqual([]);
   });
 
   it("waits for a leader if it starts during a slow election", async () => {
     const { cluster, follow } = await setUp(1);
-    cluster.kill(1);
+    cluster.machine(1).kill();
+    cluster.isolateNodes();
     const { end } = follow();
-    await cluster.time.run(10_000);
-    cluster.elect(2);
-    await cluster.time.run(5_000);
+    await cluster.runFor(10_000);
+    await cluster.elect(2);
+    await cluster.runFor(5_000);
     expect(await end()).toEqual(["2 e0"]);
   });
 
   it("fails with UNREACHABLE if no node has ever responded", async () => {
-    const cluster = new FakeCluster(0);
-    const first = (await connectClient(cluster)).follow().next();
-    await expect(cluster.time.settled(first)).rejects.toMatchObject({ code: "UNREACHABLE" });
+    const cluster = new InterceptedCluster(0);
+    const first = (await cluster.connect()).follow().next();
+    await expect(cluster.settled(first)).rejects.toMatchObject({ code: "UNREACHABLE" });
   });
 });
 
@@ -241,15 +274,14 @@ describe("reading a log that ends with the commands of the store", () => {
   async function setUpWithCommands() {
     const context = await setUp(0);
     const { cluster } = context;
-    const commitCommands = (): void => {
-      for (let sequence = 1; sequence <= COMMAND_COUNT; sequence++)
-        cluster.log.appendRecord("0d".repeat(16), sequence, 1, RECORD_KIND.command);
-      cluster.log.commitIndex = cluster.log.lastIndex;
+    const commitCommands = async (): Promise<void> => {
+      for (let count = 0; count < COMMAND_COUNT; count++)
+        cluster.leader.proposeInternalEntry(RECORD_KIND.command, Uint8Array.of(0));
+      await cluster.runFor(200);
     };
-    cluster.commit(["a", "b"]);
-    commitCommands();
-    const countOf = (type: string): number =>
-      cluster.requests.filter(({ request }) => request.type === type).length;
+    await cluster.commit("a", "b");
+    await commitCommands();
+    const countOf = (type: "read" | "status"): number => cluster.requestsOf(type).length;
     return { ...context, commitCommands, countOf };
   }
 
@@ -268,34 +300,35 @@ describe("reading a log that ends with the commands of the store", () => {
 
   it("ends with a page that points past the commands", async () => {
     const { cluster, client } = await setUpWithCommands();
-    const pages = await cluster.time.settled(Array.fromAsync(client.pages()));
-    expect(pages.at(-1)?.next).toBe(cluster.log.lastIndex + 1);
+    const pages = await cluster.settled(Array.fromAsync(client.pages()));
+    expect(pages.at(-1)?.next).toBe(cluster.leader.log.lastIndex + 1);
   });
 
   it("returns an entry that lies between commands, and the commands with the option all", async () => {
     const { cluster, read, commitCommands } = await setUpWithCommands();
-    cluster.commit(["c"]);
-    const expected = ["2 a", "3 b", `${cluster.log.lastIndex} c`];
-    commitCommands();
+    await cluster.commit("c");
+    const expected = ["2 a", "3 b", `${cluster.leader.log.lastIndex} c`];
+    await commitCommands();
     expect(await read()).toEqual(expected);
     expect(await read({ last: 2 })).toEqual(expected.slice(1));
-    expect(await read({ all: true })).toHaveLength(cluster.log.lastIndex);
+    expect(await read({ all: true })).toHaveLength(cluster.leader.log.lastIndex);
   });
 
   it("follows the entries that are appended after the skipped commands", async () => {
     const { cluster, follow, countOf } = await setUpWithCommands();
     const { end } = follow();
-    await cluster.time.run(500);
-    cluster.commit(["c"]);
-    await cluster.time.run(500);
-    expect(await end()).toEqual(["2 a", "3 b", `${cluster.log.lastIndex} c`]);
+    await cluster.runFor(500);
+    await cluster.commit("c");
+    await cluster.runFor(500);
+    expect(await end()).toEqual(["2 a", "3 b", `${cluster.leader.log.lastIndex} c`]);
     expect(countOf("read")).toBeLessThan(FULL_SCAN_READS / 3);
   });
 
   it("reads the commands, and asks only once, if the node does not report its last client entry", async () => {
     const { cluster, read, countOf } = await setUpWithCommands();
-    const report = { ...cluster.report(cluster.node(1)), lastClientIndex: undefined };
-    cluster.intercept("status", () => ({ type: "status", report }));
+    cluster.alter("status", ({ report }) => ({
+      report: { ...report, lastClientIndex: undefined },
+    }));
     expect(await read()).toEqual(["2 a", "3 b"]);
     expect(countOf("read")).toBeGreaterThanOrEqual(FULL_SCAN_READS);
     expect(countOf("status")).toBe(1);

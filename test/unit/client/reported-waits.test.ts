@@ -17,8 +17,8 @@ describe("a call whose first step takes most of the timeout", () => {
     ["stopLeader", (client) => client.stopLeader(OPTIONS)],
   ])("reports the whole timeout of %s", async (_, call) => {
     const { cluster, client } = await createClientWithEntry("x");
-    const slowUntilMs = cluster.time.nowMs + 600;
-    const isSlow = (): boolean => cluster.time.nowMs < slowUntilMs;
+    const slowUntilMs = cluster.nowMs + 600;
+    const isSlow = (): boolean => cluster.nowMs < slowUntilMs;
     cluster.intercept("leader", () => (isSlow() ? "drop" : undefined));
     for (const type of ["trim", "retention", "members", "transfer", "stop"] as const)
       cluster.intercept(type, () => "drop");

@@ -3,10 +3,8 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { parseRequestId } from "../../../src/client/request-id.ts";
-import { FakeCluster } from "../../support/client/fake-cluster.ts";
+import { MAX_SESSIONS } from "../../support/client/intercepted-cluster.ts";
 import {
-  connectClient,
   createClient,
   createClientWithEntry,
   expectFailure,
@@ -17,11 +15,11 @@ const CUSTOM_ID = { requestId: "order 66" };
 describe("RaftClient.send with a request ID", () => {
   it("appends the entry only once if two clients use the same request ID", async () => {
     const { cluster, client } = await createClient();
-    expect(await cluster.time.settled(client.send("x", CUSTOM_ID))).toMatchObject({
+    expect(await cluster.settled(client.send("x", CUSTOM_ID))).toMatchObject({
       duplicate: false,
     });
-    const other = await connectClient(cluster);
-    expect(await cluster.time.settled(other.send("x", CUSTOM_ID))).toMatchObject({
+    const other = await cluster.connect();
+    expect(await cluster.settled(other.send("x", CUSTOM_ID))).toMatchObject({
       index: 2,
       duplicate: true,
     });
@@ -30,14 +28,14 @@ describe("RaftClient.send with a request ID", () => {
 
   it("appends no duplicate when the caller retries after an unknown outcome", async () => {
     const { cluster, client } = await createClient();
-    cluster.commitDelayMs = 60_000;
+    cluster.confirmationDelayMs = 60_000;
     const error = await expectFailure(cluster, client.send("x", { ...CUSTOM_ID, timeoutMs: 300 }));
     expect(error.code).toBe("OUTCOME_UNKNOWN");
     expect(error.requestId).toBe(CUSTOM_ID.requestId);
-    cluster.commitDelayMs = 2;
-    const other = await connectClient(cluster);
+    cluster.confirmationDelayMs = 0;
+    const other = await cluster.connect();
     const requestId = error.requestId ?? "";
-    await cluster.time.settled(other.send("x", { requestId }));
+    await cluster.settled(other.send("x", { requestId }));
     expect(cluster.committed()).toEqual(["x"]);
   });
 
@@ -48,18 +46,18 @@ describe("RaftClient.send with a request ID", () => {
     "warns that an earlier attempt may have succeeded if a retry finds no leader (%s)",
     async (_, isCustomId) => {
       const { cluster, client } = await createClient();
-      cluster.commitDelayMs = 2_000;
+      cluster.confirmationDelayMs = 2_000;
       const first = { ...(isCustomId && CUSTOM_ID), timeoutMs: 300 };
       const { requestId } = await expectFailure(cluster, client.send("x", first));
       const options = { requestId: requestId ?? "", timeoutMs: 300 };
-      cluster.clearLeader();
-      const other = await connectClient(cluster);
+      await cluster.loseLeader();
+      const other = await cluster.connect();
       const error = await expectFailure(cluster, other.send("x", options));
       expect([error.code, error.requestId]).toEqual(["NO_LEADER", requestId]);
       expect(error.message).toMatch(
         /^the entry was not appended by this attempt: .*no leader[^]*\nIt is safe to retry with the same request ID\. .* an earlier attempt may have succeeded\.$/,
       );
-      for (const node of cluster.nodes.values()) node.alive = false;
+      for (const machine of cluster.machines.values()) machine.kill();
       const unreachableError = await expectFailure(
         cluster,
         other.send("x", { ...options, timeoutMs: 3_000 }),
@@ -68,51 +66,44 @@ describe("RaftClient.send with a request ID", () => {
         "UNREACHABLE",
         requestId,
       ]);
-      for (const node of cluster.nodes.values()) node.alive = true;
-      cluster.elect(2);
-      await cluster.time.run(5_000);
+      for (const machine of cluster.machines.values()) machine.start();
+      await cluster.elect(2);
+      await cluster.runFor(5_000);
       expect(cluster.committed()).toEqual(["x"]);
     },
   );
 
   it("fails with REQUEST_ID_EXPIRED and appends no duplicate if the session is evicted during the call", async () => {
     const { cluster, client } = await createClient();
-    cluster.commitDelayMs = 60_000;
+    cluster.confirmationDelayMs = 60_000;
     const sent = client.send("x", { ...CUSTOM_ID, timeoutMs: 5_000 });
-    await cluster.time.run(20);
-    const entryIndex = cluster.log.lastIndex;
-    const { clientId } = parseRequestId(CUSTOM_ID.requestId);
-    expect(cluster.log.headers.at(-1)?.clientId).toBe(clientId);
-    cluster.log.evictedSessions.add(clientId);
-    cluster.log.evictedUpTo = entryIndex;
-    cluster.log.commitIndex = entryIndex;
+    await cluster.runFor(20);
+    await cluster.openSessions();
     const error = await expectFailure(cluster, sent);
-    expect(error.code).toBe("REQUEST_ID_EXPIRED");
+    expect(error.code, error.message).toBe("REQUEST_ID_EXPIRED");
     expect(error.message).toContain("Check the log before you retry");
-    expect(cluster.log.lastIndex).toBe(entryIndex);
+    expect(cluster.committed()).toEqual(["x"]);
   });
 
   it("accepts a new request ID even if the cluster has evicted old sessions while the client was idle", async () => {
     const { cluster, client } = await createClientWithEntry("first");
-    for (let i = 0; i < 20; i++) cluster.log.appendNoop();
-    cluster.log.commitIndex = cluster.log.lastIndex;
-    cluster.log.evictedUpTo = cluster.log.lastIndex;
-    await cluster.time.settled(client.send("x", CUSTOM_ID));
+    await cluster.openSessions(2 * MAX_SESSIONS);
+    await cluster.settled(client.send("x", CUSTOM_ID));
     expect(cluster.committed()).toEqual(["first", "x"]);
   });
 
   it("sends few queries while it waits for a new cluster to become ready", async () => {
-    const cluster = new FakeCluster(3);
-    cluster.commitDelayMs = 300;
-    cluster.elect(1);
-    const client = await connectClient(cluster);
+    const { cluster, client } = await createClient();
+    // A new leader reports the commit index 0 until it has committed its first entry.
+    const readyMs = cluster.nowMs + 300;
+    cluster.alter("leader", () => (cluster.nowMs < readyMs ? { commitIndex: 0 } : {}));
     const sent = client.send("x", CUSTOM_ID);
-    await cluster.time.run(250);
-    const queryCount = cluster.requests.filter(({ request }) => request.type === "leader").length;
+    await cluster.runFor(250);
+    const queryCount = cluster.requestsOf("leader").length;
     expect(queryCount).toBeGreaterThan(3);
     expect(queryCount).toBeLessThan(20);
     expect(cluster.committed()).toEqual([]);
-    await cluster.time.settled(sent);
+    await cluster.settled(sent);
     expect(cluster.committed()).toEqual(["x"]);
   });
 });

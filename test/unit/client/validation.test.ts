@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import { unauthenticatedKey } from "../../../src/network/transport/key.ts";
 import { createClientWithEntry } from "../../support/client/connect-client.ts";
+import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 
 /** Passes a value that the type checker would reject, as a JavaScript caller can. */
 const untyped = (value: unknown): never => value as never;
@@ -37,7 +38,7 @@ describe("RaftClient argument validation", () => {
   it.each(INVALID_CALLS)(
     "rejects an invalid argument and names it in the error: %s",
     async (argument, call) => {
-      const { client } = await createClientWithEntry("before");
+      const client = await new InterceptedCluster(0).connect();
       await expect(async () => call(client)).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",
         isRetryable: false,
@@ -47,7 +48,7 @@ describe("RaftClient argument validation", () => {
   );
 
   it("states the expected value and the actual value in the error message", async () => {
-    const { client } = await createClientWithEntry("before");
+    const client = await new InterceptedCluster(0).connect();
     await expect(client.stopNode(untyped("2"))).rejects.toThrow(
       'invalid argument: id must be an integer from 1 to 999, but is "2"',
     );
@@ -79,7 +80,7 @@ describe("RaftClient argument validation", () => {
   ])("rejects an unknown option without sending a request (%#)", async (message, call) => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.requests.length = 0;
-    await expect(cluster.time.settled((async () => call(client))())).rejects.toMatchObject({
+    await expect(cluster.settled((async () => call(client))())).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
       message: expect.stringContaining(message),
     });
@@ -94,7 +95,7 @@ describe("RaftClient argument validation", () => {
       (client) => client.log(untyped(Promise.resolve({}))),
     ],
   ])("says what is wrong with an invalid value in the error message: %s", async (message, call) => {
-    const { client } = await createClientWithEntry("before");
+    const client = await new InterceptedCluster(0).connect();
     await expect(async () => call(client)).rejects.toThrow(message);
   });
 });

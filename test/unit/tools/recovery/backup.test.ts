@@ -1,4 +1,4 @@
-/** Tests how `raft backup` reads the log from a cluster, using fake nodes and a fake clock. */
+/** Tests how `raft backup` reads the log from a simulated cluster. */
 
 import { describe, expect, it } from "vitest";
 import { readMissingPages, readRecordPages } from "../../../../src/tools/recovery/backup.ts";
@@ -12,7 +12,7 @@ import { StoreHistory } from "../../../support/storage/store-history.ts";
 
 const { signal } = new AbortController();
 
-/** Connects a client to a fake cluster whose log has 31 entries and whose leader is node 1. */
+/** Connects a client to a cluster whose log has 31 entries and whose leader is node 1. */
 const connectToFilledCluster = () => createClientWithEntries(30);
 
 describe("readRecordPages (reads the log for a backup)", () => {
@@ -21,32 +21,31 @@ describe("readRecordPages (reads the log for a backup)", () => {
     const pages = readRecordPages(client, [2, 3, undefined], undefined, signal);
     let nextIndex = 1;
     for (;;) {
-      const { value, done } = await cluster.time.settled(pages.next());
+      const { value, done } = await cluster.settled(pages.next());
       if (done === true) break;
       expect(value.firstIndex).toBe(nextIndex);
       nextIndex = value.lastIndex + 1;
-      if (nextIndex > 10) cluster.kill(2);
+      if (nextIndex > 10) cluster.machine(2).kill();
     }
     expect(nextIndex).toBe(32);
-    const reads = cluster.requests.filter(({ request }) => request.type === "read");
+    const reads = cluster.requestsOf("read");
     expect(new Set(reads.map(({ node }) => node))).toEqual(new Set([2, 3]));
   });
 
   it("starts at the oldest retained entry unless the caller requests a specific index", async () => {
     const { cluster, client } = await connectToFilledCluster();
-    cluster.trim(20);
-    const first = await cluster.time.settled(
-      readRecordPages(client, [2], undefined, signal).next(),
-    );
+    await cluster.asOtherClient((other) => other.trim(20));
+    await cluster.runFor(100);
+    const first = await cluster.settled(readRecordPages(client, [2], undefined, signal).next());
     expect(first.value).toMatchObject({ firstIndex: 20 });
     const trimmedRead = readRecordPages(client, [2, undefined], 5, signal).next();
-    await expect(cluster.time.settled(trimmedRead)).rejects.toMatchObject({ code: "TRIMMED" });
+    await expect(cluster.settled(trimmedRead)).rejects.toMatchObject({ code: "TRIMMED" });
   });
 
   it("fails with BACKUP_MISMATCH if the existing backup is longer than the cluster's log", async () => {
     const { cluster, client } = await connectToFilledCluster();
     const readAfter = (lastIndex: number) =>
-      cluster.time.settled(readRecordPages(client, [2], lastIndex + 1, signal).next());
+      cluster.settled(readRecordPages(client, [2], lastIndex + 1, signal).next());
     expect(await readAfter(31)).toMatchObject({ done: true });
     await expect(readAfter(32)).rejects.toMatchObject({ code: "BACKUP_MISMATCH" });
   });
@@ -54,17 +53,16 @@ describe("readRecordPages (reads the log for a backup)", () => {
   it("retries after one failure even if there is only one node to read from", async () => {
     const { cluster, client } = await connectToFilledCluster();
     let failures = 1;
-    for (const node of cluster.nodes.values())
-      node.script = () => (failures-- > 0 ? rejectionOf("outdated") : undefined);
-    const page = await cluster.time.settled(readRecordPages(client, [undefined], 1, signal).next());
+    cluster.intercept("read", () => (failures-- > 0 ? rejectionOf("outdated") : undefined));
+    const page = await cluster.settled(readRecordPages(client, [undefined], 1, signal).next());
     expect(page.value).toMatchObject({ firstIndex: 1 });
   });
 
   it("fails after the read has failed on every node", async () => {
     const { cluster, client } = await connectToFilledCluster();
-    cluster.clearLeader();
+    await cluster.loseLeader();
     const failedRead = readRecordPages(client, [2, 3, undefined], 1, signal).next();
-    await expect(cluster.time.settled(failedRead)).rejects.toMatchObject({ code: "NO_LEADER" });
+    await expect(cluster.settled(failedRead)).rejects.toMatchObject({ code: "NO_LEADER" });
   });
 });
 
