@@ -25,6 +25,11 @@ const REPLACEMENT_GRACE_MS = 500;
  * was restored or recovered from their log) after the client has found it.
  */
 const SUCCESSOR_GRACE_MS = 1_500;
+/**
+ * The time for which a node may seem unresponsive after the client has reconnected to it. After
+ * many handshakes, the node can discard the newest session, which the client then has to replace.
+ */
+const RECONNECT_GRACE_MS = 1_000;
 
 /** Holds the cluster ID of one client, and classifies its connections and responses by it. */
 export class ClusterBinding {
@@ -35,6 +40,8 @@ export class ClusterBinding {
   #firstResponseMs: MonotonicMs = Infinity;
   /** The time at which the client connected to a second cluster; null if there is none. */
   #contestedSinceMs: MonotonicMs | null = null;
+  /** The time at which a response from the client's own cluster last made the client reconnect. */
+  #reconnectedMs: MonotonicMs = -Infinity;
 
   /**
    * Creates the binding for a client of the cluster called `name`.
@@ -81,6 +88,7 @@ export class ClusterBinding {
    */
   accept(from: NodeConnection, response: Response, nowMs: MonotonicMs): boolean {
     if (this.#isHelloOutdated(from, response)) {
+      if (this.isOwn(from)) this.#reconnectedMs = nowMs;
       this.#network.reconnect(from);
       return false;
     }
@@ -115,10 +123,12 @@ export class ClusterBinding {
     );
     const first = responsive.find((node) => this.isOwn(node)) ?? responsive[0];
     if (first === undefined) return null;
-    if (this.isForeign(first))
-      return nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS
-        ? null
-        : this.#replacedError(first);
+    if (this.isForeign(first)) {
+      const isTooEarly =
+        nowMs - this.#contestedSinceMs < REPLACEMENT_GRACE_MS ||
+        nowMs - this.#reconnectedMs < RECONNECT_GRACE_MS;
+      return isTooEarly ? null : this.#replacedError(first);
+    }
     const second = responsive.find((node) => clusterOf(node) !== clusterOf(first));
     if (second === undefined) return null;
     const newer = whichIsSuccessor(
