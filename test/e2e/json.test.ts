@@ -17,6 +17,8 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   clusters: [],
   version: [],
   simulate: [],
+  // This program exits without an answer, which gives a story of one step.
+  test: ["--", "true"],
   bench: ["--seconds", "0.3"],
   lock: [],
   kv: ["get", "color"],
@@ -47,14 +49,22 @@ describe("--json output", () => {
       const [line = ""] =
         name === "ui"
           ? await fixture.start(command).waitForLine(/^\{.*/)
-          : (await fixture.mustRun(command)).split("\n");
+          : (name === "test"
+              ? (await fixture.run(command)).stdout
+              : await fixture.mustRun(command)
+            ).split("\n");
       const help = await fixture.mustRun(["help", name]);
       const [, wrapped = ""] = /\nJSON fields \(--json\):\n +(.*?)\n\n/s.exec(help) ?? [];
       const documented = wrapped.replace(/\s+/g, " ");
-      expect(`${name} ${documented}`).toBe(`${name} ${formatShape(JSON.parse(line))}`);
+      expect(`${name} ${documented}`).toBe(`${name} ${formatShape(JSON.parse(line, omitInput))}`);
     }
   });
 });
+
+/** Empties the `input` of a story's step, whose fields the guide describes instead of the help. */
+function omitInput(name: string, value: unknown): unknown {
+  return name === "input" ? null : value;
+}
 
 /** Formats the fields of a JSON value as the help lists them: `{id, nodes: [{id, role}]}`. */
 function formatShape(value: unknown): string {
