@@ -62,7 +62,10 @@ describe("raft send", () => {
     const [argumentError = "", stdinError, requestIdError] = results.map(({ stderr }) =>
       normalizeOutput(stderr, fixture),
     );
-    const [headline, retry, repeat = ""] = argumentError.split("\n");
+    // The error names the suspended nodes too, if the command has noticed them in time.
+    const [headline, retry, repeat = ""] = argumentError
+      .split("\n")
+      .filter((line) => !line.includes(" is suspended "));
     expect(headline).toMatch(
       /^error: outcome unknown: the entry was sent to node \d, which did not complete the request within T$/,
     );
