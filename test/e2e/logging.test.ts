@@ -47,13 +47,14 @@ describe("JSON logs", () => {
     const elected = await waitForEvent(leader, "leader.elected", second.term);
     expect(elected).toMatchObject({ level: "info", leader: second.id });
 
+    // Only a leader reports this, and a new one first waits for responses.
+    expect(await waitForEvent(leader, "peer.unreachable")).toMatchObject({ peer: first.id });
+
     const third = fixture.ids.find((id) => id !== first.id && id !== second.id) ?? 0;
     await fixture.mustRun(["stop", `${third}`]);
     await fixture.node(third).exited;
     const lost = await waitForEvent(leader, "quorum.lost");
     expect(lost).toMatchObject({ level: "error", node: second.id, quorum: 2, voters: 3 });
-
-    expect(await waitForEvent(leader, "peer.unreachable")).toMatchObject({ peer: first.id });
 
     const [crashed, stopped] = [fixture.restart(first.id), fixture.restart(third)];
     await fixture.waitUntilHealthy();
