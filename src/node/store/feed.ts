@@ -143,7 +143,9 @@ export class StoreFeed {
     const { core, log } = source;
     if (typeof this.#phase !== "string" && isObsolete(this.#phase, store, log)) this.restart();
     if (this.#phase === "subscribed" && nowMs >= this.#nextStartMs) this.#confirm(source, nowMs);
-    if (this.#phase === "confirmed" && log.isStateKnown) this.#start(store, source);
+    // After a restart, the state can be ahead of the commit index (see `summaryAt`).
+    const isCommitted = log.isStateKnown && loadedIndexOf(store) <= core.commitIndex;
+    if (this.#phase === "confirmed" && isCommitted) this.#start(store, source);
     const position = this.#phase;
     const isLoading = typeof position !== "string" && position.isUsable && !position.isLoaded;
     // A trim that overtook a loading service would make it start again, possibly forever. A full

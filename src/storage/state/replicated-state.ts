@@ -162,7 +162,12 @@ export class ReplicatedState {
     return this.applied[this.firstUnsettled - 1] ?? this.baseSummary;
   }
 
-  /** Returns the summary of the log up to `index`, which must not precede the settled index. */
+  /**
+   * Returns the summary of the log up to `index`, which must not precede the settled index.
+   *
+   * After a restart, this object begins with the state in the newest segment header. For an earlier
+   * index it returns that state, which can include entries that are not committed yet.
+   */
   summaryAt(index: LogIndex): LogSummary {
     return this.applied[this.positionOfIndex(index + 1) - 1] ?? this.baseSummary;
   }
