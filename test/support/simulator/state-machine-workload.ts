@@ -139,8 +139,12 @@ export class StateMachineWorkload {
       waitingFor = null;
     };
     this.#spawn(this.#timer.sleep(0).then(check));
-    const untilMs = cluster.nowMs + FINAL_DEADLINE_ELECTIONS * cluster.electionTimeoutMs;
-    await cluster.run(untilMs, () => waitingFor === null || shouldStop());
+    // Each replica has its own deadline, because short and busy reads can make every one slow.
+    for (let awaited: string | null = null; waitingFor !== null && waitingFor !== awaited;) {
+      awaited = waitingFor;
+      const untilMs = cluster.nowMs + FINAL_DEADLINE_ELECTIONS * cluster.electionTimeoutMs;
+      await cluster.run(untilMs, () => waitingFor !== awaited || shouldStop());
+    }
     if (waitingFor !== null && !shouldStop())
       this.#observer.report(`all nodes are healed, but timed out waiting until ${waitingFor}`);
     const { commands } = this.#observer.model();
