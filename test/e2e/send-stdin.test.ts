@@ -62,10 +62,12 @@ describe("raft send", () => {
     const [argumentError = "", stdinError, requestIdError] = results.map(({ stderr }) =>
       normalizeOutput(stderr, fixture),
     );
-    // The error names the suspended nodes too, if the command has noticed them in time.
-    const [headline, retry, repeat = ""] = argumentError
-      .split("\n")
-      .filter((line) => !line.includes(" is suspended "));
+    const errorLines = argumentError.split("\n");
+    const [headline] = errorLines;
+    // The error also names the suspended nodes, if the command has noticed them in time.
+    const [retry, repeat = ""] = errorLines.slice(
+      errorLines.findIndex((line) => line.includes("To retry")),
+    );
     expect(headline).toMatch(
       /^error: outcome unknown: the entry was sent to node \d, which did not complete the request within T$/,
     );
