@@ -23,9 +23,9 @@ describe.skipIf(!hasPromtool)("the example alert rules in alerts.yml", () => {
 });
 
 describe("the metrics' lists of reasons for dropping a datagram", () => {
-  const transport = readdirSync(join(src, "transport"))
+  const transport = readdirSync(join(src, "network/transport"))
     .filter((name) => name.endsWith(".ts"))
-    .map((name) => readFileSync(join(src, "transport", name), "utf8"))
+    .map((name) => readFileSync(join(src, "network/transport", name), "utf8"))
     .join("\n")
     .replace("`too many ${kind}s`", '"too many nodes" "too many clients"');
   const known = [...Object.values(DROP_LABELS).flat(), ...UNCOUNTED_DROPS];
