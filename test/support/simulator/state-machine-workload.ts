@@ -140,10 +140,11 @@ export class StateMachineWorkload {
     };
     this.#spawn(this.#timer.sleep(0).then(check));
     // Each replica has its own deadline, because short and busy reads can make every one slow.
-    for (let awaited: string | null = null; waitingFor !== null && waitingFor !== awaited;) {
-      awaited = waitingFor;
+    for (let hasAdvanced = true; hasAdvanced;) {
+      const awaited: string | null = waitingFor;
       const untilMs = cluster.nowMs + FINAL_DEADLINE_ELECTIONS * cluster.electionTimeoutMs;
       await cluster.run(untilMs, () => waitingFor !== awaited || shouldStop());
+      hasAdvanced = waitingFor !== awaited && waitingFor !== null;
     }
     if (waitingFor !== null && !shouldStop())
       this.#observer.report(`all nodes are healed, but timed out waiting until ${waitingFor}`);
