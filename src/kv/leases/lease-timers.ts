@@ -2,7 +2,7 @@
 
 import type { LeaseId } from "../../network/protocol/kv/messages.ts";
 
-/** The resolution of the timers. A timer ends at the first multiple of it after its deadline. */
+/** The resolution of lease expiry. Each deadline is rounded up to a multiple of this interval. */
 export const TICK_MS = 250;
 
 interface LeaseTimer {

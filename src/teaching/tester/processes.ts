@@ -60,7 +60,10 @@ export class Processes implements TestedProgram {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
   readonly #nodes = new Map<NodeId, NodeProcess>();
-  /** The children that a shell has left to this process, such as `tee` in `> >(tee file)`. */
+  /**
+   * The IDs of the child processes that existed before the test, which `close` must not kill. For
+   * example, Bash makes `tee` a child of this process in `raft test ... > >(tee file)`.
+   */
   readonly #inherited = listChildren();
   readonly #reaper = HAS_PROCESS_GROUPS
     ? spawn("/bin/sh", ["-c", REAPER_SCRIPT], {

@@ -167,8 +167,11 @@ export class WatchHub {
   }
 
   /**
-   * Charges a limited client for a watch that a write has examined, and delivers the events, if it
-   * has any. Beyond the client's share, the watch lags, and is suspended until it catches up.
+   * Delivers the events of a write to one watch of a client with a limited certificate, and counts
+   * that work toward the client's share. If the share is used up, this method suspends the watch
+   * instead, and the watch later catches up from the history.
+   *
+   * @param events - The events for this watch, or null if the write has none for it.
    */
   #examineLimited(watch: Watch, events: RevisionEvents | null): void {
     const { owner } = watch;

@@ -45,7 +45,7 @@ export interface Keys {
   readonly viewport: Viewport;
   /** The latest successful reading, which may be of an earlier viewport. */
   readonly reading: Reading | null;
-  /** The reason why the latest reading has failed, or null. */
+  /** The reason why the latest request for the keys has failed, or null if it has succeeded. */
   readonly failure: KeysFailure | null;
   /** True if `reading` is too old to be called current, or a later one has failed. */
   readonly isStale: boolean;
