@@ -3,6 +3,7 @@
 import type { NodeId, Term } from "../../base/types.ts";
 import type { TermRun } from "../../raft/types.ts";
 import type { EntryLabel, NodeState } from "../../network/protocol/trace/events.ts";
+import { MAX_LABEL_LENGTH } from "../trace/arrows.ts";
 import type { Arrow, FinishedReplay, NodeView, Step } from "../trace/steps.ts";
 import { commonIndexOf, formatCommand } from "./logs.ts";
 import type { Log } from "./protocol.ts";
@@ -10,8 +11,6 @@ import { fieldsOf, formatMessage } from "./sentences.ts";
 import type { Envelope, RunStep } from "./step.ts";
 import type { Story, StoryStep } from "./story.ts";
 
-/** The longest label that fits between two nodes. */
-const MAX_LABEL_LENGTH = 12;
 /** The number of characters from the end of standard error that fit into a note. */
 const MAX_STDERR_LENGTH = 200;
 

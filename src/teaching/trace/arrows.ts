@@ -7,7 +7,7 @@ import { formatMessage } from "../../network/protocol/trace/format.ts";
 import type { Arrow, ClientArrow } from "./steps.ts";
 
 /** The longest label that fits between two nodes. */
-const MAX_LABEL_LENGTH = 12;
+export const MAX_LABEL_LENGTH = 12;
 
 /** Returns the arrows of `events`. Of several messages in one direction, the last one is drawn. */
 export function arrowsOf(events: readonly TraceEvent[]): readonly Arrow[] {
