@@ -27,8 +27,6 @@ const ROUND_INTERVAL_MS = 200;
 
 /** A client with one connection and one lease for each server, and a holder of `raft lock`. */
 export class Bystander {
-  /** The duration of the slowest round of a put, its event and a renewal, for measurements. */
-  slowestRoundMs = 0;
   readonly #cluster: SecureCluster;
   readonly #credentials: Credentials;
   readonly #holder: RunningProcess;
@@ -101,7 +99,6 @@ export class Bystander {
     let step = "";
     try {
       for (let round = 0; !this.#isStopped; round++) {
-        const startedMs = performance.now();
         step = "a new watch";
         const watch = client.stream("Watch/Watch");
         watch.send({ create_request: { key } });
@@ -115,7 +112,6 @@ export class Bystander {
         step = "a renewal";
         renewals.send({ ID: lease });
         expect(await renewals.next(CALL_TIMEOUT_MS)).toMatchObject({ TTL: String(TTL_SECONDS) });
-        this.slowestRoundMs = Math.max(this.slowestRoundMs, performance.now() - startedMs);
         await sleep(ROUND_INTERVAL_MS);
       }
     } catch (error) {
