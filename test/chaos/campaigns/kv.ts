@@ -71,7 +71,7 @@ export const kvCampaign: Campaign = {
   targets: { ci: FAULTS.length, hour: 1_000 },
   requirement:
     "Every history is linearizable. Watches lose, repeat, reorder and split nothing. A lease lasts for its TTL after each acknowledged renewal, and an abandoned lease expires.",
-  minutes: 34,
+  minutes: 28,
   isEndToEnd: true,
   skipReason: () => noLanReason,
   run: checkHistories,
