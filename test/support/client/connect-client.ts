@@ -22,8 +22,11 @@ export async function createClient(
  * Creates a three-node cluster and a client, and appends `entry` at index 2. The client then knows
  * that node 1 is the leader.
  */
-export async function createClientWithEntry(entry: string): ReturnType<typeof createClient> {
-  const { cluster, client } = await createClient();
+export async function createClientWithEntry(
+  entry: string,
+  overrides: Partial<RunPlan> = {},
+): ReturnType<typeof createClient> {
+  const { cluster, client } = await createClient(3, overrides);
   await cluster.settled(client.send(entry));
   return { cluster, client };
 }

@@ -8,6 +8,7 @@ import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 import type { FaultyMachine } from "../../support/simulator/faulty-machine.ts";
+import type { RunPlan } from "../../support/simulator/plan.ts";
 
 const REPLACED = { code: "CLUSTER_REPLACED" };
 
@@ -216,8 +217,10 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
    * Kills node 1, and recovers node 3 while it can reach neither node 2 nor the client. Node 2 is
    * all that remains of the old cluster.
    */
-  async function recoverNode3(): ReturnType<typeof createClientWithEntry> {
-    const { cluster, client } = await createClientWithEntry("before");
+  async function recoverNode3(
+    plan: Partial<RunPlan> = {},
+  ): ReturnType<typeof createClientWithEntry> {
+    const { cluster, client } = await createClientWithEntry("before", plan);
     await cluster.runFor(5_000);
     for (const id of [1, 3]) cluster.machine(id).kill();
     cluster.isolateNodes();
@@ -260,12 +263,16 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
     );
   });
 
-  it("fails with AMBIGUOUS_CLUSTER if a node of the old cluster keeps running, unaware of the recovery", async () => {
-    const { cluster, client } = await recoverNode3();
-    await showNode3OnlyToClient(cluster);
-    const error = await expectFailure(cluster, client.follow({ from: 50 }).next());
-    expect(error.code).toBe("AMBIGUOUS_CLUSTER");
-  });
+  // With some seeds, the old node discards the client's newest session and seems unresponsive.
+  it.each([1, 2, 3, 4, 5, 6])(
+    "fails with AMBIGUOUS_CLUSTER if a node of the old cluster keeps running, unaware of the recovery (seed %i)",
+    async (seed) => {
+      const { cluster, client } = await recoverNode3({ seed });
+      await showNode3OnlyToClient(cluster);
+      const error = await expectFailure(cluster, client.follow({ from: 50 }).next());
+      expect(error.code).toBe("AMBIGUOUS_CLUSTER");
+    },
+  );
 });
 
 describe("RaftClient that has not used a cluster yet", () => {
