@@ -15,7 +15,7 @@ const NETWORK = ["network/discovery/", "network/transport/"];
 
 /**
  * The other layers that each layer may import. A layer is a folder of src, without the layers that
- * it contains. `src/README.md` draws them.
+ * it contains.
  */
 const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "base/": [],

@@ -26,7 +26,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The build records the last commit that changed src/, so it needs the whole history.
+          # The build records the last commit that changed an input, so it needs the whole history.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v4

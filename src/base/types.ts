@@ -59,7 +59,10 @@ export interface Predecessor {
   readonly term: Term;
   /** The checksum of the last inherited record. */
   readonly checksum: number;
-  /** The last index that the cluster skips after `index`. protocol/successor.ts explains why. */
+  /**
+   * The last index that the cluster skips after `index`. network/protocol/successor.ts explains
+   * why.
+   */
   readonly gapEnd: LogIndex;
   /** The time from which `gapEnd` was derived, or null if the clock was unusable. */
   readonly clockMs: WallMs | null;

@@ -107,7 +107,8 @@ export interface NodeServices {
 /** A node's end of the pipe to one process of its store service. */
 export interface StoreConnection {
   /**
-   * Handles a message of the service (protocol/kv/pipe-messages.ts). The bytes are borrowed.
+   * Handles a message of the service (network/protocol/kv/pipe-messages.ts). The bytes are
+   * borrowed.
    *
    * @returns The reason why the message is invalid, or null. The caller must then end the service.
    */

@@ -8,7 +8,7 @@
  *     load the snapshot's chunks,            finish the store, apply the
  *     and set commands aside                 commands set aside, and continue
  *
- * E is the index of the snapshot record. protocol/store-log.ts explains S and E.
+ * E is the index of the snapshot record. network/protocol/store-log.ts explains S and E.
  */
 
 import { assert, InvariantError } from "../../base/assert.ts";

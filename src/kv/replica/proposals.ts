@@ -5,9 +5,10 @@
  * the log and not from the leader's response: the replica recognizes the record by its session and
  * content. A late or lost response therefore does not matter.
  *
- * Commands with much work (protocol/kv/work.ts) are *large*. They wait in a queue of their own, and
- * one batch of them is in flight at a time. Whatever clients send, the log therefore has little
- * work that this service has proposed and not applied, and small commands pass the large ones.
+ * Commands with much work (network/protocol/kv/work.ts) are *large*. They wait in a queue of their
+ * own, and one batch of them is in flight at a time. Whatever clients send, the log therefore has
+ * little work that this service has proposed and not applied, and small commands pass the large
+ * ones.
  */
 
 import { assert } from "../../base/assert.ts";

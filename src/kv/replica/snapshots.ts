@@ -1,6 +1,6 @@
 /**
  * Decides when a service writes a snapshot, and appends it to the log (thesis §5.4.1).
- * protocol/store-log.ts defines the records, and README.md states the rules.
+ * network/protocol/store-log.ts defines the records, and README.md states the rules.
  *
  * Only the leader's service begins a snapshot by itself, so that each is written once. An attempt
  * continues if that node loses its leadership, and the next leader's service waits while it sees

@@ -1,7 +1,7 @@
 /**
- * Carries out a cleaning on the leader (protocol/cleaning.ts): it copies the user entries of the
- * old part of the log to the end, and then appends the cleaning record that deletes that part.
- * cleaning-plan.ts decides when.
+ * Carries out a cleaning on the leader (network/protocol/cleaning.ts): it copies the user entries
+ * of the old part of the log to the end, and then appends the cleaning record that deletes that
+ * part. cleaning-plan.ts decides when.
  *
  * The work runs in small steps between the appends of clients. It ends with the leader's term, and
  * the next leader starts again. The copies of an abandoned cleaning are deleted by a later one.

@@ -88,8 +88,9 @@ export function firstRetainedBySegment(
 }
 
 /**
- * Returns the highest trim point that the store allows. That is S + 1 (protocol/store-log.ts), the
- * start of the log if the store is incomplete, or Infinity if the store has never been used.
+ * Returns the highest trim point that the store allows. That is S + 1
+ * (network/protocol/store-log.ts), the start of the log if the store is incomplete, or Infinity if
+ * the store has never been used.
  */
 export function firstNeededByStore(log: Pick<LogStore, "state" | "firstReadableIndex">): LogIndex {
   const { store } = log.state.summary;

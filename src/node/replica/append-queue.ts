@@ -3,7 +3,7 @@
  *
  * Each request enters the log at most once, and the requests of one client enter in the order of
  * their sequence numbers. `#decide` detects a duplicate request by calling `checkSequence`
- * (state/duplicate-detection.ts), and chooses one of four outcomes:
+ * (storage/state/duplicate-detection.ts), and chooses one of four outcomes:
  *
  *     append     The request is the client's next one. Respond when its record is committed, or
  *                with "unknown" if this node loses leadership first.

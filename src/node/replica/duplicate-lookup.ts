@@ -2,8 +2,9 @@
  * Finds the original record of a duplicate append request, so that the leader can respond to a
  * retry with the index that the first attempt received (§8).
  *
- * `checkSequence` (state/duplicate-detection.ts) detects that a request is a duplicate. The session
- * table stores only the last index of each client, so an older record must be found in the log.
+ * `checkSequence` (storage/state/duplicate-detection.ts) detects that a request is a duplicate. The
+ * session table stores only the last index of each client, so an older record must be found in the
+ * log.
  */
 
 import type { LogIndex } from "../../base/types.ts";

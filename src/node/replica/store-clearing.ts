@@ -6,8 +6,9 @@
  * has seen. The leader does not know the store's revision, and takes the higher of two bounds:
  *
  * - A revision that it does know, plus one for each entry that may have been applied since.
- * - The revision that corresponds to the current time, as after a restore (protocol/successor.ts).
- *   This covers a jump by an import or a restore that neither a snapshot nor the client has seen.
+ * - The revision that corresponds to the current time, as after a restore
+ *   (network/protocol/successor.ts). This covers a jump by an import or a restore that neither a
+ *   snapshot nor the client has seen.
  */
 
 import { encode } from "../../base/schema.ts";

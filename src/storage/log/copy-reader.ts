@@ -1,6 +1,6 @@
 /**
- * Reads the user entries that a cleaning has copied forward (protocol/cleaning.ts), by their
- * original indexes.
+ * Reads the user entries that a cleaning has copied forward (network/protocol/cleaning.ts), by
+ * their original indexes.
  */
 
 import { assert } from "../../base/assert.ts";

@@ -1,6 +1,6 @@
 /**
  * Bounds the history in a backup. The oldest segments are replaced by their cleaned range (see
- * protocol/cleaning.ts), so that only their user entries remain.
+ * network/protocol/cleaning.ts), so that only their user entries remain.
  *
  * Several segments become one, which takes the number of the last of them and the header of the
  * first. Renaming it therefore changes the whole chain of segments in one step. The others are then

@@ -1,7 +1,7 @@
 /**
  * Creates a new single-node cluster from the log of another cluster. `restore` copies a log into an
  * empty directory, and `recover` reuses the log of a stopped node in place. The node appends the
- * new cluster's first record when it first starts (see protocol/successor.ts).
+ * new cluster's first record when it first starts (see network/protocol/successor.ts).
  *
  * A node's log has no placeholders. If the source has user entries before its complete part, a
  * restore therefore appends that first record itself, followed by a cleaning with those entries.

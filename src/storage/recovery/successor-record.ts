@@ -1,6 +1,6 @@
 /**
- * Appends the first record of a restored or recovered cluster. protocol/successor.ts explains why
- * this record skips indexes and terms.
+ * Appends the first record of a restored or recovered cluster. network/protocol/successor.ts
+ * explains why this record skips indexes and terms.
  */
 
 import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";

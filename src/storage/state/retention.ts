@@ -1,7 +1,7 @@
 /**
  * The retention state: the latest trim entry, cleaning and retention policy in the log.
  *
- * The leader decides when to trim (node/replica/log-trimmer.ts). The log writer deletes the
+ * The leader decides when to trim (node/disk-space/log-trimmer.ts). The log writer deletes the
  * segments once the trim entry is committed and durable (storage/log/writer.ts).
  */
 
@@ -20,7 +20,7 @@ export interface TrimState {
   readonly lastClientIndex: LogIndex;
 }
 
-/** The latest cleaning in the log (protocol/cleaning.ts). */
+/** The latest cleaning in the log (network/protocol/cleaning.ts). */
 export interface CleaningState {
   /** The index of the cleaning record, or 0 if the log has none. */
   readonly index: LogIndex;

@@ -51,7 +51,8 @@ export interface LogSummary {
   /** The highest timestamp of any record. A leader with a slow clock does not decrease it. */
   readonly newestTimeMs: WallMs;
   /**
-   * The format version that an executable must support to continue this log (protocol/format.ts).
+   * The format version that an executable must support to continue this log
+   * (network/protocol/format.ts).
    */
   readonly format: number;
   /** Where in the log the key-value store begins. */

@@ -100,8 +100,8 @@ export const garbage: Nemesis = {
 };
 
 /**
- * The first bytes of a transport datagram (transport/datagram.ts) and of a discovery beacon
- * (discovery/beacon.ts).
+ * The first bytes of a transport datagram (network/transport/datagram.ts) and of a discovery beacon
+ * (network/discovery/beacon.ts).
  */
 const MAGIC_PREFIXES = [
   [0x72, 0x46, WIRE_VERSION],
