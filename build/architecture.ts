@@ -320,7 +320,10 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
 ];
 
-const unlisted = pathsOutside(Object.keys(ALLOWED_IMPORTS)).filter((path) => path.endsWith("/"));
+// A folder that only groups layers, such as `teaching/`, must hold no code of its own.
+const unlisted = pathsOutside(Object.keys(ALLOWED_IMPORTS)).filter(
+  (path) => path.includes("/") && !path.endsWith(".md"),
+);
 if (unlisted.length > 0) throw new Error(`add src/${unlisted[0]} to ALLOWED_IMPORTS`);
 
 const exemptFiles = RESTRICTIONS.flatMap(({ except = [] }) => except).filter(
