@@ -88,7 +88,8 @@ export class ClusterBinding {
    */
   accept(from: NodeConnection, response: Response, nowMs: MonotonicMs): boolean {
     if (this.#isHelloOutdated(from, response)) {
-      if (this.isOwn(from)) this.#reconnectedMs = nowMs;
+      // A superseded node does not count in `conflict`, so waiting for it would never end.
+      if (this.isOwn(from) && !isSuperseded(from)) this.#reconnectedMs = nowMs;
       this.#network.reconnect(from);
       return false;
     }

@@ -263,6 +263,18 @@ describe("RaftClient of an old cluster, after disaster recovery created a new cl
     );
   });
 
+  it("fails with CLUSTER_REPLACED if the old node knows of one recovery, but not of a second one", async () => {
+    const { cluster, client } = await recoverNode3();
+    cluster.network.healAll();
+    await cluster.runFor(5_000);
+    cluster.machine(3).kill();
+    cluster.isolateNodes();
+    await cluster.recover(1);
+    restart(cluster.machine(1));
+    await cluster.runFor(5_000);
+    expect(await expectFailure(cluster, client.send("after"))).toMatchObject(REPLACED);
+  });
+
   // With some seeds, the old node discards the client's newest session and seems unresponsive.
   it.each([1, 2, 3, 4, 5, 6])(
     "fails with AMBIGUOUS_CLUSTER if a node of the old cluster keeps running, unaware of the recovery (seed %i)",
