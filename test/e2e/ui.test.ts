@@ -317,6 +317,7 @@ describe("raft up --ui", () => {
     expect(results.map(({ outcome }) => outcome).sort()).toEqual(["done", "failed"]);
     await fixture.mustRun(["send", "again"]);
     await fixture.mustRun(["stop", "all"]);
+    await until("the command exits", () => !ui.process.isRunning);
     expect((await ui.process.exited).code).toBe(0);
   });
 

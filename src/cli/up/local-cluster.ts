@@ -147,10 +147,13 @@ async function waitWhilePageIsNeeded(
 ): Promise<void> {
   const { awaitingRestart } = processes;
   let previous: readonly NodeId[] = [];
+  // The nodes that were running or awaiting a restart at the previous check. The second kind counts
+  // because such a node can be restarted and stopped between two checks.
+  let expected: readonly NodeId[] = [];
   let hadChild = true;
   while (!signal.aborted && !processes.isClosed) {
     const running = processes.listNodes().flatMap(({ id, isRunning }) => (isRunning ? id : []));
-    const mayStay = !isDetached && previous.every((id) => awaitingRestart.has(id));
+    const mayStay = !isDetached && expected.every((id) => awaitingRestart.has(id));
     if (running.length === 0 && !mayStay) return;
     // Another command may have restarted a node.
     for (const id of running)
@@ -162,6 +165,7 @@ async function waitWhilePageIsNeeded(
       log({ event: "ui.continuing", message });
     }
     previous = running;
+    expected = [...running, ...awaitingRestart];
     hadChild = hasChild;
     await sleep(clock, NODE_CHECK_INTERVAL_MS, signal);
   }
