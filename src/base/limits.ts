@@ -42,8 +42,15 @@ export function isClusterName(value: unknown): value is string {
   return typeof value === "string" && /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,31}$/.test(value);
 }
 
-/** The default time to live of a lock, which is also the minimum. */
-export const DEFAULT_TTL_MS = 5_000;
+/**
+ * The default time to live of a lock, as in Kubernetes and Consul. A holder stops after 40 to 50%
+ * of it without a renewal, which must outlast the replacement of a leader whose store service
+ * hangs.
+ */
+export const DEFAULT_TTL_MS = 15_000;
+
+/** The shortest time to live of a lock. */
+export const MIN_TTL_MS = 5_000;
 
 /** The longest time to live of a lock. */
 export const MAX_TTL_MS = 600_000;

@@ -346,7 +346,7 @@ export class RaftClient extends AdminClient {
    * when the callback has ended. The call also waits through elections and outages.
    *
    * The callback's signal is aborted if the lock is lost, if no renewal has been confirmed for half
-   * of the TTL, or if the client is closed. The callback must then stop within 0.3 TTL (1.5 s by
+   * of the TTL, or if the client is closed. The callback must then stop within 0.3 TTL (4.5 s by
    * default). Nothing can force it to stop, so pass the lock with every write to the store.
    *
    * Calls for the same name exclude each other, even on one client, and are served in order of

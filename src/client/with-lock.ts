@@ -8,7 +8,7 @@
  * cannot stop a function from outside.
  */
 
-import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../base/limits.ts";
+import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../base/limits.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { sleep, sleepAwareClock } from "../base/os/clock.ts";
@@ -38,9 +38,9 @@ export type LockCallback<T> = (signal: AbortSignal, token: number) => T | Promis
 /** The options of `withLock`. */
 export interface WithLockOptions {
   /**
-   * The time to live of the lock, from 5,000 (the default) to 600,000 ms. The callback survives an
-   * outage or a blocked event loop of up to 0.4 TTL. If the holder crashes, the next holder waits
-   * for one TTL. With long election timeouts, the client uses a longer TTL.
+   * The time to live of the lock, from 5,000 to 600,000 ms. The callback survives an outage or a
+   * blocked event loop of up to 0.4 TTL. If the holder crashes, the next holder waits for one TTL.
+   * If the nodes have a long `--election-timeout`, the client uses a longer TTL. Default: 15,000.
    */
   readonly ttlMs?: number;
   /**
@@ -57,7 +57,7 @@ export interface WithLockOptions {
 }
 
 const WITH_LOCK_OPTION_RULES: Rules<WithLockOptions> = {
-  ttlMs: integerBetween(DEFAULT_TTL_MS, MAX_TTL_MS),
+  ttlMs: integerBetween(MIN_TTL_MS, MAX_TTL_MS),
   waitMs: RULES.duration,
   signal: RULES.signal,
 };

@@ -8,7 +8,7 @@ import { root } from "../support/guides.ts";
 import { outputOf, PATH } from "../support/package/project-fixture.ts";
 
 /** The duration of the outage. The default outlasts the lock's TTL and the client's timeout. */
-const OUTAGE_MS = process.env["RAFT_TEST_LARGE"] === "1" ? 60_000 : 7_000;
+const OUTAGE_MS = process.env["RAFT_TEST_LARGE"] === "1" ? 60_000 : 17_000;
 const TIMEOUT_MS = 60_000;
 
 describe("the example service", () => {

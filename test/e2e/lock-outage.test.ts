@@ -20,6 +20,7 @@ describe.skipIf(process.platform !== "linux")(
       const terminal = runInTerminal(fixture, [
         "lock",
         "stopped",
+        "--ttl=5s",
         "--",
         "sh",
         "-c",
@@ -37,7 +38,7 @@ describe.skipIf(process.platform !== "linux")(
     it("kills the command during a cluster outage, even if the watchdog itself was sent SIGSTOP", async () => {
       const fixture = await startCluster(1);
       const script = "echo $PPID $$; exec sleep 600";
-      const holder = fixture.start(["lock", "stopped", "--", "sh", "-c", script]);
+      const holder = fixture.start(["lock", "stopped", "--ttl=5s", "--", "sh", "-c", script]);
       const [line = ""] = await holder.waitForLine(/^\d+ \d+$/);
       const [watchdog = NaN, command = NaN] = line.split(" ").map(Number);
 
@@ -54,7 +55,7 @@ describe.skipIf(process.platform !== "linux")("raft lock --restart", () => {
   it("runs its command again after a cluster outage, unless the cluster was replaced", async () => {
     const fixture = await startCluster(1);
     const command = ["sh", "-c", 'echo "$RAFT_LOCK_TOKEN"; exec sleep 600'];
-    const service = fixture.start(["lock", "api", "--restart", "--", ...command]);
+    const service = fixture.start(["lock", "api", "--restart", "--ttl=5s", "--", ...command]);
     await until("the command runs", () => service.stdoutLines.length === 1);
 
     await fixture.node(1).pause();

@@ -31,7 +31,14 @@ async function restoreAs(
 async function issueNumbers(fixture: ProcessFixture) {
   const put = await fixture.mustRun(["kv", "put", "k", "v", "--json"]);
   const { revision } = JSON.parse(put) as { revision: number };
-  const token = await fixture.mustRun(["lock", "a", "--", "printenv", "RAFT_LOCK_TOKEN"]);
+  const token = await fixture.mustRun([
+    "lock",
+    "a",
+    "--ttl=5s",
+    "--",
+    "printenv",
+    "RAFT_LOCK_TOKEN",
+  ]);
   return { revision, token: Number(token) };
 }
 

@@ -100,7 +100,7 @@ describe("a cluster restored from a backup", () => {
     const fixture = await startSingleNode();
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
-    const printToken = ["lock", "vip", "--", "printenv", "RAFT_LOCK_TOKEN"];
+    const printToken = ["lock", "vip", "--ttl=5s", "--", "printenv", "RAFT_LOCK_TOKEN"];
     const oldToken = Number(await fixture.mustRun(printToken));
     await fixture.node(1).kill();
     const lostMs = Date.now();

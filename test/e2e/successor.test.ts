@@ -149,7 +149,7 @@ describe.skipIf(noLanReason !== null)(
     it("interrupts a raft lock --restart service until the recovered node is stopped", async () => {
       const { leader, stray } = await recoverStray();
       const command = ["sh", "-c", "echo started; exec sleep 600"];
-      const service = leader.start(["lock", "api", "--restart", "--", ...command]);
+      const service = leader.start(["lock", "api", "--restart", "--ttl=5s", "--", ...command]);
       await until("the command runs", () => service.stdoutLines.length === 1);
       await reconnect(stray, leader);
       await service.waitForLine(/two clusters are named/);

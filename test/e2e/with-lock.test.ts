@@ -78,7 +78,8 @@ describe("RaftClient.withLock", () => {
     const program = startProgram(
       "blocking",
       `const spin = (signal) => { while (!signal.aborted); };
-      await client.withLock("blocking", spin).catch((error) => console.log(error.code));
+      const blocking = client.withLock("blocking", spin, { ttlMs: 5_000 });
+      await blocking.catch((error) => console.log(error.code));
       await client.close();`,
     );
     await expectExit(program, ["LEASE_LOST"]);

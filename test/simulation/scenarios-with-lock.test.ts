@@ -16,6 +16,7 @@ import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 import { StoreLog } from "../support/simulator/store-log.ts";
 import { runStoreServices } from "../support/simulator/store-services.ts";
 
+/** The TTL of the calls, unless a test says otherwise. It is the minimum. */
 const TTL_MS = 5_000;
 
 /** A client, together with the simulated process in which it runs. */
@@ -70,7 +71,7 @@ function lock(user: User, options?: WithLockOptions, work?: LockCallback<unknown
     signal.addEventListener("abort", () => (call.abortedMs = fixture.cluster.nowMs));
     return work === undefined ? promise : work(signal, token);
   };
-  user.client.withLock("vip", callback, options).then(
+  user.client.withLock("vip", callback, { ttlMs: TTL_MS, ...options }).then(
     (value) => (call.ended = { value, atMs: fixture.cluster.nowMs }),
     (error: unknown) => (call.ended = { error, atMs: fixture.cluster.nowMs }),
   );
@@ -330,6 +331,19 @@ describe("withLock when the holder is in trouble", () => {
     expect([call.abortedMs, waiter.started]).toEqual([null, null]);
   });
 
+  it("keeps the lock with the default TTL if the leader's store service hangs", async () => {
+    let startedSignal: AbortSignal | undefined;
+    void ana.client.withLock("vip", (signal) => new Promise(() => (startedSignal = signal)));
+    for (let round = 0; round < 4; round++) {
+      await runFor(TTL_MS + 370);
+      const { process } = services.get(fixture.leader()!)!.program;
+      process.pause();
+      await runFor(TTL_MS);
+      process.resume();
+    }
+    expect(startedSignal?.aborted).toBe(false);
+  });
+
   it("aborts the signal of an isolated holder half a TTL before the next holder starts", async () => {
     const first = await hold(ana);
     const second = lock(ben);
@@ -457,7 +471,9 @@ describe("withLock under random faults", () => {
         user.simClient.process.setClockRate(0.955 + random() * 0.09);
         for (;;) {
           try {
-            await user.client.withLock("vip", (signal, token) => work(user, signal, token));
+            await user.client.withLock("vip", (signal, token) => work(user, signal, token), {
+              ttlMs: TTL_MS,
+            });
             counts.completed++;
           } catch (error) {
             if (!isRaftError(error, "LEASE_LOST")) throw error;

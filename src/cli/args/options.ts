@@ -11,6 +11,7 @@ import {
   MAX_NODE_ID,
   DEFAULT_TTL_MS,
   MAX_TTL_MS,
+  MIN_TTL_MS,
 } from "../../base/limits.ts";
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
@@ -289,7 +290,7 @@ export const FLAGS = {
   // Options of `raft lock`.
   ttl: valueFlag(
     "TIME",
-    `Time to live of the lock, from ${formatDurationArgument(DEFAULT_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lock for this long, another client can take over`,
+    `Time to live of the lock, from ${formatDurationArgument(MIN_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lock for this long, another client can take over`,
     formatDurationArgument(DEFAULT_TTL_MS),
   ),
   "no-wait": booleanFlag("Exit with code 124 instead of waiting if another client holds the lock"),

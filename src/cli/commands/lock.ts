@@ -1,6 +1,6 @@
 /** `raft lock` runs a program on one machine at a time. src/tools/lock-runner runs the program. */
 
-import { DEFAULT_TTL_MS, MAX_TTL_MS } from "../../base/limits.ts";
+import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { printableJson } from "../../base/text.ts";
 import type { LockInfo } from "../../client/lock-keys.ts";
@@ -77,11 +77,7 @@ export const lockCommand: RaftCommand = {
 };
 
 function readTtlMs(args: ArgumentReader): number {
-  return args.read(
-    "ttl",
-    (text) => parseDuration(text, DEFAULT_TTL_MS, MAX_TTL_MS),
-    DEFAULT_TTL_MS,
-  );
+  return args.read("ttl", (text) => parseDuration(text, MIN_TTL_MS, MAX_TTL_MS), DEFAULT_TTL_MS);
 }
 
 /**

@@ -15,14 +15,15 @@ const O_ASYNC = 0o20_000;
 export const WRITER_SCRIPT = 'while :; do echo "$RAFT_LOCK_TOKEN"; sleep 0.05; done >>"$0"';
 
 /**
- * Runs `WRITER_SCRIPT` under `raft lock NAME`. If `name` contains "ignores SIGTERM", the script
- * ignores that signal.
+ * Runs `WRITER_SCRIPT` under `raft lock NAME`, with the shortest TTL. If `name` contains "ignores
+ * SIGTERM", the script ignores that signal.
  */
 export function startWriter(fixture: ProcessFixture, name: string): RunningProcess {
   const script = name.includes("ignores SIGTERM")
     ? `trap "" TERM; ${WRITER_SCRIPT}`
     : WRITER_SCRIPT;
-  return fixture.start(["lock", name, "--", "sh", "-c", script, join(fixture.directory, name)]);
+  const command = ["sh", "-c", script, join(fixture.directory, name)];
+  return fixture.start(["lock", name, "--ttl", "5s", "--", ...command]);
 }
 
 /** Returns the fencing tokens that were written under the lock `name`, in the order written. */

@@ -7,7 +7,7 @@
  * the store's services are killed and paused, and the store is full at times.
  */
 
-import { DEFAULT_TTL_MS } from "../../../src/base/limits.ts";
+import { MIN_TTL_MS } from "../../../src/base/limits.ts";
 import type { Random } from "../../../src/base/random.ts";
 import type { MonotonicMs } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
@@ -75,7 +75,7 @@ export class LockWorkload {
     this.#cluster = cluster;
     this.#report = report;
     this.#random = cluster.randomStream("lock users");
-    this.#ttlMs = Math.max(DEFAULT_TTL_MS, MIN_TTL_ELECTION_TIMEOUTS * cluster.electionTimeoutMs);
+    this.#ttlMs = Math.max(MIN_TTL_MS, MIN_TTL_ELECTION_TIMEOUTS * cluster.electionTimeoutMs);
     this.#observer = {
       log: () => log.advanceTo(committed.tip),
       nowNs: () => Math.round(cluster.nowMs * 1e6),
