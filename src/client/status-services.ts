@@ -18,15 +18,12 @@ export function diagnoseClusterServices(
   reports: readonly NodeReport[],
 ): readonly ServiceDiagnostic[] {
   const members = memberReports(reports).toSorted((a, b) => a.id - b.id);
-  // One diagnostic covers all services that have stopped at an entry, and has the remedy.
-  const otherServices = members.map((member) => ({
-    ...member,
-    services: member.services?.filter(({ stoppedAt }) => stoppedAt === null),
-  }));
+  const { storeState = UNUSED_STORE } = leaderOf(members) ?? {};
+  const hasStore = isStoreUsed(storeState);
   return [
-    ...diagnoseUnavailableStore(members),
+    ...(hasStore ? diagnoseUnavailableStore(members) : []),
     ...diagnoseStoppedStore(members),
-    ...otherServices.flatMap(diagnoseServices),
+    ...members.flatMap((member) => diagnoseMember(member, hasStore)),
     ...diagnoseStoreSize(
       clusterStoreUsage(reports),
       members.map(({ disk }) => disk),
@@ -59,9 +56,26 @@ export function listServices(reports: readonly NodeReport[]): readonly ServiceRo
   );
 }
 
+/**
+ * Returns a diagnostic for each service of a member that cannot serve requests.
+ *
+ * @param hasStore - Whether the leader reports that the store has been used.
+ */
+function diagnoseMember(member: NodeReport, hasStore: boolean): readonly ServiceDiagnostic[] {
+  const { id, userHost, address, services } = member;
+  if (services === undefined) return [];
+  // One diagnostic covers all services that have stopped at an entry, and has the remedy.
+  const others = services.filter(({ stoppedAt }) => stoppedAt === null);
+  const diagnostics = diagnoseServices({ ...member, services: others });
+  if (diagnostics.length > 0 || others.length < services.length) return diagnostics;
+  // A node that has just started may know neither the leader nor that it needs a store service.
+  // Without this check, a rolling restart could go on to the next node in that moment.
+  const lacksStore = hasStore && storeUsageOf([member]) === null;
+  return lacksStore ? [{ type: "store loading", peers: [{ id, userHost, address }] }] : [];
+}
+
 function diagnoseUnavailableStore(members: readonly NodeReport[]): readonly ServiceDiagnostic[] {
-  const { storeState = UNUSED_STORE } = leaderOf(members) ?? {};
-  if (!isStoreUsed(storeState) || storeUsageOf(members) !== null) return [];
+  if (storeUsageOf(members) !== null) return [];
   const areAllDown = members.every(({ services = [] }) =>
     services.some(({ kind, state }) => kind === "store" && state === "down"),
   );

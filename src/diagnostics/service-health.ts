@@ -28,20 +28,16 @@ export function diagnoseServices(
   const { id, userHost, services = [], leaderSinceMs } = node;
   const peers = [{ id, userHost, address: node.address }];
   return services.flatMap((service): ServiceDiagnostic | [] => {
-    const { kind, state, address, restarts, problem } = service;
+    const { kind, state, problem, store } = service;
     if (state === "down") return { type: "service down", peers, kind, problem };
     // No service can work without a leader, and other diagnostics explain why there is none.
     if (state === "serving" || leaderSinceMs === null) return [];
-    if (state === "waiting") {
-      if (leaderSinceMs < LEADER_GRACE_MS) return [];
+    if (state === "waiting" && leaderSinceMs >= LEADER_GRACE_MS) {
       const reason = "it gets no response from the leader, although its node does";
       return { type: "service down", peers, kind, problem: problem ?? reason };
     }
-    // Report a store that is still loading only if it has an etcd port, whose clients depend on
-    // this node, or if it has restarted, because it may crash on every load. Users of `client.kv`
-    // are not affected, because they use any node that is ready.
-    const isMissed = kind === "store" && (address !== null || restarts > 0);
-    return isMissed ? { type: "store loading", peers } : [];
+    const needsOnlyLeader = state === "waiting" && store !== null;
+    return kind === "store" && !needsOnlyLeader ? { type: "store loading", peers } : [];
   });
 }
 

@@ -3,6 +3,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient, occupyPort } from "../support/e2e/http-fixture.ts";
+import { processChain, signalProcessChain } from "../support/e2e/lock-writer.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { hasPromtool, promtool } from "../support/http/promtool.ts";
 
@@ -83,6 +84,24 @@ describe("the health of a node with a store", () => {
     await server(1).post("kv/range", { key: btoa("large/0") });
     await server(1).post("kv/deleterange", { key: btoa("large/"), range_end: btoa("large0") });
     await expectGet("/readyz", /^200 \{"ready":true\}/);
+  });
+});
+
+describe.skipIf(process.platform !== "linux")("raft status --check", () => {
+  it("fails until a restarted node has loaded the store, although the others serve it", async () => {
+    const { fixture, expectCheck } = await createMonitors();
+    await fixture.bootstrap(3);
+    await fixture.mustRun(["kv", "put", "a", "b"]);
+    const id = ((await fixture.leader()).id % 3) + 1;
+    await fixture.node(id).stop();
+    const { pid } = fixture.restart(id);
+    await expect.poll(() => processChain(pid).length, { ...POLL, interval: 2 }).toBe(2);
+    signalProcessChain(pid, [1], "SIGSTOP");
+    onTestFinished(() => signalProcessChain(pid, [1], "SIGCONT"));
+    // On a busy machine, the service may have loaded the store before the signal.
+    await expectCheck(/^6 [^]*but (a node is still loading the key-value store|a service is down)/);
+    signalProcessChain(pid, [1], "SIGCONT");
+    await expectCheck(/^0 /);
   });
 });
 

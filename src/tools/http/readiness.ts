@@ -28,14 +28,8 @@ export interface Readiness {
 export function nodeReadiness(report: NodeReport): Readiness {
   // The gateway is evidently running, even if its node has not noticed that yet.
   const services = report.services?.filter(({ kind }) => kind !== "http");
-  const failures = [...diagnoseServices({ ...report, services })];
-  // Report "not ready" until this node has loaded the key-value store, because it cannot tell
-  // whether another node is serving the store meanwhile.
-  const isLoading = services?.some(({ kind, store }) => kind === "store" && store === null);
-  if (failures.length === 0 && isLoading === true)
-    failures.push({ type: "store loading", peers: [report] });
   return {
-    failures: failures.map(summarize),
+    failures: diagnoseServices({ ...report, services }).map(summarize),
     warnings: diagnoseStoreSize(storeUsageOf([report]), [report.disk]).map(summarize),
   };
 }

@@ -40,7 +40,7 @@ export function readLines(file: string): string[] {
  * Returns `pid`, its first child, the first child of that child, and so on. For `raft lock`, these
  * are the CLI process, the watchdog that enforces the lease deadlines, and the command.
  */
-function processChain(pid: number): readonly number[] {
+export function processChain(pid: number): readonly number[] {
   try {
     const [child = ""] = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ");
     return child === "" ? [pid] : [pid, ...processChain(Number(child))];

@@ -26,7 +26,6 @@ const USAGE = {
 };
 const NOW_MS = Date.UTC(2030, 0);
 const DAY_MS = 86_400_000;
-const address = "http://127.0.0.1:2379";
 
 type Fields = Partial<NodeReport>;
 const running = (service: Partial<ServiceReport> = {}): Fields => ({
@@ -82,7 +81,6 @@ describe("the status of a cluster with services", () => {
     ["a service has a warning", running({ warnings: ["x"] }), SERVING, ["service warning"]],
     ["two followers have too little memory", SERVING, SMALL, ["store memory low"]],
     ["there is no store", NO_STORE, NO_STORE, []],
-    ["a service without a port loads while others serve", LOADING, SERVING, []],
     ["a service has yet to notice a new leader", { ...WAITING, leaderSinceMs: 900 }, SERVING, []],
     ["only a lagging node has a full store", { ...FULL, commitIndex: 3 }, SERVING, []],
   ])("is healthy if %s", (_, first, others, types) => {
@@ -94,6 +92,8 @@ describe("the status of a cluster with services", () => {
   });
 
   const down = { type: "service down" };
+  const loading = { type: "store loading" };
+  const UNCONNECTED = { ...running({ state: "waiting", store: null }), leaderSinceMs: 900 };
   const stopped = { type: "store stopped", problem: "index 9", restoreIndex: 7 };
   const STOPPED = running({
     state: "down",
@@ -106,19 +106,12 @@ describe("the status of a cluster with services", () => {
     ["the store refuses writes", FULL, FULL, [{ type: "store full" }]],
     ["one service is down", DOWN, SERVING, [{ ...down, peers: [{ id: 1 }] }]],
     ["a service cannot reach its node's leader", WAITING, SERVING, [down]],
-    [
-      "an etcd port is loading",
-      running({ state: "loading", address }),
-      SERVING,
-      [{ type: "store loading" }],
-    ],
-    [
-      "a service is loading after a crash",
-      running({ state: "loading", restarts: 1 }),
-      SERVING,
-      [{ type: "store loading" }],
-    ],
-    ["all services are loading", LOADING, LOADING, [unavailable("loading")]],
+    ["one service is loading", LOADING, SERVING, [loading]],
+    ["one service is far behind the log", running({ state: "loading" }), SERVING, [loading]],
+    ["a new service has not heard from its node", UNCONNECTED, SERVING, [loading]],
+    ["two nodes have not started their services yet", SERVING, NO_STORE, [loading]],
+    ["two nodes know no leader yet", SERVING, { ...LOADING, leaderSinceMs: null }, [loading]],
+    ["all services are loading", LOADING, LOADING, [unavailable("loading"), loading]],
     [
       "all services are down",
       DOWN,
