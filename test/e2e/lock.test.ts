@@ -195,6 +195,70 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     await holder.waitForLine(/^Acquired lock/);
     await fixture.mustRun(["kv", "delete", "--prefix", "locks/deleted/"]);
     expect((await holder.exited).code).toBe(125);
+    expect(holder.stderrLines[0]).toMatch(/^warning: killed .* SIGKILL, because another client/);
+  });
+});
+
+describe.skipIf(process.platform !== "linux").concurrent("a service behind a shell", () => {
+  /** A service that reports each signal, and whose shutdown lasts until the file `$0` exists. */
+  const SERVICE = `trap "echo TERM; stopping=1" TERM; trap "echo INT" INT; echo "started by $PPID"
+    until [ "$stopping" ] && [ -e "$0" ]; do sleep 0.05; done; echo clean`;
+  /** The time after which the shortest TTL has certainly led to SIGKILL, if it does at all. */
+  const BEYOND_DEADLINE_MS = 5_000;
+
+  /** Runs the service as a child of `sh -c`. `raft lock` leads a process group of its own. */
+  async function startService(name: string, cluster = fixture) {
+    const file = join(cluster.directory, name);
+    const command = ["sh", "-c", 'bash -c "$0" "$1"; exit $?', SERVICE, file];
+    const holder = cluster.start(["lock", name, "--ttl=5s", "--", ...command], {
+      wrapper: ["setsid"],
+    });
+    const [, shell] = await holder.waitForLine(/^started by (\d+)$/);
+    return { holder, shellPid: Number(shell), allowExit: () => writeFileSync(file, "") };
+  }
+
+  it.each([
+    ["raft lock", 1],
+    ["the process group", -1],
+  ])("gets one SIGTERM, and all the time that it needs, if %s gets SIGTERM", async (name, sign) => {
+    const { holder, allowExit } = await startService(name);
+    const waiter = fixture.start(["lock", name, "--", "echo", "next"]);
+    await waiter.waitForLine(/^Waiting for lock/);
+    process.kill(sign * holder.pid, "SIGTERM");
+    await holder.waitForLine(/background processes are still running/);
+    await sleep(BEYOND_DEADLINE_MS);
+    expect(waiter.stdoutLines).toEqual([]);
+    holder.signal("SIGINT");
+    await holder.waitForLine(/^INT$/);
+    allowExit();
+    expect((await holder.exited).code).toBe(143);
+    expect(holder.stdoutLines.slice(1)).toEqual(["TERM", "INT", "clean"]);
+    await waiter.waitForLine(/^next$/);
+  });
+
+  it("is killed, with a warning, if the shell has failed", async () => {
+    const { holder, shellPid } = await startService("failed shell");
+    process.kill(shellPid, "SIGKILL");
+    await holder.waitForLine(/^TERM$/);
+    // A later stop signal does not postpone the kill.
+    holder.signal("SIGTERM");
+    await holder.waitForLine(/^warning: killed .* "sh" with SIGKILL, because they did not exit/);
+    expect((await holder.exited).code).toBe(137);
+  });
+
+  it("is killed, with a warning, if the renewals fail during its shutdown", async () => {
+    const cluster = new ProcessFixture();
+    try {
+      await cluster.bootstrap(1);
+      const { holder } = await startService("outage", cluster);
+      holder.signal("SIGTERM");
+      await holder.waitForLine(/^TERM$/);
+      await cluster.node(1).kill();
+      await holder.waitForLine(/^warning: killed .* "sh" with SIGKILL, because they did not exit/);
+      expect((await holder.exited).code).toBe(125);
+    } finally {
+      await cluster.end();
+    }
   });
 });
 

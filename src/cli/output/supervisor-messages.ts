@@ -48,9 +48,23 @@ export function formatProcessEvent(event: ProcessEvent, file: string, lockName: 
         "warning",
         `the command "${file}" failed, so its background processes are being terminated`,
       );
+    case "killed":
+      return formatKill(
+        file,
+        event.cause === "deadline"
+          ? "they did not exit in time after SIGTERM"
+          : `another client may already hold the lock "${lockName}"`,
+      );
     case "watchdog died":
-      return labeled("warning", event.reason);
+      return formatKill(file, event.reason);
   }
+}
+
+function formatKill(file: string, reason: string): string {
+  return labeled(
+    "warning",
+    `killed the processes of the command "${file}" with SIGKILL, because ${reason}`,
+  );
 }
 
 /**

@@ -201,6 +201,7 @@ class WatchdogProcess {
         return this.#run?.onLeaseExpiring();
       case "background running":
       case "background terminated":
+      case "killed":
         return this.#dependencies.onEvent(message);
       case "finished":
         if (IS_LINUX) return this.#finishRun(message);

@@ -3,7 +3,6 @@
  * to signals.
  */
 
-import { constants } from "node:os";
 import { RaftError, isClusterReplaced } from "../../client/errors.ts";
 import type { AcquireResult, LockContender } from "../../client/lock-contender.ts";
 import type { LockInfo } from "../../client/lock-keys.ts";
@@ -17,6 +16,7 @@ import type {
   RunResult,
   SupervisorOutcome,
 } from "./types.ts";
+import { STOP_SIGNALS } from "./watchdog-protocol.ts";
 
 /** The delay before a request is retried after the cluster was found to be unavailable. */
 const RETRY_DELAY_MS = 1_000;
@@ -148,9 +148,7 @@ export class Supervisor {
 
   /** Reports whether a fatal signal asks raft itself to stop, and is not only for the command. */
   #isStopSignal(signal: number): boolean {
-    const { SIGINT, SIGQUIT, SIGTERM } = constants.signals;
-    if ([SIGINT, SIGQUIT, SIGTERM].includes(signal)) return true;
-    return this.#runningCommand === null;
+    return STOP_SIGNALS.includes(signal) || this.#runningCommand === null;
   }
 
   /**

@@ -45,8 +45,17 @@ export type ProcessEvent =
   | { readonly type: "background running"; readonly pids: readonly number[] }
   /** The command has failed, so its background processes are being terminated. */
   | { readonly type: "background terminated" }
-  /** The watchdog process exited while the command was running. */
+  /** The command and its descendants have been sent SIGKILL. */
+  | { readonly type: "killed"; readonly cause: KillCause }
+  /** The watchdog process exited while the command was running, so the command was killed. */
   | { readonly type: "watchdog died"; readonly reason: string };
+
+/**
+ * The reason for a SIGKILL. With "deadline", the processes had been sent SIGTERM and did not exit
+ * in time. With "lock lost", they get no such time, because another client may hold the lock
+ * already.
+ */
+export type KillCause = "deadline" | "lock lost";
 
 /** The parameters of one run of a command. */
 export interface RunOptions {

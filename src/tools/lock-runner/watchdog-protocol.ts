@@ -1,7 +1,8 @@
 /** The messages and constants that the watchdog process and its parent process share. */
 
+import { constants } from "node:os";
 import type { Launch } from "../../base/os/posix/launch.ts";
-import type { RunResult } from "./types.ts";
+import type { KillCause, RunResult } from "./types.ts";
 
 /** The hidden command-line argument that makes the raft executable run as a watchdog. */
 export const WATCHDOG_ARGUMENT = "_watchdog";
@@ -11,6 +12,13 @@ export const WATCHDOG_NAME = "lock-watchdog";
 
 /** The interval at which SIGKILL is repeated, for processes that were forked in the meantime. */
 export const KILL_INTERVAL_MS = 20;
+
+/** The signals that ask `raft lock` itself to stop, and are not only meant for its command. */
+export const STOP_SIGNALS: readonly number[] = [
+  constants.signals.SIGINT,
+  constants.signals.SIGQUIT,
+  constants.signals.SIGTERM,
+];
 
 /** A request to the watchdog to run a command as soon as a renewal of its lease is confirmed. */
 export interface RunMessage {
@@ -33,4 +41,5 @@ export type MessageFromWatchdog =
   | { readonly type: "lease expiring" }
   | { readonly type: "background running"; readonly pids: readonly number[] }
   | { readonly type: "background terminated" }
+  | { readonly type: "killed"; readonly cause: KillCause }
   | ({ readonly type: "finished" } & RunResult);

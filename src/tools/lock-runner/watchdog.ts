@@ -25,14 +25,17 @@ import {
   sendSignal,
 } from "../../base/os/posix/signals.ts";
 import { killWhenThisProcessDies, spawnCommand } from "../../base/os/posix/spawn.ts";
-import type { RunResult } from "./types.ts";
+import type { KillCause, RunResult } from "./types.ts";
 import {
   KILL_INTERVAL_MS,
   type MessageFromWatchdog,
   type MessageToWatchdog,
   type RunMessage,
+  STOP_SIGNALS,
   WATCHDOG_NAME,
 } from "./watchdog-protocol.ts";
+
+const { SIGCONT, SIGKILL, SIGTERM } = constants.signals;
 
 /**
  * The delay before a signal is forwarded. If the signal was sent to the whole process group, the
@@ -88,7 +91,13 @@ function send(message: MessageFromWatchdog): void {
 
 /**
  * One run of a command. The run lasts until all of the command's descendants have exited.
- * They may finish their work if the command succeeded; otherwise they are terminated.
+ * What happens to the descendants that outlive the command depends on why it has ended:
+ *
+ *     the command succeeded     they may finish their work
+ *     raft got a stop signal    SIGTERM, and they may take as long as they need to shut down
+ *     the command failed        SIGTERM, and SIGKILL as if no further renewal were confirmed
+ *
+ * The lease deadlines apply in each case.
  */
 class SupervisedRun {
   readonly #request: RunMessage;
@@ -104,8 +113,12 @@ class SupervisedRun {
   /** The command's exit code, once it has been reaped. */
   #exitCode: number | null = null;
   #isLost = false;
+  /** Whether a signal has asked `raft lock` to stop. */
   #isStopping = false;
+  /** Whether a SIGTERM that was due to be forwarded had already reached the whole process group. */
+  #wasGroupTerminated = false;
   #areDescendantsTerminated = false;
+  #isKilling = false;
   #isFinished = false;
   #cancelTimer = (): void => {};
 
@@ -125,7 +138,7 @@ class SupervisedRun {
     else if (this.#pid === null) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
     else {
       this.#isLost = true;
-      this.#kill();
+      this.#kill("lock lost");
     }
   }
 
@@ -143,34 +156,45 @@ class SupervisedRun {
     const exitCode = (this.#exitCode ??= exits.get(this.#pid) ?? null);
     if (exitCode === null) return;
     if (!hasChildren) this.#finish({ wasStarted: true, exitCode, startError: null });
-    else if (wasRunning) this.#handleBackgroundProcesses(exitCode);
+    // A signal to the process group may have ended the command, so wait for the watchdog's copy.
+    else if (wasRunning)
+      this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#handleBackgroundProcesses(exitCode));
   }
 
   #handleBackgroundProcesses(exitCode: number): void {
-    if (this.#isStopping || this.#isLost) this.#terminateDescendants();
-    else if (exitCode !== 0) {
+    if (this.#isFinished) return;
+    if (this.#isLost) return this.#terminateDescendants();
+    // The parent reports a stop signal too, but on a busy machine that can take much longer.
+    this.#isStopping ||= STOP_SIGNALS.some((signal) => this.#receivedSignals.has(signal));
+    if (exitCode !== 0 && !this.#isStopping) {
       this.#terminateDescendants();
-      send({ type: "background terminated" });
-    } else {
-      this.#clock.after(BACKGROUND_NOTICE_DELAY_MS, () => {
-        if (!this.#isFinished) send({ type: "background running", pids: listChildren() });
-      });
+      this.#deadlines.markStopping();
+      return send({ type: "background terminated" });
     }
+    if (this.#isStopping) this.#terminateDescendants();
+    this.#clock.after(BACKGROUND_NOTICE_DELAY_MS, () => {
+      if (!this.#isFinished) send({ type: "background running", pids: listChildren() });
+    });
   }
 
   #handleSignal(signal: number, isStop: boolean): void {
     this.#isStopping ||= isStop;
-    if (this.#pid === null) {
-      if (isStop) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
-      else this.#earlySignals.push(signal);
-    } else if (isStop && this.#exitCode !== null) this.#terminateDescendants();
-    else this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#forward(signal));
+    if (this.#pid !== null)
+      this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#forward(signal, isStop));
+    else if (isStop) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
+    else this.#earlySignals.push(signal);
   }
 
-  /** Forwards a signal, except to processes that already got it as members of the group. */
-  #forward(signal: number): void {
+  /**
+   * Forwards a signal to the command, or to its orphans once it has exited. Omits processes that
+   * already got the signal as members of the group.
+   */
+  #forward(signal: number, isStop: boolean): void {
     if (this.#isFinished || this.#pid === null) return;
     const wasSentToGroup = this.#receivedSignals.delete(signal);
+    this.#wasGroupTerminated ||= wasSentToGroup && signal === SIGTERM;
+    if (isStop && this.#exitCode !== null && !this.#areDescendantsTerminated)
+      return this.#terminateDescendants();
     for (const pid of this.#exitCode === null ? [this.#pid] : listChildren()) {
       if (!wasSentToGroup || !isInOwnProcessGroup(pid)) sendSignal(pid, signal);
     }
@@ -184,7 +208,7 @@ class SupervisedRun {
       if (action === null) break;
       if (action === "start") this.#start();
       else if (action === "terminate") this.#handleLeaseExpiring();
-      else this.#kill();
+      else this.#kill("deadline");
     }
     const delayMs = this.#deadlines.nextCheckDelayMs(sinceBootMs());
     if (delayMs !== null && !this.#isFinished)
@@ -214,21 +238,31 @@ class SupervisedRun {
     send({ type: "lease expiring" });
   }
 
-  /** Sends SIGTERM to the command's descendants. SIGKILL follows before the lease can expire. */
+  /**
+   * Sends SIGTERM to the command's descendants, once. Omits those that got it as members of the
+   * group, because a second SIGTERM can interrupt a shutdown that has begun.
+   */
   #terminateDescendants(): void {
     if (this.#areDescendantsTerminated) return;
     this.#areDescendantsTerminated = true;
-    for (const pid of listDescendants()) terminate(pid);
-    this.#deadlines.markStopping();
+    const wasSentToGroup = this.#wasGroupTerminated || this.#receivedSignals.has(SIGTERM);
+    for (const pid of listDescendants()) {
+      if (!wasSentToGroup || !isInOwnProcessGroup(pid)) terminate(pid);
+    }
   }
 
   /** Sends SIGKILL to the command and its descendants repeatedly, until the run has finished. */
-  #kill(): void {
-    if (this.#isFinished) return;
-    const { SIGKILL } = constants.signals;
-    if (this.#pid !== null && this.#exitCode === null) sendSignal(this.#pid, SIGKILL);
-    for (const pid of listDescendants()) sendSignal(pid, SIGKILL);
-    this.#clock.after(KILL_INTERVAL_MS, () => this.#kill());
+  #kill(cause: KillCause): void {
+    if (this.#isKilling) return;
+    this.#isKilling = true;
+    const killAll = (): void => {
+      if (this.#isFinished) return;
+      if (this.#pid !== null && this.#exitCode === null) sendSignal(this.#pid, SIGKILL);
+      for (const pid of listDescendants()) sendSignal(pid, SIGKILL);
+      this.#clock.after(KILL_INTERVAL_MS, killAll);
+    };
+    killAll();
+    send({ type: "killed", cause });
   }
 
   #finish(result: Omit<RunResult, "isLost">): void {
@@ -241,7 +275,7 @@ class SupervisedRun {
 
 /** Sends SIGTERM to a process, and resumes the process if it is suspended. */
 function terminate(pid: number): void {
-  sendSignal(pid, constants.signals.SIGTERM);
+  sendSignal(pid, SIGTERM);
   // A process that Ctrl-Z has suspended cannot handle SIGTERM.
-  sendSignal(pid, constants.signals.SIGCONT);
+  sendSignal(pid, SIGCONT);
 }
