@@ -10,6 +10,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { expectEqualLogs, parseLog, expectFailure } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { createFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { startHolder } from "../support/e2e/lock-writer.ts";
 
 const LARGE_PAYLOAD = "x".repeat(300_000);
 
@@ -119,8 +120,7 @@ describe("raft backup and raft restore", () => {
 
   it("preserves a lock, which its dead holder then keeps for one TTL", async () => {
     const fixture = await startCluster(1);
-    const holder = fixture.start(["lock", "vip", "--ttl", "600s", "--", "sleep", "600"]);
-    await holder.waitForLine(/^Acquired lock/);
+    const holder = await startHolder(fixture, "vip", "--ttl", "600s");
     const list = () => fixture.mustRun(["lock", "--json", "--timeout", "20s"]);
     const before = await list();
     const directory = join(fixture.directory, "backup");

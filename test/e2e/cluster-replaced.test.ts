@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { isClusterReplaced } from "../../src/client/errors.ts";
 import { startCluster, executable, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { startHolder } from "../support/e2e/lock-writer.ts";
 
 const REPLACED = /has been replaced by a new cluster with the same name/;
 
@@ -18,8 +19,7 @@ describe("replacing a cluster with a restored or recovered one", () => {
     await fixture.mustRun(["backup", backup]);
     const follower = fixture.start(["log", "--follow", "--raw"]);
     const sender = fixture.start(["send", "-"]);
-    const holder = fixture.start(["lock", "vip", "--ttl", "60s", "--", "sleep", "600"]);
-    await holder.waitForLine(/^Acquired lock "vip"/);
+    const holder = await startHolder(fixture, "vip", "--ttl", "60s");
     const waiter = fixture.start(["lock", "vip", "--", "true"]);
     await waiter.waitForLine(/^Waiting for lock "vip"/);
     sender.write("lost\n");

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { NodeId } from "../../src/index.ts";
 import { ProcessFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
+import { startHolder } from "../support/e2e/lock-writer.ts";
 import { type EtcdCluster, startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
 import { hasPromtool, promtool } from "../support/http/promtool.ts";
@@ -292,8 +293,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
 
   it.skipIf(process.platform === "win32")("and raft lock exclude each other", async () => {
     const args = ["lock", "shared", "--ttl", "60s", "--", "sleep", "600"];
-    const first = fixture.start(args);
-    await first.waitForLine(/^Acquired lock/);
+    const first = await startHolder(fixture, "shared", "--ttl", "60s");
     const etcdctl = start(2, "lock locks/shared --ttl 60");
     await waitForKeys("locks/shared/", 2);
     const last = fixture.start(args);

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
+import { startHolder } from "../support/e2e/lock-writer.ts";
 
 /** The arguments with which each command prints JSON. `stop` is last because it stops the node. */
 const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
@@ -33,7 +34,7 @@ describe("--json output", () => {
     const commands = await Promise.all(COMMAND_NAMES.map(loadCommand));
     const withJson = commands.flatMap((command) => (command?.args["json"] ? [command.name] : []));
     expect(Object.keys(ARGS_BY_COMMAND).toSorted()).toEqual(withJson.toSorted());
-    await fixture.start(["lock", "a", "--ttl", "600s", "--", "sleep", "600"]).waitForLine(/^Acq/);
+    await startHolder(fixture, "a", "--ttl", "600s");
     // A rejected `--if-last` reports the last index, which a program needs in order to retry.
     await fixture.mustRun(["send", "first"]);
     const rejected = await fixture.run(["send", "--if-last", "0", "--json", "late"]);

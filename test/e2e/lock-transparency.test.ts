@@ -6,6 +6,7 @@ import { constants } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { executable, until, ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import { startHolder } from "../support/e2e/lock-writer.ts";
 
 const missing = ["bash", "flock", "timeout", "perl"].filter((tool) => Bun.which(tool) === null);
 const isSupported = process.platform === "linux" && missing.length === 0;
@@ -213,8 +214,7 @@ describe.skipIf(!isSupported)("a signal sent to raft lock", () => {
   });
 
   it("ends the wait for a busy lock, unless the signal is set to be ignored", async () => {
-    const holder = fixture.start(["lock", "busy", "--", "sleep", "600"]);
-    await holder.waitForLine(/^Acquired lock/);
+    const holder = await startHolder(fixture, "busy");
     const ignoreSigint = ["bash", "-c", `trap '' INT; exec "$0" "$@"`];
     const waiting = fixture.start(["lock", "busy", "--", "true"], { wrapper: ignoreSigint });
     await waiting.waitForLine(/^Waiting for lock/);

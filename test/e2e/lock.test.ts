@@ -17,6 +17,7 @@ import {
 import {
   readLines,
   signalProcessChain,
+  startHolder,
   startWriter,
   readTokens,
   WRITER_SCRIPT,
@@ -99,13 +100,13 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
 
   it("does not resolve a deadlock between two lock holders until one of them is stopped", async () => {
     const goFile = join(fixture.directory, "go");
-    const script = 'until [ -e "$0" ]; do sleep 0.05; done; exec "$@"';
+    const script = 'echo has one; until [ -e "$0" ]; do sleep 0.05; done; exec "$@"';
     const startNestedLocks = (outerLock: string, innerLock: string): RunningProcess => {
       const inner = [executable, "lock", innerLock, "--", "echo", "has both"];
       return fixture.start(["lock", outerLock, "--", "sh", "-c", script, goFile, ...inner]);
     };
     const [left, right] = [startNestedLocks("left", "right"), startNestedLocks("right", "left")];
-    await Promise.all([left, right].map((holder) => holder.waitForLine(/^Acquired lock/)));
+    await Promise.all([left, right].map((holder) => holder.waitForLine(/^has one$/)));
     writeFileSync(goFile, "");
     await Promise.all([left, right].map((holder) => holder.waitForLine(/^Waiting for lock/)));
     await until("both locks are listed with a waiter", async () => {
@@ -114,7 +115,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     });
     expect(await left.stop()).toBe(143);
     expect(await right.exited).toEqual({ code: 0, signal: null });
-    expect(right.stdoutLines).toEqual(["has both"]);
+    expect(right.stdoutLines).toEqual(["has one", "has both"]);
     expect(right.stderrLines.join("\n")).not.toContain("background processes");
   });
 
@@ -127,8 +128,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
     for (const name of ["", "a/b"]) expect(await lock(name, "--", "true")).toBe(2);
     // A nested `raft lock` for the same lock fails, because it would wait for itself.
     expect(await lock("a", "--", executable, "lock", "a", "--", "true")).toBe(125);
-    const holder = fixture.start(["lock", "a", "--", "sleep", "100"]);
-    await holder.waitForLine(/^Acquired lock/);
+    const holder = await startHolder(fixture, "a");
     expect(await lock("a", "--no-wait", "--", "true")).toBe(124);
     expect(await fixture.mustRun(["lock"])).toMatch(/^NAME .*^a +ana@\S+ +\d+ +0$/ms);
     await holder.kill();
@@ -176,10 +176,10 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
 
   it("serves its waiters in order, and removes the key of a waiter that gets Ctrl-C", async () => {
     const args = ["lock", "queue", "--ttl", "600s", "--", "sleep", "600"];
-    const contenders: RunningProcess[] = [];
-    for (let count = 0; count < 4; count++) {
+    const contenders = [await startHolder(fixture, "queue", "--ttl", "600s")];
+    for (let count = 1; count < 4; count++) {
       contenders.push(fixture.start(args));
-      await contenders[count]!.waitForLine(/^(Acquired|Waiting for) lock/);
+      await contenders[count]!.waitForLine(/^Waiting for lock/);
     }
     contenders[1]!.signal("SIGINT");
     await contenders[1]!.exited;
@@ -191,8 +191,7 @@ describe.skipIf(process.platform !== "linux")("raft lock", () => {
   });
 
   it("stops the command if its key is deleted", async () => {
-    const holder = fixture.start(["lock", "deleted", "--ttl", "600s", "--", "sleep", "600"]);
-    await holder.waitForLine(/^Acquired lock/);
+    const holder = await startHolder(fixture, "deleted", "--ttl", "600s");
     await fixture.mustRun(["kv", "delete", "--prefix", "locks/deleted/"]);
     expect((await holder.exited).code).toBe(125);
     expect(holder.stderrLines[0]).toMatch(/^warning: killed .* SIGKILL, because another client/);
@@ -263,11 +262,21 @@ describe.skipIf(process.platform !== "linux").concurrent("a service behind a she
 });
 
 describe("the message that announces a command", () => {
-  it("usually comes before the command's own output", async () => {
-    const wrapper = ["sh", "-c", 'exec "$0" "$@" 2>&1'];
+  it("is omitted without a terminal if the lock is free, so that cron sends no mail", async () => {
+    for (const flags of [[], ["--no-wait"], ["--restart"]]) {
+      const result = await fixture.run(["lock", "cron", ...flags, "--", "true"]);
+      expect(result).toMatchObject({ code: 0, stdout: "", stderr: "" });
+    }
+  });
+
+  it("usually comes before the command's own output on a terminal", async () => {
     const outputs: string[] = [];
-    for (let run = 0; run < 20; run++)
-      outputs.push(await fixture.mustRun(["lock", "order", "--", "echo", "ran"], { wrapper }));
+    for (let run = 0; run < 20; run++) {
+      const { child, text } = runInTerminal(fixture, ["lock", "order", "--", "echo", "output"]);
+      await child.exited;
+      await until("both lines have arrived", () => /^(?=[^]*Acquired)[^]*output/.test(text()));
+      outputs.push(text());
+    }
     // raft never waits for a write while it holds a lock, so a busy machine can swap the lines.
     const inOrder = outputs.filter((output) => output.startsWith("Acquired lock"));
     expect(inOrder.length, outputs.join("")).toBeGreaterThanOrEqual(15);

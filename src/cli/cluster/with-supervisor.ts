@@ -64,6 +64,9 @@ export async function withSupervisor(
       ...(commandClient.keyPath !== null && { RAFT_KEY_FILE: commandClient.keyPath }),
       ...(peers !== null && { RAFT_PEERS: peers }),
     });
+    // A run that neither waits nor fails is silent without a terminal, because cron mails any
+    // output.
+    let isQuiet = !terminal.stderrIsTerminal;
     const supervisor = new Supervisor({
       createContender: (name, ttlMs) => client.lockContender(name, ttlMs, sinceBootMs),
       clock,
@@ -76,7 +79,10 @@ export async function withSupervisor(
           if (!isDuplicate(signal.number)) handler(signal);
         });
       },
-      onEvent: (event) => terminal.printMessage(formatLeaseEvent(event, file)),
+      onEvent(event) {
+        isQuiet &&= event.type === "lock acquired";
+        if (!isQuiet) terminal.printMessage(formatLeaseEvent(event, file));
+      },
       onUnavailable: createAvailabilityReporter(commandClient, context),
     });
     // Otherwise, the program's output would overtake the message that announces the program.

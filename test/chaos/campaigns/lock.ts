@@ -91,10 +91,9 @@ export const lockCampaign = defineClusterCampaign({
     const findHolder = (): RunningProcess | undefined => {
       contenders = contenders.filter((contender) => contender.isRunning);
       while (contenders.length < CONTENDER_COUNT) contenders.push(startWriter(nodes, LOCK));
-      const acquiredLine = `Acquired lock "${LOCK}" (fencing token ${lastToken()})`;
+      const announcement = `holding with token ${lastToken()}`;
       return contenders.find(
-        ({ lines, pid }) =>
-          lines.some((line) => line.includes(acquiredLine)) && isCommandBoundToWatchdog(pid),
+        ({ lines, pid }) => lines.includes(announcement) && isCommandBoundToWatchdog(pid),
       );
     };
 

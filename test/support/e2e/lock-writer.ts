@@ -16,14 +16,27 @@ export const WRITER_SCRIPT = 'while :; do echo "$RAFT_LOCK_TOKEN"; sleep 0.05; d
 
 /**
  * Runs `WRITER_SCRIPT` under `raft lock NAME`, with the shortest TTL. If `name` contains "ignores
- * SIGTERM", the script ignores that signal.
+ * SIGTERM", the script ignores that signal. It first prints "holding with token N".
  */
 export function startWriter(fixture: ProcessFixture, name: string): RunningProcess {
   const script = name.includes("ignores SIGTERM")
     ? `trap "" TERM; ${WRITER_SCRIPT}`
     : WRITER_SCRIPT;
-  const command = ["sh", "-c", script, join(fixture.directory, name)];
+  const announce = 'echo "holding with token $RAFT_LOCK_TOKEN"';
+  const command = ["sh", "-c", `${announce}; ${script}`, join(fixture.directory, name)];
   return fixture.start(["lock", name, "--ttl", "5s", "--", ...command]);
+}
+
+/** Runs a command that only sleeps under `raft lock NAME`, and resolves when it has started. */
+export async function startHolder(
+  fixture: ProcessFixture,
+  name: string,
+  ...flags: readonly string[]
+): Promise<RunningProcess> {
+  const command = ["sh", "-c", "echo holding; exec sleep 600"];
+  const holder = fixture.start(["lock", name, ...flags, "--", ...command]);
+  await holder.waitForLine(/^holding$/);
+  return holder;
 }
 
 /** Returns the fencing tokens that were written under the lock `name`, in the order written. */
