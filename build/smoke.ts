@@ -1,6 +1,7 @@
 /**
- * Checks that an executable works on this machine: three nodes with a cluster key store data, and
- * still have it after the leader is killed and after a restart. Needs only Bun, on any platform.
+ * Checks that an executable works on this machine: three nodes with a cluster key store data, also
+ * under a lock, and still have it after the leader is killed and after a restart. Needs only Bun,
+ * on any platform.
  *
  *     bun build/smoke.ts EXECUTABLE
  */
@@ -68,7 +69,9 @@ try {
   const leader = startCluster();
   assert(nodes.has(leader), "the cluster reported no leader");
   request("send", "olá");
-  request("kv", "put", "color", "blue");
+  const put = ["kv", "put", "color", "blue", "--timeout", "60s"];
+  if (process.platform === "win32") raft(...put);
+  else raft("lock", "paint", "--", executable, ...put);
   await kill(leader);
   request("send", "after the failover");
   await Promise.all(NODE_IDS.map(kill));

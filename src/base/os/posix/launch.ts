@@ -75,7 +75,7 @@ export function prepareLaunch(command: readonly string[]): Launch {
     target,
   }));
   const mask = signalSet([]);
-  libc().pthread_sigmask(SIG_BLOCK, null, mask);
+  libc().sigprocmask(SIG_BLOCK, null, mask);
   // Reset SIGPIPE and SIGXFSZ for the command, because the runtime always ignores them. Reset
   // SIGCHLD too, as flock(1) and timeout(1) do.
   const { SIGPIPE, SIGXFSZ, SIGCHLD } = constants.signals;

@@ -1,6 +1,11 @@
-/** Binds the functions of the C library that the other files in this folder call. */
+/**
+ * Binds the functions of the C library that the other files in this folder call. Each must be in
+ * libc.so.6 of glibc 2.17. The `pthread_*` functions, for example, moved there only in 2.32 to
+ * 2.34.
+ */
 
 import { dlopen } from "bun:ffi";
+import { orNull } from "../disk.ts";
 import { LIBC } from "../signals.ts";
 
 /** True on Linux, the only system on which raft can adopt orphans and list descendants. */
@@ -34,10 +39,10 @@ function openLibc() {
     posix_spawnattr_setflags: { args: [pointer, "i16"], returns: int },
     posix_spawnattr_setsigdefault: { args: [pointer, pointer], returns: int },
     posix_spawnattr_setsigmask: { args: [pointer, pointer], returns: int },
-    pthread_sigmask: { args: [int, pointer, pointer], returns: int },
     shutdown: { args: [int, int], returns: int },
     sigaction: { args: [int, pointer, pointer], returns: int },
     signal: { args: [int, "usize"], returns: "usize" },
+    sigprocmask: { args: [int, pointer, pointer], returns: int },
     strerror: { args: [int], returns: "cstring" },
     waitpid: { args: [int, pointer, int], returns: int },
   }).symbols;
@@ -65,6 +70,13 @@ export function libcProblem(): string | null {
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }
+}
+
+/** Reports whether the C library is a glibc older than version 2.`minor`. */
+export function isGlibcBefore(minor: number): boolean {
+  const signature = { gnu_get_libc_version: { args: [], returns: "cstring" } } as const;
+  const version = orNull(() => dlopen(LIBC, signature).symbols.gnu_get_libc_version());
+  return version !== null && Number(version.split(".")[1]) < minor;
 }
 
 let linuxSymbols: ReturnType<typeof openLinuxLibc> | undefined;

@@ -9,12 +9,14 @@
 import { ptr } from "bun:ffi";
 import { constants } from "node:os";
 import type { Launch } from "./launch.ts";
-import { IS_LINUX, STRUCT_BYTES, libc } from "./libc.ts";
+import { IS_LINUX, STRUCT_BYTES, isGlibcBefore, libc } from "./libc.ts";
 import { SIG_IGN, ALL_SIGNALS, signalSet } from "./signals.ts";
 
 const FIOCLEX = IS_LINUX ? 0x5451 : 0x20006601;
 const [F_SETFL, F_SETOWN, F_SETSIG, O_ASYNC] = [4, 8, 10, 0x2000];
 const [POSIX_SPAWN_SETSIGDEF, POSIX_SPAWN_SETSIGMASK] = [4, 8];
+/** The signals that glibc does not let a program change: SIGKILL, SIGSTOP and two of its own. */
+const FIXED_SIGNALS = [9, 19, 32, 33];
 
 /** The process ID of a started command, or the reason and the exit code for a failed start. */
 export type SpawnResult =
@@ -79,7 +81,10 @@ function posixSpawn(launch: Launch): { readonly errno: number; readonly pid: num
 
   const attributes = new Uint8Array(STRUCT_BYTES);
   const mask = signalSet([]).fill(launch.signalMask, 0, 1);
-  const defaults = signalSet(ALL_SIGNALS.filter((signal) => !ignoredSignals.includes(signal)));
+  // Before glibc 2.24, the child exits with code 127 if it is asked to reset a fixed signal. Later
+  // versions must be asked, because they would otherwise start the command with their two ignored.
+  const unchanged = [...ignoredSignals, ...(isGlibcBefore(24) ? FIXED_SIGNALS : [])];
+  const defaults = signalSet(ALL_SIGNALS.filter((signal) => !unchanged.includes(signal)));
   c.posix_spawnattr_init(attributes);
   c.posix_spawnattr_setflags(attributes, POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK);
   c.posix_spawnattr_setsigmask(attributes, mask);
