@@ -18,6 +18,7 @@
  * `Router` decides where an attempt goes, and `RetryPolicy` decides when.
  */
 
+import { onAbort } from "../base/abort.ts";
 import { assert } from "../base/assert.ts";
 import { seededRandom } from "../base/random.ts";
 import { isError } from "../base/realm.ts";
@@ -143,17 +144,17 @@ export class RpcClient {
       signal?.throwIfAborted();
       const deadlineMs = typeof limit === "number" ? limit : limit.deadlineMs;
       const call: CallbackCall<R> = new CallbackCall(request, target, deadlineMs, (response) => {
-        signal?.removeEventListener("abort", abort);
+        removeAbortHandler();
         if (response !== null) return resolve(response);
         const { startedMs } = typeof limit === "number" ? call : limit;
         reject(requestError(call, this.failureContext(startedMs)));
       });
       if (traits !== undefined) call.traits = traits;
-      const abort = (): void => {
+      const removeAbortHandler = onAbort(signal, () => {
+        removeAbortHandler();
         this.cancel(call);
         reject(isError(signal?.reason) ? signal.reason : new Error("aborted"));
-      };
-      signal?.addEventListener("abort", abort, { once: true });
+      });
       this.start(call);
     });
   }

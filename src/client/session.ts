@@ -17,6 +17,7 @@
  * the first was committed before the second was sent under its final ID.
  */
 
+import { onAbort } from "../base/abort.ts";
 import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import {
@@ -196,8 +197,7 @@ export class Session {
       if (request === undefined) this.#queue.expire();
       else this.#group.rpc.setDeadline(request, submission.deadlineMs);
     };
-    signal.addEventListener("abort", abort);
-    submission.removeAbortListener = () => signal.removeEventListener("abort", abort);
+    submission.removeAbortListener = onAbort(signal, abort);
     if (signal.aborted) abort();
   }
 

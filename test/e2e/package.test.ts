@@ -225,6 +225,13 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     expect([await run(), await run()]).toEqual(["5", "10"]);
   });
 
+  it("prints no warning if 1,000 concurrent calls share a signal or have none", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    const program = project.start(runtime, ["programs/shared-signal.js"], fixture.env);
+    expect(await outputOf(program)).toBe("done");
+  });
+
   it("exits after a failed connect, and after it closes a client with pending calls", async () => {
     const program = project.start(runtime, ["programs/no-cluster.js"], createFixture().env);
     expect(await outputOf(program)).toBe("done");

@@ -4,6 +4,7 @@
  * clock that also counts the time for which the machine sleeps.
  */
 
+import { onAbort } from "../abort.ts";
 import type { MonotonicMs, WallMs } from "../types.ts";
 
 /** A source of time and timers. */
@@ -45,11 +46,11 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   return new Promise((resolve) => {
     const finish = (): void => {
       cancelTimer();
-      signal?.removeEventListener("abort", finish);
+      removeAbortHandler();
       resolve();
     };
     const cancelTimer = clock.after(delayMs, finish);
-    signal?.addEventListener("abort", finish);
+    const removeAbortHandler = onAbort(signal, finish);
   });
 }
 

@@ -1,5 +1,6 @@
 /** Enforces the timeouts and abort signals of calls that wait for a request that they share. */
 
+import { onAbort } from "../../base/abort.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
 import type { TimeLimit } from "../call.ts";
@@ -27,7 +28,7 @@ export interface PendingCall {
 export class PendingCalls<Item extends PendingCall> {
   readonly #rpc: RpcClient;
   readonly #timer: CallTimer;
-  /** The calls, each with the function that rejects it. */
+  /** The calls, each with the function that removes its handler from its signal. */
   readonly #calls = new Map<Item, () => void>();
 
   /** @param rpc - The client whose closing rejects all calls. */
@@ -58,12 +59,8 @@ export class PendingCalls<Item extends PendingCall> {
       const summary = `this client already has ${MAX_PENDING_CALLS} pending calls to the store`;
       throw new RaftError("QUEUE_FULL", summary, { advice: SAFE_TO_RETRY });
     }
-    const fail = (): void => {
-      this.delete(call);
-      call.reject(unavailableError(this.#rpc, call.limits));
-    };
-    this.#calls.set(call, fail);
-    signal?.addEventListener("abort", fail);
+    const removeAbortHandler = onAbort(signal, () => this.#fail(call));
+    this.#calls.set(call, removeAbortHandler);
     this.#timer.fireBy(diagnosisMsOf(call.limits));
   }
 
@@ -74,15 +71,20 @@ export class PendingCalls<Item extends PendingCall> {
 
   /** Removes a call without rejecting it. Returns false if it has already been removed. */
   delete(call: Item): boolean {
-    const fail = this.#calls.get(call);
-    if (fail !== undefined) call.limits.signal?.removeEventListener("abort", fail);
+    this.#calls.get(call)?.();
     return this.#calls.delete(call);
+  }
+
+  #fail(call: Item): void {
+    this.delete(call);
+    call.reject(unavailableError(this.#rpc, call.limits));
   }
 
   #expire(nowMs: MonotonicMs): void {
     let needsDiagnosis = false;
-    for (const [{ limits }, fail] of this.#calls) {
-      if (limits.deadlineMs <= nowMs) fail();
+    for (const call of this) {
+      const { limits } = call;
+      if (limits.deadlineMs <= nowMs) this.#fail(call);
       else if (nowMs < diagnosisMsOf(limits)) this.#timer.fireBy(diagnosisMsOf(limits));
       else {
         needsDiagnosis = true;

@@ -1,5 +1,6 @@
 /** Implements `client.kv`. types.ts documents the methods. */
 
+import { onAbort } from "../../base/abort.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
 import { encodeCommand } from "../../network/protocol/kv/commands.ts";
@@ -487,9 +488,9 @@ export class StoreClient implements KvClient {
     const ended = new AbortController();
     const end = (): void => ended.abort();
     const removeCloseHandler = this.#rpc.onClose(end);
-    signal?.addEventListener("abort", end);
+    const removeAbortHandler = onAbort(signal, end);
     await sleep(this.#rpc.clock, Math.max(0, delayMs), ended.signal);
-    signal?.removeEventListener("abort", end);
+    removeAbortHandler();
     removeCloseHandler();
   }
 }
