@@ -12,8 +12,11 @@
 import { MAX_TTL_MS } from "../base/limits.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
+import { EMPTY_RANGE } from "../network/protocol/kv/commands.ts";
+import { type RangeRequest, SORT_ORDER, SORT_TARGET } from "../network/protocol/kv/messages.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError } from "./errors.ts";
-import type { KvClient, KvEntry, KvLease, KvList } from "./kv/types.ts";
+import { toKeyRange, toPrefixRange } from "./kv/conversions.ts";
+import type { KvClient, KvEntry, KvLease } from "./kv/types.ts";
 import { RENEW_INTERVAL_FRACTION, TERMINATE_FRACTION } from "./lease-deadlines.ts";
 import {
   contenderKey,
@@ -21,7 +24,6 @@ import {
   type HeldLock,
   type LockInfo,
   lockPrefix,
-  toQueue,
 } from "./lock-keys.ts";
 
 /**
@@ -36,7 +38,7 @@ const WATCH_RETRY_DELAY_MS = 200;
 export interface ContenderDependencies {
   readonly kv: Pick<
     KvClient,
-    "list" | "put" | "watch" | "grantLease" | "renewLease" | "revokeLease"
+    "get" | "list" | "readRanges" | "put" | "watch" | "grantLease" | "renewLease" | "revokeLease"
   >;
   readonly clock: Clock;
   /** Reads the clock for lease deadlines, which also advances while the machine sleeps. */
@@ -85,6 +87,20 @@ export interface HoldOptions {
    * has been replaced, and null otherwise.
    */
   readonly onLost: (replacement: RaftError | null) => void;
+}
+
+/**
+ * What a contender knows of its queue, as of one revision. It never lists the queue, because a
+ * thousand waiters would then read and retain a million keys.
+ */
+interface QueueView {
+  readonly revision: number;
+  /** The holder and the number of waiters, or null if the lock is free. */
+  readonly lock: LockInfo | null;
+  /** The contender's own key, or null if it does not exist. */
+  readonly own: KvEntry | null;
+  /** The newest key that is older than the contender's token, or null if there is none. */
+  readonly predecessor: KvEntry | null;
 }
 
 /** One place in the queue of a lock. Call `release` at the end, however `acquire` has ended. */
@@ -157,9 +173,13 @@ export class LockContender {
   /** Grants the lease, or returns the holder without any write if the caller cannot wait for it. */
   async #grantUnlessBusy({ deadlineMs, signal }: AcquireOptions): Promise<KvLease | LockInfo> {
     const { kv, clock, electionMaxMs } = this.#deps;
-    const { entries } = await this.#readKeys(signal);
-    if (entries.length > 0 && clock.monotonicMs() >= deadlineMs)
-      return describeLock(this.#name, entries);
+    // This read is needed even if the caller waits, because only a response tells the client the
+    // cluster's election timeout.
+    const { count } = await kv.list({ prefix: lockPrefix(this.#name) }, { limit: 0, signal });
+    if (count > 0 && clock.monotonicMs() >= deadlineMs) {
+      const { lock } = await this.#readQueue(null, signal);
+      if (lock !== null) return lock;
+    }
     const minTtlMs = Math.min(Math.ceil(MIN_TTL_ELECTION_TIMEOUTS * electionMaxMs()), MAX_TTL_MS);
     // After an outage, the holder has stopped, so a grace period would only delay the next one.
     const options = { gracePeriod: false, signal };
@@ -172,26 +192,26 @@ export class LockContender {
     const { kv, clock, userHost } = this.#deps;
     const { deadlineMs, signal } = options;
     const key = contenderKey(this.#name, lease.id);
+    let own = await kv.get(key, { signal });
     for (;;) {
-      // Read this contender's key after every wait. It may be gone too, and the predecessor may
-      // have been a contender that gave up.
-      const { entries, revision } = await this.#readKeys(signal);
-      const queue = toQueue(entries);
-      const position = queue.findIndex((entry) => entry.key === key);
-      if (position === 0) return this.#confirm(lease, queue[0]!, signal);
-      if (position < 0) {
-        await kv.put(key, userHost, { lease: lease.id, signal });
-        continue;
-      }
-      const lock = describeLock(this.#name, queue);
-      if (clock.monotonicMs() >= deadlineMs) return { type: "busy", lock };
-      options.onWaiting?.(lock);
-      await this.#waitForDeletion(queue[position - 1]!, revision, options);
+      const token =
+        own?.createRevision ?? (await kv.put(key, userHost, { lease: lease.id, signal })).revision;
+      // Read the queue after every wait. This contender's key may be gone too, and the predecessor
+      // may have been a contender that gave up.
+      const queue = await this.#readQueue({ key, token }, signal);
+      const { lock, predecessor, revision } = queue;
+      ({ own } = queue);
+      // The tokens also differ if a put of an earlier call has created the key before this one.
+      if (own?.createRevision !== token) continue;
+      if (predecessor === null) return this.#confirm(lease, token, signal);
+      if (clock.monotonicMs() >= deadlineMs) return { type: "busy", lock: lock! };
+      options.onWaiting?.(lock!);
+      await this.#waitForDeletion(predecessor, revision, options);
     }
   }
 
   /** Checks that the contender with the oldest key may begin its work. */
-  async #confirm(lease: KvLease, own: KvEntry, signal: AbortSignal): Promise<AcquireResult> {
+  async #confirm(lease: KvLease, token: number, signal: AbortSignal): Promise<AcquireResult> {
     const { kv, leaseClockMs, msSinceRestore } = this.#deps;
     const { id, ttlMs } = lease;
     const restoredMsAgo = await msSinceRestore(signal);
@@ -201,7 +221,7 @@ export class LockContender {
     // within its TTL, which is assumed to be the same. The absolute value bounds the delay if the
     // leader's clock is behind.
     if (Math.abs(restoredMsAgo) < ttlMs) throw recentRestoreError();
-    const lock = { name: this.#name, token: own.createRevision, ttlMs, confirmedMs };
+    const lock = { name: this.#name, token, ttlMs, confirmedMs };
     return { type: "acquired", lock };
   }
 
@@ -211,8 +231,9 @@ export class LockContender {
     const key = contenderKey(this.#name, lease.id);
     while (!signal.aborted) {
       try {
-        const { entries, revision } = await this.#readKeys(signal);
-        const own = entries.find((entry) => entry.key === key);
+        const ownKey = { ...EMPTY_RANGE, ...toKeyRange(key) };
+        const { results, revision } = await this.#deps.kv.readRanges([ownKey], { signal });
+        const own = results[0]!.entries[0];
         if (own?.createRevision !== token) return onLost(null);
         await this.#waitForDeletion(own, revision, { deadlineMs: Infinity, signal });
       } catch (error) {
@@ -275,8 +296,27 @@ export class LockContender {
     }
   }
 
-  #readKeys(signal: AbortSignal): Promise<KvList> {
-    return this.#deps.kv.list({ prefix: lockPrefix(this.#name) }, { signal });
+  /**
+   * Reads the queue in one transaction.
+   *
+   * @param place - The contender's key and its presumed create revision, or null if it has none.
+   */
+  async #readQueue(
+    place: { readonly key: string; readonly token: number } | null,
+    signal: AbortSignal,
+  ): Promise<QueueView> {
+    const all = toPrefixRange(lockPrefix(this.#name));
+    const byAge = { ...EMPTY_RANGE, ...all, sortTarget: SORT_TARGET.create, limit: 1 };
+    const ranges: RangeRequest[] = [{ ...byAge, sortOrder: SORT_ORDER.ascend }];
+    if (place !== null)
+      ranges.push(
+        { ...EMPTY_RANGE, ...toKeyRange(place.key) },
+        { ...byAge, sortOrder: SORT_ORDER.descend, maxCreateRevision: place.token - 1 },
+      );
+    const { results, revision } = await this.#deps.kv.readRanges(ranges, { signal });
+    const [holder, own = null, predecessor = null] = results.map(({ entries }) => entries[0]);
+    const lock = holder === undefined ? null : describeLock(this.#name, holder, results[0]!.count);
+    return { revision, lock, own, predecessor };
   }
 }
 

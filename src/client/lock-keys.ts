@@ -58,23 +58,21 @@ export function contenderKey(name: string, leaseId: string): string {
   return `${lockPrefix(name)}${BigInt(leaseId).toString(16)}`;
 }
 
-/** Sorts the keys of one lock by their arrival, so that the holder comes first. */
-export function toQueue(entries: readonly KvEntry[]): readonly KvEntry[] {
-  return entries.toSorted((a, b) => a.createRevision - b.createRevision);
-}
-
-/** Describes the lock `name`, given its keys. There must be at least one. */
-export function describeLock(name: string, entries: readonly KvEntry[]): LockInfo {
-  const { key, value, createRevision: token } = toQueue(entries)[0]!;
+/** Describes the lock `name`, given its oldest key and the number of its keys. */
+export function describeLock(name: string, oldest: KvEntry, keyCount: number): LockInfo {
+  const { key, value, createRevision: token } = oldest;
   const holder = printable(value.slice(0, MAX_HOLDER_LENGTH)) || "an etcd client";
-  return { name, holder, token, key, waiting: entries.length - 1 };
+  return { name, holder, token, key, waiting: keyCount - 1 };
 }
 
 /** Describes all locks, given the keys with `LOCKS_PREFIX`. */
 export function describeLocks(entries: readonly KvEntry[]): readonly LockInfo[] {
   const contenders = entries.filter(({ key }) => key.includes("/", LOCKS_PREFIX.length));
   const byName = groupBy(contenders, ({ key }) => key.split("/")[1]!);
-  return Array.from(byName, ([name, keys]) => describeLock(printable(name), keys));
+  return Array.from(byName, ([name, keys]) => {
+    const oldest = keys.reduce((a, b) => (b.createRevision < a.createRevision ? b : a));
+    return describeLock(printable(name), oldest, keys.length);
+  });
 }
 
 /** Returns a phrase such as "ana@lab-07 (fencing token 4711)". */

@@ -8,6 +8,7 @@
  * cannot stop a function from outside.
  */
 
+import { onAbort } from "../base/abort.ts";
 import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../base/limits.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
@@ -113,14 +114,13 @@ class LockCall {
   async run<T>(callback: LockCallback<T>, options: WithLockOptions): Promise<T> {
     const { waitMs = Infinity, signal } = options;
     const { rpc } = this.#dependencies;
-    const forwardAbort = (): void => this.#workController.abort(signal?.reason);
-    signal?.addEventListener("abort", forwardAbort);
+    const removeAbortHandler = onAbort(signal, () => this.#workController.abort(signal?.reason));
     const removeCloseHandler = rpc.onClose(() => this.#handleClose());
     try {
       const lock = await this.#acquire(rpc.clock.monotonicMs() + waitMs);
       return await this.#hold(lock, callback);
     } finally {
-      signal?.removeEventListener("abort", forwardAbort);
+      removeAbortHandler();
       removeCloseHandler();
       await this.#contender.release();
     }

@@ -222,9 +222,9 @@ export const BUGS: readonly Bug[] = [
     description:
       "A waiter takes the lock when its predecessor is gone, although that was only another waiter.",
     file: "src/client/lock-contender.ts",
-    find: "      await this.#waitForDeletion(queue[position - 1]!, revision, options);\n",
+    find: "      await this.#waitForDeletion(predecessor, revision, options);\n",
     replace:
-      "      await this.#waitForDeletion(queue[position - 1]!, revision, options);\n      return this.#confirm(lease, queue[position]!, signal);\n",
+      "      await this.#waitForDeletion(predecessor, revision, options);\n      return this.#confirm(lease, token, signal);\n",
     detectedBy: ["test/simulation/scenarios-locks.test.ts", "test/simulation/locks-random.test.ts"],
   },
   {
@@ -232,8 +232,8 @@ export const BUGS: readonly Bug[] = [
     description:
       "A waiter whose key was deleted takes the lock, because no key is older than none.",
     file: "src/client/lock-contender.ts",
-    find: "if (position === 0) return",
-    replace: "if (position <= 0 && queue.length > 0) return",
+    find: "if (own?.createRevision !== token) continue;",
+    replace: "",
     detectedBy: ["test/simulation/scenarios-locks.test.ts"],
   },
   {

@@ -1,8 +1,8 @@
 /** Tests the lock recipe and fenced writes on a simulated cluster, with faults of every kind. */
 
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import type { KvTransaction } from "../../src/client/kv/types.ts";
+import type { KvList, KvTransaction, KvTransactionResult } from "../../src/client/kv/types.ts";
 import type { AcquiredLock, LockContender } from "../../src/client/lock-contender.ts";
 import { SIZE_LIMITS } from "../../src/network/protocol/kv/limits.ts";
 import type { SimClient } from "../../src/teaching/simulator/client.ts";
@@ -219,6 +219,44 @@ describe("the queue of a lock", () => {
     await wait(cleo.contender.release());
     await runFor(1_000);
     expect(order).toEqual(["cleo", "ben"]);
+  });
+
+  it("keeps the place that a delayed put of an earlier attempt has created", async () => {
+    const { kv } = ben.client;
+    const put = kv.put.bind(kv);
+    // The other contender joins between the two puts, so it is older than the second.
+    kv.put = async (...args) => {
+      await put(...args);
+      await put("locks/vip/other", "cleo");
+      return put(...args);
+    };
+    const { token } = await wait(enqueue(ben));
+    expect(await wait(ana.client.locks())).toMatchObject([{ holder: "ben@lab-08", token }]);
+  });
+
+  it("is never sent to a contender, which still learns the holder and the count", async () => {
+    const holder = await hold(ana);
+    const success = Array.from({ length: 50 }, (_, n) => ({ put: `locks/vip/${n}`, value: "" }));
+    await wait(ana.client.kv.transaction({ success }));
+    const { kv } = ben.client;
+    const [lists, reads] = [vi.spyOn(kv, "list"), vi.spyOn(kv, "readRanges")];
+    for (const [deadlineMs, waiting] of [
+      [0, 50],
+      [fixture.cluster.nowMs + 500, 51],
+    ] as const) {
+      expect(await wait(ben.contender.acquire({ deadlineMs, signal }))).toMatchObject({
+        lock: { holder: "ana@lab-07", token: holder.token, waiting },
+      });
+    }
+    const pages = [
+      ...(await Promise.all(lists.mock.results.map(({ value }) => value as Promise<KvList>))),
+      ...(
+        await Promise.all(
+          reads.mock.results.map(({ value }) => value as Promise<KvTransactionResult>),
+        )
+      ).flatMap(({ results }) => results),
+    ];
+    expect(Math.max(...pages.map(({ entries }) => entries.length))).toBe(1);
   });
 
   it("has one key for a contender that retries after the response to its put was lost", async () => {

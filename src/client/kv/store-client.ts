@@ -13,7 +13,7 @@ import {
 } from "../../network/protocol/kv/limits.ts";
 import type { ImportRequest } from "../../network/protocol/kv/import.ts";
 import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import type { KeyRange } from "../../network/protocol/kv/messages.ts";
+import type { KeyRange, RangeRequest, TxnRequest } from "../../network/protocol/kv/messages.ts";
 import {
   type StoreQuery,
   type StoreReply,
@@ -283,8 +283,23 @@ export class StoreClient implements KvClient {
     options: KvWriteOptions = {},
   ): Promise<KvTransactionResult> {
     const limits = this.#begin(options, WRITE_RULES);
-    const { lock } = options;
-    const request = toTxn(transaction);
+    return this.#runTransaction(toTxn(transaction), options.lock, limits);
+  }
+
+  async readRanges(
+    ranges: readonly RangeRequest[],
+    options: KvCallOptions,
+  ): Promise<KvTransactionResult> {
+    const success = ranges.map((requestRange) => ({ requestRange }));
+    const request = { compare: [], success, failure: [] };
+    return this.#runTransaction(request, undefined, this.#begin(options));
+  }
+
+  async #runTransaction(
+    request: TxnRequest,
+    lock: KvWriteOptions["lock"],
+    limits: CallLimits,
+  ): Promise<KvTransactionResult> {
     const command = toCommand({ type: "txn", request: fence(request, lock) });
     if (isReadOnlyTxn(request) && lock === undefined) {
       const query = { type: "txn", command } as const;

@@ -1,6 +1,7 @@
 /** Defines the public API of the key-value store, which programs reach as `client.kv`. */
 
 import type { ImportRequest } from "../../network/protocol/kv/import.ts";
+import type { RangeRequest } from "../../network/protocol/kv/messages.ts";
 
 import type { RaftError } from "../errors.ts";
 import type { HeldLock } from "../lock-keys.ts";
@@ -312,6 +313,14 @@ export interface KvClient {
    * });
    */
   transaction(transaction: KvTransaction, options?: KvWriteOptions): Promise<KvTransactionResult>;
+
+  /**
+   * Reads ranges with etcd's filters, orders and limits, all at one revision.
+   *
+   * @returns One result for each range. Its `count` ignores the filters and the limit.
+   * @internal
+   */
+  readRanges(ranges: readonly RangeRequest[], options: KvCallOptions): Promise<KvTransactionResult>;
 
   /**
    * Yields each change to a key, or to the keys with a prefix, once and in order. The watch starts
