@@ -245,6 +245,23 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/scenarios-locks.test.ts"],
   },
   {
+    name: "lock-deadline-counts-from-reply",
+    description:
+      "A holder counts its deadline from the reply to a renewal, and so outlasts its lease.",
+    file: "src/client/lock-contender.ts",
+    find: "onRenewed(sentMs);",
+    replace: "onRenewed(this.#deps.leaseClockMs());",
+    detectedBy: ["test/simulation/scenarios-with-lock.test.ts"],
+  },
+  {
+    name: "lock-start-counts-from-reply",
+    description: "A contender starts its work on a confirmation that may be older than the TTL.",
+    file: "src/client/lock-contender.ts",
+    find: "token, ttlMs, confirmedMs };",
+    replace: "token, ttlMs, confirmedMs: leaseClockMs() };",
+    detectedBy: ["test/simulation/scenarios-with-lock.test.ts"],
+  },
+  {
     name: "lock-has-grace-period",
     description: "A standby waits for minutes after a power cut.",
     file: "src/client/lock-contender.ts",

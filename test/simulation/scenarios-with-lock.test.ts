@@ -357,6 +357,23 @@ describe("withLock when the holder is in trouble", () => {
     });
   });
 
+  it("counts its deadline from the sending of a renewal, not from the delayed reply", async () => {
+    const first = await hold(ana);
+    const second = lock(ben);
+    // The leader starts its timer when a renewal arrives, long before the holder gets the reply.
+    const renew = ana.client.kv.renewLease.bind(ana.client.kv);
+    vi.spyOn(ana.client.kv, "renewLease").mockImplementation(async (...args) => {
+      const lease = await renew(...args);
+      await ana.simClient.sleep(0.35 * TTL_MS);
+      return lease;
+    });
+    await runFor(2 * TTL_MS);
+    expect(first.abortedMs).toBeNull();
+    isolate(ana);
+    const { atMs } = await started(second);
+    expect(atMs - (first.abortedMs ?? Infinity)).toBeGreaterThanOrEqual(TTL_MS / 2);
+  });
+
   it("lets the lock expire if the callback ignores the signal, and fails when it returns", async () => {
     const first = await hold(ana);
     isolate(ana);
