@@ -81,7 +81,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
  */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
-  "test/e2e/{compiler,malformed-input,screens}.test.ts",
+  "test/e2e/{compiler,lock-postgres,malformed-input,screens}.test.ts",
   "test/e2e/availability-*.test.ts",
   // It also compiles the npm packages into the same directories as package.test.ts does.
   "test/e2e/server-package.test.ts",

@@ -36,7 +36,8 @@ const LOG_TAIL_LINES = 25;
 const ROUTINE_LINE = /no action\.|Lock owner:|the database system is|(^|\] )\s/;
 
 const POSTGRES_VERSIONS_DIRECTORY = "/usr/lib/postgresql";
-const postgresBinDirectory = findPostgres();
+/** The directory with the programs of PostgreSQL, or undefined if it is not installed. */
+export const postgresBinDirectory = findPostgres();
 
 /** The reason why this machine cannot run Patroni, or null if it can. */
 export const noPatroniReason = noLanReason ?? findMissingProgram();
