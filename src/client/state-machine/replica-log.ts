@@ -1,8 +1,9 @@
 /** Gives a replica its three operations on the log: append, follow, and get a read index. */
 
-import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import type { LogIndex } from "../../base/types.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
 import { randomId } from "../../base/os/entropy.ts";
+import type { TimeLimit } from "../call.ts";
 import { RaftError } from "../errors.ts";
 import type { CallOptions, PagesOptions } from "../options.ts";
 import type { RpcClient } from "../rpc.ts";
@@ -10,6 +11,7 @@ import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { LogPage } from "../types.ts";
 import { entriesTrimmedError, readFailedError } from "./errors.ts";
+import { ReadIndexCall } from "./read-index-call.ts";
 
 /** The pause after a failed read. Some errors occur immediately, without any network delay. */
 const RETRY_DELAY_MS = 100;
@@ -30,6 +32,8 @@ export class ReplicaLog {
   readonly #session: Session;
   readonly #replicaId: string;
   readonly #closed = new AbortController();
+  /** The latest request for a read index, or null before the first. */
+  #readIndexCall: ReadIndexCall | null = null;
   #proposalCount = 0;
   #removeCloseHandler = (): void => {};
 
@@ -44,9 +48,10 @@ export class ReplicaLog {
     this.#replicaId = randomId(group.entropy).slice(0, REPLICA_ID_DIGITS);
   }
 
-  /** Returns the deadline of a call that starts now. */
-  deadlineMs({ timeoutMs = this.#timeoutMs }: CallOptions): MonotonicMs {
-    return this.clock.monotonicMs() + timeoutMs;
+  /** Returns the time limit of a call that starts now. */
+  timeLimit({ timeoutMs = this.#timeoutMs }: CallOptions): TimeLimit {
+    const startedMs = this.clock.monotonicMs();
+    return { startedMs, deadlineMs: startedMs + timeoutMs };
   }
 
   /** Returns an ID that no other proposal of any replica has. */
@@ -59,10 +64,14 @@ export class ReplicaLog {
     return (await this.#session.send(text, options)).index;
   }
 
-  /** Returns a commit index that a quorum has confirmed after this call began (thesis §6.4). */
-  async readIndex(deadlineMs: MonotonicMs): Promise<LogIndex> {
-    const { signal } = this.#closed;
-    return (await this.#rpc.request({ type: "readIndex" }, "leader", deadlineMs, { signal })).index;
+  /**
+   * Returns a commit index that a quorum has confirmed after this call began (thesis §6.4). The
+   * calls of one event-loop iteration share a request. Must not be called after `close`.
+   */
+  readIndex(limit: TimeLimit): Promise<LogIndex> {
+    if (this.#readIndexCall?.isJoinable !== true)
+      this.#readIndexCall = new ReadIndexCall(this.#rpc, this.#closed.signal);
+    return this.#readIndexCall.join(limit);
   }
 
   /**
@@ -97,7 +106,7 @@ export class ReplicaLog {
   async #skipTrimmed(next: LogIndex): Promise<LogIndex> {
     const { signal } = this.#closed;
     const response = await this.#rpc
-      .request({ type: "status", targetId: null }, "leader", this.deadlineMs({}), { signal })
+      .request({ type: "status", targetId: null }, "leader", this.timeLimit({}), { signal })
       .catch(() => null);
     const report = response?.report;
     if (report?.role !== "leader" || report.clusterId !== this.#rpc.tracker.binding.clusterId)

@@ -141,7 +141,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     return new Promise((resolve, reject) => {
       checkOptions(options, CALL_OPTION_RULES);
       this.#throwIfStopped();
-      const deadlineMs = this.#log.deadlineMs(options);
+      const { deadlineMs } = this.#log.timeLimit(options);
       const text = formatCommand(this.#name, command, this.#log.nextProposalId());
       // The loop resolves the call. The steps below only find out whether it must fail instead.
       this.#proposals.set(text, { resolve, reject });
@@ -157,7 +157,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
   /**
    * Calls `select` with the state, and resolves with its result. The read is linearizable: the
    * state includes every command that was committed before the call began (§8, thesis §6.4). A read
-   * appends nothing to the log.
+   * appends nothing to the log, and reads that begin together share one request to the leader.
    *
    * @param select - Must not mutate the state. It should return a copy of any object that it takes
    *   from the state, because later commands may change that object. It also gets the position of
@@ -178,8 +178,8 @@ export class StateMachineReplica<State extends object, Command, Result> {
     checkArgument("select", select, RULES.function);
     checkOptions(options, CALL_OPTION_RULES);
     this.#throwIfStopped();
-    const deadlineMs = this.#log.deadlineMs(options);
-    await this.catchUp(await this.#log.readIndex(deadlineMs), deadlineMs);
+    const limit = this.#log.timeLimit(options);
+    await this.catchUp(await this.#log.readIndex(limit), limit.deadlineMs);
     // The loop may have run again since, and `apply` may have failed halfway through a command.
     this.#throwIfStopped();
     return select(this.#state, { clusterId: this.#clusterId, index: this.#applied.index });

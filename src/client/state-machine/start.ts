@@ -62,7 +62,7 @@ export async function startReplica<State extends object, Command, Result>(
 
   const log = new ReplicaLog(name, group, readPages);
   try {
-    const commitIndex = await log.readIndex(log.deadlineMs(options));
+    const commitIndex = await log.readIndex(log.timeLimit(options));
     group.rpc.throwIfClosed();
     // A client never changes its cluster, so the replica cannot continue across a restore either.
     const { clusterId } = group.rpc.tracker.binding;

@@ -51,6 +51,9 @@ for (const [name, call] of Object.entries(calls)) {
   await repeat(() => call({}));
 }
 
+const counter = await client.replicate("counter", { initial: () => ({}), apply: () => null });
+await repeat(() => counter.read(() => 0));
+
 // These calls end only through their signal. The read lets them reach their pause between renewals.
 const stopping = new AbortController();
 const renewing = repeat(() => kv.keepAlive(lease.id, { signal: stopping.signal }));
