@@ -21,7 +21,6 @@ import type { TimeLimit } from "./call.ts";
 import { ignoreRaftError, isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {
   unreachableError,
-  timeoutError,
   progressUnknownError,
   outcomeUnknownError,
   rejectionOf,
@@ -166,7 +165,7 @@ export class AdminClient {
    * @internal
    */
   protected timeLimit(options: CallOptions = {}): TimeLimit {
-    return { startedMs: this.nowMs, deadlineMs: this.deadlineMs(options) };
+    return { startedMs: this.nowMs, deadlineMs: this.deadlineMs(options), signal: options.signal };
   }
 
   /**
@@ -176,9 +175,9 @@ export class AdminClient {
    *
    * @internal
    */
-  protected changeTimeLimit({ timeoutMs }: CallOptions, limit: TimeLimit): TimeLimit {
+  protected changeTimeLimit({ timeoutMs, signal }: CallOptions, limit: TimeLimit): TimeLimit {
     const isChosen = timeoutMs !== undefined || this.#timeoutMs !== undefined;
-    return isChosen ? limit : this.timeLimit({ timeoutMs: CHANGE_TIMEOUT_MS });
+    return isChosen ? limit : this.timeLimit({ timeoutMs: CHANGE_TIMEOUT_MS, signal });
   }
 
   /**
@@ -193,8 +192,8 @@ export class AdminClient {
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     checkOptions(options, CALL_OPTION_RULES);
     const { clock, tracker } = this.rpc;
-    const startedMs = this.nowMs;
-    const deadlineMs = this.deadlineMs(options);
+    const limit = this.timeLimit(options);
+    const { startedMs, deadlineMs } = limit;
     const requested = new Set<string>();
     /**
      * Asks node `viaId` for the status report of its peer `targetId`, or for its own report if
@@ -203,7 +202,7 @@ export class AdminClient {
     const requestReport = (requestKey: string, viaId: NodeId, targetId: NodeId | null): void => {
       if (requested.has(requestKey)) return;
       requested.add(requestKey);
-      this.rpc.request({ type: "status", targetId }, viaId, deadlineMs).then(
+      this.rpc.request({ type: "status", targetId }, viaId, limit).then(
         ({ report: { peers } }) => {
           for (const { address } of peers) if (address !== null) tracker.dial(address);
         },
@@ -211,6 +210,7 @@ export class AdminClient {
       );
     };
     for (;;) {
+      this.rpc.throwIfAborted(limit);
       this.rpc.throwIfClosed();
       tracker.discover(this.nowMs);
       for (const { remote } of tracker.nodes())
@@ -250,16 +250,21 @@ export class AdminClient {
   async leader(options: LeaderOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean, waitedMs: RULES.duration });
     const startedMs = this.nowMs - (options.waitedMs ?? 0);
-    const limit = { startedMs, deadlineMs: this.deadlineMs(options) };
-    return this.#findLeader(limit, options.wait === true);
+    return this.#findLeader({ ...this.timeLimit(options), startedMs }, options.wait === true);
   }
 
   async #findLeader(limit: TimeLimit, shouldWait = true): Promise<LeaderInfo> {
     const { rpc: calls } = this;
     let pollMs = shouldWait ? MIN_LEADER_POLL_INTERVAL_MS : MAX_LEADER_POLL_INTERVAL_MS;
     let queryMs = LEADER_QUERY_TIMEOUT_MS;
+    /** Returns the limit of a step that starts now and takes at most `ms`. */
+    const stepLimit = (ms: number): TimeLimit => ({
+      ...limit,
+      deadlineMs: Math.min(limit.deadlineMs, this.nowMs + ms),
+    });
     for (let leaderlessRounds = 0; this.nowMs < limit.deadlineMs;) {
-      const hint = await this.#queryLeader(Math.min(limit.deadlineMs, this.nowMs + queryMs));
+      calls.throwIfAborted(limit);
+      const hint = await this.#queryLeader(stepLimit(queryMs));
       if (hint === "no response") {
         if (shouldWait) queryMs = Math.min(MAX_LEADER_QUERY_TIMEOUT_MS, 2 * queryMs);
       } else if (hint !== null) {
@@ -276,9 +281,9 @@ export class AdminClient {
       if (nodes.length > 0 && ++leaderlessRounds % LEADERLESS_ROUNDS === 0) {
         // Request status reports from all nodes, including newly connected ones, so that the error
         // can explain why there is no leader.
-        const untilMs = Math.min(limit.deadlineMs, this.nowMs + LEADER_QUERY_TIMEOUT_MS);
+        const step = stepLimit(LEADER_QUERY_TIMEOUT_MS);
         const statusRequests = nodes.map(({ remote: { identity } }) =>
-          calls.request({ type: "status", targetId: null }, identity.id, untilMs).catch(() => null),
+          calls.request({ type: "status", targetId: null }, identity.id, step).catch(() => null),
         );
         if (!shouldWait) {
           await Promise.all(statusRequests);
@@ -288,15 +293,15 @@ export class AdminClient {
       await sleep(calls.clock, Math.min(pollMs, limit.deadlineMs - this.nowMs));
       pollMs = Math.min(MAX_LEADER_POLL_INTERVAL_MS, pollMs * 2);
     }
-    throw timeoutError(null, "leader", calls.failureContext(limit.startedMs));
+    throw calls.limitError(limit);
   }
 
   /**
    * Asks every connected node which node is the leader. Resolves as soon as two nodes agree.
    * Otherwise, resolves with the hint that has the highest term, or with null if no node knows a
-   * leader. If nodes are connected but none responds by `untilMs`, resolves with "no response".
+   * leader. If nodes are connected but none responds in time, resolves with "no response".
    */
-  #queryLeader(untilMs: MonotonicMs): Promise<LeaderHint | "no response" | null> {
+  #queryLeader(limit: TimeLimit): Promise<LeaderHint | "no response" | null> {
     const { tracker } = this.rpc;
     tracker.discover(this.nowMs);
     return new Promise((resolve) => {
@@ -304,7 +309,7 @@ export class AdminClient {
       let hasResponse = false;
       const queries = tracker.nodes().map(async ({ remote: { identity } }) => {
         const response = await this.rpc
-          .request({ type: "leader" }, identity.id, untilMs)
+          .request({ type: "leader" }, identity.id, limit)
           .catch(() => null);
         hasResponse ||= response !== null;
         const leader = response?.leader ?? null;
@@ -788,9 +793,11 @@ export class AdminClient {
 function transferUnconfirmed(error: unknown): unknown {
   if (!(error instanceof RaftError)) return error;
   const heading = "the leadership transfer started, but its result is not known";
+  // The code `ABORTED` would promise that the call has had no effect.
+  const cause = error.code === "ABORTED" ? outcomeUnknownError(error.summary) : error;
   return progressUnknownError(
     heading,
-    error,
+    cause,
     "Check which node is the leader. It is safe to retry.",
   );
 }

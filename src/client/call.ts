@@ -89,6 +89,8 @@ export type CallTarget = "leader" | "any" | NodeId;
 export interface TimeLimit {
   readonly startedMs: MonotonicMs;
   readonly deadlineMs: MonotonicMs;
+  /** The caller's signal, which ends the time early. The error then reports the abort. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** What the routing and the retries must know about a request, apart from its target. */

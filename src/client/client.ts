@@ -3,6 +3,7 @@
  * append and read entries. The class inherits its administrative methods from admin.ts.
  */
 
+import { onAbort } from "../base/abort.ts";
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../base/os/clock.ts";
 import type { ReadRequest } from "../network/protocol/requests.ts";
@@ -27,6 +28,7 @@ import type { KvCallOptions, KvClient } from "./kv/types.ts";
 import { systemEnvironment } from "./system.ts";
 import { REVOCATION_POLL_TIMEOUT_MS } from "./timeouts.ts";
 import {
+  type CallOptions,
   type ClientOptions,
   type ConnectOptions,
   type FollowOptions,
@@ -263,11 +265,21 @@ export class RaftClient extends AdminClient {
    * @example
    * const bytes = await client.entry(42);
    */
-  async entry(index: LogIndex): Promise<Uint8Array | null> {
+  async entry(
+    index: LogIndex,
+    options: Pick<CallOptions, "signal"> = {},
+  ): Promise<Uint8Array | null> {
     checkArgument("index", index, RULES.index);
+    checkOptions(options, { signal: RULES.signal });
+    const limit = this.timeLimit(options);
+    this.rpc.throwIfAborted(limit);
     // The leader would reject index 0, which would fail the reads that share its request.
     if (index === 0) return null;
-    return this.#pointReads.read(index);
+    return new Promise((resolve, reject) => {
+      // An abort leaves the request running, because other calls may share it.
+      const removeAbortHandler = onAbort(limit.signal, () => reject(this.rpc.limitError(limit)));
+      this.#pointReads.read(index).finally(removeAbortHandler).then(resolve, reject);
+    });
   }
 
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
@@ -513,7 +525,7 @@ export class RaftClient extends AdminClient {
     checkArgument("id", id, RULES.nodeId);
     const { bootId = null, fromSequence = 0 } = options;
     const request = { type: "trace", bootId, fromSequence } as const;
-    const { report } = await this.rpc.request(request, id, this.deadlineMs(options));
+    const { report } = await this.rpc.request(request, id, this.timeLimit(options));
     if (report.node === id) return report;
     const message = `node ${id} responded with the events of node ${report.node}`;
     throw new RaftError("CORRUPT_RESPONSE", message, { advice: SAFE_TO_RETRY });

@@ -43,7 +43,7 @@ export interface RaftErrorDetails {
   STORE_UNAVAILABLE: StatusDetails;
   /** The client or session was closed before the request had any effect. Use a new one. */
   CLOSED: undefined;
-  /** The caller aborted an append before it had any effect. */
+  /** The caller aborted the call before it had any effect. */
   ABORTED: undefined;
 
   /** The request may or may not have been applied. To retry an append without creating a

@@ -89,6 +89,11 @@ export interface ClientOptions {
 export interface CallOptions {
   /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /**
+   * Aborts the call, which then fails with `OUTCOME_UNKNOWN` if it has sent a change that may still
+   * take effect, and with `ABORTED` otherwise.
+   */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The options of `send`. */
@@ -210,7 +215,10 @@ export interface StopOptions extends CallOptions {
 }
 
 /** The validation rules for `CallOptions`. */
-export const CALL_OPTION_RULES: Rules<CallOptions> = { timeoutMs: RULES.duration };
+export const CALL_OPTION_RULES: Rules<CallOptions> = {
+  timeoutMs: RULES.duration,
+  signal: RULES.signal,
+};
 
 /** The validation rules for `ConnectOptions`. */
 export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {

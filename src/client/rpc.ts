@@ -52,7 +52,7 @@ import { ClusterMonitor } from "./cluster-monitor.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError } from "./errors.ts";
 import { FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
-import { requestError, isMutating, type FailureContext } from "./failures.ts";
+import { requestError, isMutating, timeoutError, type FailureContext } from "./failures.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
 import type { ClientOptions } from "./options.ts";
 import { longPollMs, RetryPolicy } from "./retry-policy.ts";
@@ -74,7 +74,10 @@ interface Attempt {
 /** The options of {@link RpcClient.request}. */
 export interface RpcOptions {
   readonly traits?: CallTraits;
-  /** Cancels the request. The promise then rejects with the signal's reason. */
+  /**
+   * Cancels the request, in place of the signal of its time limit. The promise then rejects with
+   * the signal's reason, and not with a `RaftError`.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -131,7 +134,7 @@ export class RpcClient {
    * Sends a request, with retries, and returns its response.
    *
    * @param limit - The deadline, or the time limit of the operation that the request belongs to.
-   * @throws {RaftError} If a node rejects the request permanently, or the deadline passes.
+   * @throws {RaftError} If a node rejects the request permanently, or the limit ends.
    */
   request<R extends Request>(
     request: R,
@@ -142,18 +145,22 @@ export class RpcClient {
     return new Promise((resolve, reject) => {
       this.throwIfUnusable();
       signal?.throwIfAborted();
-      const deadlineMs = typeof limit === "number" ? limit : limit.deadlineMs;
-      const call: CallbackCall<R> = new CallbackCall(request, target, deadlineMs, (response) => {
+      const timeLimit = typeof limit === "number" ? null : limit;
+      if (timeLimit !== null) this.throwIfAborted(timeLimit);
+      const finish = (response: ResponseTo<R> | null): void => {
         removeAbortHandler();
         if (response !== null) return resolve(response);
-        const { startedMs } = typeof limit === "number" ? call : limit;
-        reject(requestError(call, this.failureContext(startedMs)));
-      });
+        const { startedMs } = timeLimit ?? call;
+        reject(requestError(call, this.failureContext(startedMs, timeLimit?.signal)));
+      };
+      const deadlineMs = typeof limit === "number" ? limit : limit.deadlineMs;
+      const call: CallbackCall<R> = new CallbackCall(request, target, deadlineMs, finish);
       if (traits !== undefined) call.traits = traits;
-      const removeAbortHandler = onAbort(signal, () => {
-        removeAbortHandler();
+      const removeAbortHandler = onAbort(signal ?? timeLimit?.signal, () => {
         this.cancel(call);
-        reject(isError(signal?.reason) ? signal.reason : new Error("aborted"));
+        if (signal === undefined) return finish(null);
+        removeAbortHandler();
+        reject(isError(signal.reason) ? signal.reason : new Error("aborted"));
       });
       this.start(call);
     });
@@ -184,10 +191,21 @@ export class RpcClient {
       });
   }
 
+  /** Throws a `RaftError` with the code `ABORTED` if the signal of `limit` has been aborted. */
+  throwIfAborted(limit: TimeLimit): void {
+    if (limit.signal?.aborted === true) throw this.limitError(limit);
+  }
+
+  /** Returns the error for a call that has had no effect by the time its limit ends. */
+  limitError({ startedMs, signal }: TimeLimit): RaftError {
+    return timeoutError(null, "leader", this.failureContext(startedMs, signal));
+  }
+
   /** Returns the information from which an error explains the failure of a call. */
-  failureContext(startedMs: MonotonicMs): FailureContext {
+  failureContext(startedMs: MonotonicMs, signal?: AbortSignal): FailureContext {
     const nowMs = this.clock.monotonicMs();
-    const interruption = this.#isClosed ? "the client was closed" : null;
+    const closing = this.#isClosed ? "the client was closed" : null;
+    const interruption = signal?.aborted === true ? "the call was aborted" : closing;
     return { tracker: this.tracker, nowMs, waitedMs: nowMs - startedMs, interruption };
   }
 

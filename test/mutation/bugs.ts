@@ -350,7 +350,7 @@ export const BUGS: readonly Bug[] = [
     name: "replica-read-does-not-wait",
     description: "A linearizable read returns before the replica has reached the read index.",
     file: "src/client/state-machine/replica.ts",
-    find: "await this.catchUp(await this.#log.readIndex(limit), limit.deadlineMs);",
+    find: "await this.catchUp(await this.#log.readIndex(limit), limit);",
     replace: "await this.#log.readIndex(limit);",
     detectedBy: [SIMULATOR_WITH_REPLICAS],
   },

@@ -1,11 +1,12 @@
 /** Builds the errors of `client.kv`. */
 
 import { printableJson } from "../../base/text.ts";
-import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import type { LogIndex } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { asParagraph, formatSize } from "../../diagnostics/format.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../network/protocol/kv/limits.ts";
 import type { StoreReply } from "../../network/protocol/kv/queries.ts";
+import type { TimeLimit } from "../call.ts";
 import {
   RaftError,
   type RaftErrorCode,
@@ -193,13 +194,9 @@ export function invalidReplyError(reason: string): RaftError {
 }
 
 /** Explains why a query has no reply, after a timeout, an abort or the closing of the client. */
-export function unavailableError(
-  rpc: RpcClient,
-  call: { readonly startedMs: MonotonicMs; readonly signal: AbortSignal | undefined },
-): RaftError {
-  const context = rpc.failureContext(call.startedMs);
-  const interruption = call.signal?.aborted ? "the call was aborted" : context.interruption;
-  const general = timeoutError(null, "leader", { ...context, interruption });
+export function unavailableError(rpc: RpcClient, { startedMs, signal }: TimeLimit): RaftError {
+  const context = rpc.failureContext(startedMs, signal);
+  const general = timeoutError(null, "leader", context);
   // These two codes mean that the cluster can serve reads, so the cause lies with the services.
   if (general.code !== "NO_RESPONSE" && general.code !== "DISK_FULL") return general;
   if (rpc.tracker.nodes((node) => !isLate(node, context.nowMs)).length === 0) return general;

@@ -13,14 +13,9 @@ const MAX_PENDING_CALLS = 100_000;
 /** The time that the nodes get to report their status before a call times out. */
 const DIAGNOSIS_LEAD_MS = 250;
 
-/** The limits of one call of `client.kv`, which cover all of its steps. */
-export interface CallLimits extends TimeLimit {
-  readonly signal: AbortSignal | undefined;
-}
-
 /** A call that is waiting. */
 export interface PendingCall {
-  readonly limits: CallLimits;
+  readonly limits: TimeLimit;
   readonly reject: (error: unknown) => void;
 }
 
@@ -96,6 +91,6 @@ export class PendingCalls<Item extends PendingCall> {
 }
 
 /** Returns the time at which to ask for the status reports that will explain a call's timeout. */
-function diagnosisMsOf({ startedMs, deadlineMs }: CallLimits): MonotonicMs {
+function diagnosisMsOf({ startedMs, deadlineMs }: TimeLimit): MonotonicMs {
   return deadlineMs - Math.min(DIAGNOSIS_LEAD_MS, (deadlineMs - startedMs) / 2);
 }

@@ -10,10 +10,10 @@ import {
 } from "../../network/protocol/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../network/protocol/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
-import type { CallTraits } from "../call.ts";
+import type { CallTraits, TimeLimit } from "../call.ts";
 import type { RpcClient } from "../rpc.ts";
 import { invalidReplyError, replyError } from "./errors.ts";
-import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
+import { type PendingCall, PendingCalls } from "./pending-calls.ts";
 
 /** The traits of a request that waits for changes. Any node with a store service can serve it. */
 const POLL_TRAITS: CallTraits = {
@@ -59,7 +59,7 @@ export class QueryBatcher {
   send<Type extends StoreReply["type"]>(
     query: StoreQuery,
     replyType: Type,
-    limits: CallLimits,
+    limits: TimeLimit,
     waitMs = 0,
   ): Promise<StoreReply<Type | "unused">> {
     return new Promise<StoreReply>((resolve, rejectPromise) => {

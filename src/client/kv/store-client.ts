@@ -21,6 +21,7 @@ import {
 } from "../../network/protocol/kv/queries.ts";
 import { isReadOnlyTxn } from "../../network/protocol/kv/validation.ts";
 import { isStoreUsed } from "../../network/protocol/store-log.ts";
+import type { TimeLimit } from "../call.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";
@@ -58,7 +59,6 @@ import {
   quotaTooSmallError,
 } from "./errors.ts";
 import { fence, unfence } from "./fencing.ts";
-import type { CallLimits } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 import type {
   KvCallOptions,
@@ -206,7 +206,7 @@ export class StoreClient implements KvClient {
     value: KvData,
     ttlMs: number,
     options: KvPutOptions,
-    limits: CallLimits,
+    limits: TimeLimit,
   ): Promise<KvPutResult> {
     const id = BigInt(randomSenderId(this.#entropy) + 1);
     const lease = String(id);
@@ -242,7 +242,7 @@ export class StoreClient implements KvClient {
     value: KvData,
     lease: string | null,
     options: KvPutOptions,
-  ): (limits: CallLimits) => Promise<KvWriteResult> {
+  ): (limits: TimeLimit) => Promise<KvWriteResult> {
     const request = toPut(key, value, lease);
     const condition = toCondition({ key: request.key, rangeEnd: NO_BYTES }, options);
     const { lock } = options;
@@ -298,7 +298,7 @@ export class StoreClient implements KvClient {
   async #runTransaction(
     request: TxnRequest,
     lock: KvWriteOptions["lock"],
-    limits: CallLimits,
+    limits: TimeLimit,
   ): Promise<KvTransactionResult> {
     const command = toCommand({ type: "txn", request: fence(request, lock) });
     if (isReadOnlyTxn(request) && lock === undefined) {
@@ -401,7 +401,7 @@ export class StoreClient implements KvClient {
   }
 
   /** Reads or renews a lease in the leader's service. Returns null if the store is unused. */
-  async #queryLease(type: "lease" | "renew", id: bigint, limits: CallLimits) {
+  async #queryLease(type: "lease" | "renew", id: bigint, limits: TimeLimit) {
     const query = { type, id, isForwarded: false, owner: "" };
     const reply = await this.#leaseQueries.send(query, "lease", limits);
     return reply.type === "unused" ? null : reply;
@@ -442,13 +442,13 @@ export class StoreClient implements KvClient {
   async clear(options: KvCallOptions = {}): Promise<number | null> {
     const limits = this.#begin(options);
     const { signal } = limits;
-    const before = await this.#rpc.request({ type: "storeState" }, "leader", limits, { signal });
+    const before = await this.#rpc.request({ type: "storeState" }, "leader", limits);
     if (!isStoreUsed(before.store)) return null;
     const readLimits = this.#begin({ timeoutMs: CLEAR_READ_MS, signal });
     const page = await this.#readPage(REVISION_QUERY, readLimits).catch(ignoreRaftError);
     const known = { knownIndex: before.index, knownRevision: page?.revision ?? 0 };
     const request = { type: "clearStore", ...known } as const;
-    const { store } = await this.#rpc.request(request, "leader", this.#begin(options), { signal });
+    const { store } = await this.#rpc.request(request, "leader", this.#begin(options));
     return store.clear!.revision;
   }
 
@@ -462,7 +462,7 @@ export class StoreClient implements KvClient {
   }
 
   /** Checks the options of a call, and starts its timeout. */
-  #begin(options: KvCallOptions, rules = CALL_RULES, defaultMs = this.#timeoutMs): CallLimits {
+  #begin(options: KvCallOptions, rules = CALL_RULES, defaultMs = this.#timeoutMs): TimeLimit {
     checkCallOptions(options, rules);
     const { timeoutMs = defaultMs, signal } = options;
     const startedMs = this.#rpc.clock.monotonicMs();
@@ -470,7 +470,7 @@ export class StoreClient implements KvClient {
   }
 
   /** Reads one page. */
-  async #readPage(query: StoreQuery<"range">, limits: CallLimits): Promise<StoreReply<"range">> {
+  async #readPage(query: StoreQuery<"range">, limits: TimeLimit): Promise<StoreReply<"range">> {
     const reply = await this.#reads.send(query, "range", limits);
     if (reply.type === "range") return reply;
     if (query.revision > reply.revision) throw futureRevisionError(reply.revision);

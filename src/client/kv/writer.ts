@@ -9,6 +9,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { StoreQuery, StoreReply } from "../../network/protocol/kv/queries.ts";
 import { decodeReplies } from "../../network/protocol/kv/query-codec.ts";
+import type { TimeLimit } from "../call.ts";
 import { isRaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
@@ -21,7 +22,7 @@ import {
   resultFailedError,
   unavailableError,
 } from "./errors.ts";
-import { type CallLimits, type PendingCall, PendingCalls } from "./pending-calls.ts";
+import { type PendingCall, PendingCalls } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 
 /** A write that waits until the client has reached the store. */
@@ -56,7 +57,7 @@ export class StoreWriter {
   write<Type extends "result" | "lease">(
     command: Uint8Array,
     replyType: Type,
-    limits: CallLimits,
+    limits: TimeLimit,
   ): Promise<StoreReply<Type>> {
     return new Promise<StoreReply>((resolve, reject) => {
       const proceed = (): void => resolve(this.#apply(command, replyType, limits));
@@ -91,7 +92,7 @@ export class StoreWriter {
   async #apply(
     command: Uint8Array,
     replyType: "result" | "lease",
-    limits: CallLimits,
+    limits: TimeLimit,
   ): Promise<StoreReply> {
     let index: LogIndex | null = null;
     try {
@@ -120,7 +121,7 @@ export class StoreWriter {
   async #fetch<Type extends "result" | "lease">(
     query: StoreQuery<"result">,
     replyType: Type,
-    limits: CallLimits,
+    limits: TimeLimit,
   ): Promise<StoreReply<Type>> {
     const reply: StoreReply = await this.#results.send(query, replyType, limits);
     if (reply.type === "unused") throw invalidReplyError("unexpected type");

@@ -1,13 +1,16 @@
 /** Lets the calls of a replica wait until the replica has applied a given entry. */
 
+import { onAbort } from "../../base/abort.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
 import type { Clock } from "../../base/os/clock.ts";
+import type { TimeLimit } from "../call.ts";
 
 interface Waiter {
   readonly index: LogIndex;
   readonly deadlineMs: MonotonicMs;
-  readonly resolve: () => void;
+  /** Removes the waiter, and resolves its promise. */
+  readonly wake: () => void;
 }
 
 /** The index of the last entry that a replica has applied, and the calls that wait for it. */
@@ -36,11 +39,21 @@ export class AppliedIndex {
     this.#wake((waiter) => waiter.index <= index);
   }
 
-  /** Resolves when `index` is applied, the deadline passes, or `close` is called. */
-  waitFor(index: LogIndex, deadlineMs: MonotonicMs): Promise<void> {
-    if (this.#isClosed || index <= this.#index) return Promise.resolve();
+  /** Resolves when `index` is applied, the limit ends, or `close` is called. */
+  waitFor(index: LogIndex, { deadlineMs, signal }: TimeLimit): Promise<void> {
+    if (this.#isClosed || index <= this.#index || signal?.aborted === true)
+      return Promise.resolve();
     this.#timer.fireBy(deadlineMs);
-    return new Promise((resolve) => void this.#waiters.add({ index, deadlineMs, resolve }));
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        removeAbortHandler();
+        this.#waiters.delete(waiter);
+        resolve();
+      };
+      const waiter = { index, deadlineMs, wake };
+      const removeAbortHandler = onAbort(signal, wake);
+      this.#waiters.add(waiter);
+    });
   }
 
   /** Ends all current and later waits. */
@@ -51,10 +64,6 @@ export class AppliedIndex {
   }
 
   #wake(isDue: (waiter: Waiter) => boolean): void {
-    for (const waiter of this.#waiters) {
-      if (!isDue(waiter)) continue;
-      this.#waiters.delete(waiter);
-      waiter.resolve();
-    }
+    for (const waiter of this.#waiters) if (isDue(waiter)) waiter.wake();
   }
 }

@@ -50,8 +50,10 @@ export class ReadIndexCall extends Call<typeof REQUEST> {
    */
   join(limit: TimeLimit): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
+      this.#rpc.throwIfAborted(limit);
       const leave = (): void => {
         removeCloseHandler();
+        removeAbortHandler();
         this.#reads.delete(read);
         if (this.#isStarted && !this.isDone && this.#reads.size === 0) this.#rpc.cancel(this);
       };
@@ -67,6 +69,7 @@ export class ReadIndexCall extends Call<typeof REQUEST> {
         },
       };
       const removeCloseHandler = onAbort(this.#closed, () => read.reject(this.#closed.reason));
+      const removeAbortHandler = onAbort(limit.signal, () => this.#fail(read));
       this.#reads.add(read);
       this.deadlineMs = Math.min(this.deadlineMs, limit.deadlineMs);
     });
@@ -87,10 +90,9 @@ export class ReadIndexCall extends Call<typeof REQUEST> {
     const isFinal = this.isDone || this.#isExpired;
     let nextDeadlineMs = Infinity;
     for (const read of this.#reads) {
-      const { startedMs, deadlineMs } = read.limit;
+      const { deadlineMs } = read.limit;
       if (response !== null) read.resolve(response.index);
-      else if (isFinal || deadlineMs <= nowMs)
-        read.reject(requestError(this, this.#rpc.failureContext(startedMs)));
+      else if (isFinal || deadlineMs <= nowMs) this.#fail(read);
       else nextDeadlineMs = Math.min(nextDeadlineMs, deadlineMs);
     }
     return nextDeadlineMs;
@@ -99,5 +101,9 @@ export class ReadIndexCall extends Call<typeof REQUEST> {
   override expire(nowMs: MonotonicMs): void {
     super.expire(nowMs);
     this.#isExpired = true;
+  }
+
+  #fail({ limit, reject }: PendingRead): void {
+    reject(requestError(this, this.#rpc.failureContext(limit.startedMs, limit.signal)));
   }
 }

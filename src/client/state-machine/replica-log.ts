@@ -49,9 +49,14 @@ export class ReplicaLog {
   }
 
   /** Returns the time limit of a call that starts now. */
-  timeLimit({ timeoutMs = this.#timeoutMs }: CallOptions): TimeLimit {
+  timeLimit({ timeoutMs = this.#timeoutMs, signal }: CallOptions): TimeLimit {
     const startedMs = this.clock.monotonicMs();
-    return { startedMs, deadlineMs: startedMs + timeoutMs };
+    return { startedMs, deadlineMs: startedMs + timeoutMs, signal };
+  }
+
+  /** Throws a `RaftError` with the code `ABORTED` if the signal of `limit` has been aborted. */
+  throwIfAborted(limit: TimeLimit): void {
+    this.#rpc.throwIfAborted(limit);
   }
 
   /** Returns an ID that no other proposal of any replica has. */

@@ -10,7 +10,8 @@
  */
 
 import { isPromise } from "../../base/realm.ts";
-import type { LogIndex, MonotonicMs } from "../../base/types.ts";
+import type { LogIndex } from "../../base/types.ts";
+import type { TimeLimit } from "../call.ts";
 import { CALL_OPTION_RULES, type CallOptions } from "../options.ts";
 import type { LogEntry } from "../types.ts";
 import { checkArgument, checkOptions, RULES } from "../validation.ts";
@@ -123,16 +124,17 @@ export class StateMachineReplica<State extends object, Command, Result> {
    * is still applied only once (§8).
    *
    * If two calls on this replica both succeed, their commands are applied in call order, even if
-   * other calls time out or are rejected. A command whose call fails with `OUTCOME_UNKNOWN` may
-   * still be applied after later ones.
+   * other calls time out, are aborted or are rejected. A command whose call fails with
+   * `OUTCOME_UNKNOWN` may still be applied after later ones.
    *
    * @param command - A value that is at most about 2 MiB as JSON. On every replica, including this
    *   one, `apply` gets what `JSON.parse` returns for that text.
    * @param options - The default timeout is that of `send`.
-   * @throws {RaftError} If `isRetryable` is true, the command was not applied and never will be, so
-   *   it is safe to propose it again. After `OUTCOME_UNKNOWN`, it is applied at most once, possibly
-   *   later. `INVALID_ARGUMENT` if the command is too large or has no JSON text. `APPLY_FAILED` if
-   *   `apply` threw an error, for this command or an earlier one.
+   * @throws {RaftError} If `isRetryable` is true or the code is `ABORTED`, the command was not
+   *   applied and never will be, so it is safe to propose it again. After `OUTCOME_UNKNOWN`, which
+   *   an abort can also cause, it is applied at most once, possibly later. `INVALID_ARGUMENT` if
+   *   the command is too large or has no JSON text. `APPLY_FAILED` if `apply` threw an error, for
+   *   this command or an earlier one.
    *
    * @example
    * const balance = await bank.propose({ type: "deposit", account: "ana", amount: 5 });
@@ -141,14 +143,14 @@ export class StateMachineReplica<State extends object, Command, Result> {
     return new Promise((resolve, reject) => {
       checkOptions(options, CALL_OPTION_RULES);
       this.#throwIfStopped();
-      const { deadlineMs } = this.#log.timeLimit(options);
+      const limit = this.#log.timeLimit(options);
       const text = formatCommand(this.#name, command, this.#log.nextProposalId());
       // The loop resolves the call. The steps below only find out whether it must fail instead.
       this.#proposals.set(text, { resolve, reject });
       let committedAt: LogIndex | null = null;
       this.#log
         .append(text, options)
-        .then((index) => this.catchUp((committedAt = index), deadlineMs))
+        .then((index) => this.catchUp((committedAt = index), limit))
         .catch((error: unknown) => reject(proposalError(error, committedAt, this.#stopReason)))
         .finally(() => this.#proposals.delete(text));
     });
@@ -164,7 +166,8 @@ export class StateMachineReplica<State extends object, Command, Result> {
    *   the state, which a program needs in order to save the state.
    * @param options - The default timeout is that of `send`.
    * @throws {RaftError} With a retryable code if no leader confirms the read in time, or if the
-   *   replica does not catch up in time. An error thrown by `select` is passed on unchanged.
+   *   replica does not catch up in time. `ABORTED` if the signal is aborted first. An error thrown
+   *   by `select` is passed on unchanged.
    *
    * @example
    * const balance = await bank.read((state) => state.balances.get("ana"));
@@ -179,7 +182,7 @@ export class StateMachineReplica<State extends object, Command, Result> {
     checkOptions(options, CALL_OPTION_RULES);
     this.#throwIfStopped();
     const limit = this.#log.timeLimit(options);
-    await this.catchUp(await this.#log.readIndex(limit), limit.deadlineMs);
+    await this.catchUp(await this.#log.readIndex(limit), limit);
     // The loop may have run again since, and `apply` may have failed halfway through a command.
     this.#throwIfStopped();
     return select(this.#state, { clusterId: this.#clusterId, index: this.#applied.index });
@@ -188,12 +191,13 @@ export class StateMachineReplica<State extends object, Command, Result> {
   /**
    * Waits until the state includes the entry at `index`.
    *
-   * @throws {RaftError} If the replica stops or the deadline passes first.
+   * @throws {RaftError} If the replica stops or the limit ends first.
    * @internal
    */
-  async catchUp(index: LogIndex, deadlineMs: MonotonicMs): Promise<void> {
-    await this.#applied.waitFor(index, deadlineMs);
+  async catchUp(index: LogIndex, limit: TimeLimit): Promise<void> {
+    await this.#applied.waitFor(index, limit);
     this.#throwIfStopped();
+    this.#log.throwIfAborted(limit);
     if (this.#applied.index < index) throw laggingError(this.#applied.index, index);
   }
 

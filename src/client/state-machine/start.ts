@@ -2,6 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex } from "../../base/types.ts";
+import { CALL_OPTION_RULES } from "../options.ts";
 import type { SessionGroup } from "../session-group.ts";
 import {
   checkArgument,
@@ -33,7 +34,7 @@ const OPTION_RULES: Rules<ReplicateOptions<object>> = {
     state: STATE_RULE,
     position: objectWith("a position", { clusterId: RULES.id, index: RULES.index }),
   }),
-  timeoutMs: RULES.duration,
+  ...CALL_OPTION_RULES,
 };
 
 /** The states that replicas have mutated, and that therefore no longer match their positions. */
@@ -61,8 +62,10 @@ export async function startReplica<State extends object, Command, Result>(
   checkArgument("the result of initial()", state, STATE_RULE);
 
   const log = new ReplicaLog(name, group, readPages);
+  const limit = log.timeLimit(options);
+  let replica: StateMachineReplica<State, Command, Result> | undefined;
   try {
-    const commitIndex = await log.readIndex(log.timeLimit(options));
+    const commitIndex = await log.readIndex(limit);
     group.rpc.throwIfClosed();
     // A client never changes its cluster, so the replica cannot continue across a restore either.
     const { clusterId } = group.rpc.tracker.binding;
@@ -75,10 +78,11 @@ export async function startReplica<State extends object, Command, Result>(
       UNUSED_STATE_RULE,
     );
     usedStates.add(state);
-    const replica = new StateMachineReplica(name, definition, start, log);
-    await replica.catchUp(commitIndex, Infinity);
+    replica = new StateMachineReplica(name, definition, start, log);
+    await replica.catchUp(commitIndex, { ...limit, deadlineMs: Infinity });
     return replica;
   } catch (error) {
+    replica?.close();
     log.close(error as Error);
     throw error;
   }

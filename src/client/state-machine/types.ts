@@ -62,4 +62,6 @@ export interface ReplicateOptions<State extends object> {
    * responded, the start has no time limit, because it takes longer for a longer log.
    */
   readonly timeoutMs?: number;
+  /** Aborts the start, which then fails with `ABORTED`. It has no effect on a running replica. */
+  readonly signal?: AbortSignal | undefined;
 }

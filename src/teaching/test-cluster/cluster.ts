@@ -3,7 +3,7 @@
 import { scheduler } from "node:timers/promises";
 import type { NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
-import { CALL_OPTION_RULES, type ClientOptions } from "../../client/options.ts";
+import type { ClientOptions } from "../../client/options.ts";
 import {
   checkArgument,
   checkOptions,
@@ -113,7 +113,7 @@ export class TestCluster {
    * const client = await cluster.connect({ timeoutMs: 1_000 });
    */
   async connect(options: Pick<ClientOptions, "timeoutMs"> = {}): Promise<RaftClient> {
-    checkOptions(options, CALL_OPTION_RULES);
+    checkOptions(options, { timeoutMs: RULES.duration });
     const process = this.#sim.addClient(options);
     const client = await process.connect();
     this.#targets.set(client, process);

@@ -1,13 +1,16 @@
 /** Tests the errors of calls that end because the caller aborts them or closes the client. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
+import type { CallOptions } from "../../../src/client/options.ts";
 import type { Session } from "../../../src/client/session.ts";
 import {
   createClient,
   createClientWithEntry,
   expectFailure,
 } from "../../support/client/connect-client.ts";
+import type { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
+import { JOURNAL } from "../../support/simulator/journal-fixture.ts";
 
 /** The objects through which a test can end a pending `send`. */
 interface Handles {
@@ -91,5 +94,126 @@ describe("other pending calls after the client was closed", () => {
       code: "OUTCOME_UNKNOWN",
       summary: expect.stringContaining("when the client was closed"),
     });
+  });
+});
+
+/** Returns options with which only an abort after `afterMs` can end a call that gets no
+ *  response. */
+function abortAfter(cluster: InterceptedCluster, afterMs: number): CallOptions {
+  const controller = new AbortController();
+  cluster.after(afterMs, () => controller.abort());
+  return { signal: controller.signal, timeoutMs: Infinity };
+}
+
+describe.each<[string, (client: RaftClient, options: CallOptions) => Promise<unknown>]>([
+  ["entry", (client, { signal }) => client.entry(2, { signal })],
+  ["replicate", (client, options) => client.replicate("journal", JOURNAL, options)],
+  ["status", (client, options) => client.status(options)],
+  ["leader", (client, options) => client.leader({ wait: true, ...options })],
+  ["members", (client, options) => client.members(options)],
+  ["retention", (client, options) => client.retention(options)],
+  ["trim", (client, options) => client.trim(2, options)],
+  ["removeMember", (client, options) => client.removeMember(3, options)],
+  ["stopNode", (client, options) => client.stopNode(3, options)],
+  ["transferLeadership", (client, options) => client.transferLeadership(2, options)],
+  ["kv.clear", (client, options) => client.kv.clear(options)],
+])("an aborted call of %s", (_, call) => {
+  it("fails with ABORTED and sends nothing if its signal was already aborted", async () => {
+    const { cluster, client } = await createClientWithEntry("before");
+    cluster.requests.length = 0;
+    const error = await expectFailure(cluster, call(client, { signal: AbortSignal.abort() }));
+    expect([error.code, cluster.requests]).toEqual(["ABORTED", []]);
+  });
+
+  it("fails with ABORTED soon after the abort if no node responds", async () => {
+    const { cluster, client } = await createClientWithEntry("before");
+    for (const machine of cluster.machines.values()) machine.kill();
+    const startedMs = cluster.nowMs;
+    const error = await expectFailure(cluster, call(client, abortAfter(cluster, 1_000)));
+    expect(error.code).toBe("ABORTED");
+    expect(cluster.nowMs - startedMs).toBeLessThan(1_100);
+  });
+});
+
+describe("an aborted administrative change", () => {
+  it("fails with OUTCOME_UNKNOWN if it was sent", async () => {
+    const { cluster, client } = await createClientWithEntry("before");
+    cluster.intercept("trim", () => "drop");
+    const { signal } = abortAfter(cluster, 100);
+    expect(await expectFailure(cluster, client.trim(1, { signal }))).toMatchObject({
+      code: "OUTCOME_UNKNOWN",
+      summary: expect.stringContaining("when the call was aborted"),
+    });
+  });
+
+  it("fails with OUTCOME_UNKNOWN if the leader has accepted a transfer", async () => {
+    const { cluster, client } = await createClientWithEntry("before");
+    cluster.intercept("transfer", () => ({ type: "done", text: "", configuration: null }));
+    const transfer = client.transferLeadership(2, abortAfter(cluster, 100));
+    expect((await expectFailure(cluster, transfer)).code).toBe("OUTCOME_UNKNOWN");
+  });
+});
+
+describe("an aborted call of a replica", () => {
+  async function createReplica() {
+    const { cluster, client } = await createClient();
+    const replica = await cluster.settled(client.replicate("journal", JOURNAL));
+    const lines = () => cluster.settled(replica.read((state) => [...state.lines]));
+    return { cluster, client, replica, lines };
+  }
+
+  it("fails with ABORTED, and never applies the command, if it was not sent", async () => {
+    const { cluster, replica, lines } = await createReplica();
+    const controller = new AbortController();
+    const aborted = replica.propose("aborted", { signal: controller.signal });
+    const other = replica.propose("other");
+    controller.abort();
+    expect((await expectFailure(cluster, aborted)).code).toBe("ABORTED");
+    expect(await cluster.settled(other)).toBe(1);
+    expect(await lines()).toEqual(["other"]);
+  });
+
+  it("fails with OUTCOME_UNKNOWN if the command was sent", async () => {
+    const { cluster, replica } = await createReplica();
+    cluster.intercept("append", () => "drop");
+    const aborted = replica.propose("aborted", abortAfter(cluster, 100));
+    const other = replica.propose("other");
+    expect(await expectFailure(cluster, aborted)).toMatchObject({
+      code: "OUTCOME_UNKNOWN",
+      requestId: null,
+      summary: expect.stringContaining("when the call was aborted"),
+    });
+    cluster.stopIntercepting();
+    expect(await cluster.settled(other)).toBe(2);
+  });
+
+  it("ends while the replica lags, and leaves the replica running", async () => {
+    const { cluster, replica, lines } = await createReplica();
+    cluster.intercept("read", () => "drop");
+    await cluster.runFor(2_000);
+    const proposed = replica.propose("a", abortAfter(cluster, 100));
+    expect(await expectFailure(cluster, proposed)).toMatchObject({
+      code: "OUTCOME_UNKNOWN",
+      summary: expect.stringMatching(/committed at index 2.*the call was aborted/),
+    });
+    const read = replica.read(() => 0, abortAfter(cluster, 100));
+    expect((await expectFailure(cluster, read)).code).toBe("ABORTED");
+    cluster.stopIntercepting();
+    expect(await lines()).toEqual(["a"]);
+  });
+
+  it("stops a replica that is still starting, but not one that has started", async () => {
+    const { cluster, client } = await createClientWithEntry('journal "a"');
+    cluster.intercept("read", () => "drop");
+    const apply = vi.fn(JOURNAL.apply);
+    const starting = client.replicate("journal", { ...JOURNAL, apply }, abortAfter(cluster, 100));
+    expect((await expectFailure(cluster, starting)).code).toBe("ABORTED");
+    cluster.stopIntercepting();
+    const replica = await cluster.settled(
+      client.replicate("journal", JOURNAL, abortAfter(cluster, 1_000)),
+    );
+    await cluster.runFor(5_000);
+    expect(await cluster.settled(replica.propose("b"))).toBe(2);
+    expect(apply).not.toHaveBeenCalled();
   });
 });

@@ -38,6 +38,36 @@ describe("concurrent reads of a replica", () => {
     expect(cluster.requestsOf("readIndex")).toEqual([]);
   });
 
+  it.each([
+    ["before their request is sent", null],
+    ["while their request is in flight", 100],
+  ])("succeed if another read is aborted %s", async (_, afterMs) => {
+    const { cluster, replica } = await createReplica();
+    cluster.intercept("readIndex", () => "drop");
+    const controller = new AbortController();
+    const aborted = replica.read(() => "aborted", { signal: controller.signal });
+    if (afterMs === null) controller.abort();
+    else cluster.after(afterMs, () => controller.abort());
+    const other = replica.read(() => "other");
+    expect((await expectFailure(cluster, aborted)).code).toBe("ABORTED");
+    cluster.stopIntercepting();
+    expect(await cluster.settled(other)).toBe("other");
+  });
+
+  it("cancel their request when all have been aborted", async () => {
+    const { cluster, replica } = await createReplica();
+    cluster.intercept("readIndex", () => "drop");
+    const controller = new AbortController();
+    const options = { signal: controller.signal, timeoutMs: Infinity };
+    const reads = Promise.allSettled([1, 2].map(() => replica.read(() => 0, options)));
+    cluster.after(100, () => controller.abort());
+    const aborted = { reason: { code: "ABORTED" } };
+    expect(await cluster.settled(reads)).toMatchObject([aborted, aborted]);
+    cluster.requests.length = 0;
+    await cluster.runFor(10_000);
+    expect(cluster.requestsOf("readIndex")).toEqual([]);
+  });
+
   it("succeed after the read that began their request has timed out", async () => {
     const { cluster, replica } = await createReplica();
     const endMs = cluster.nowMs + 1_000;

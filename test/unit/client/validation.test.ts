@@ -76,7 +76,7 @@ describe("RaftClient argument validation", () => {
     ],
     ['Did you mean "ifLast"?', (client) => client.send("a", untyped({ iflast: 1 }))],
     ['Did you mean "from"?', (client) => client.log(untyped({ form: 2 }))],
-    ["Valid properties: timeoutMs.", (client) => client.status(untyped({ toString: 1 }))],
+    ["Valid properties: timeoutMs, signal.", (client) => client.status(untyped({ toString: 1 }))],
   ])("rejects an unknown option without sending a request (%#)", async (message, call) => {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.requests.length = 0;

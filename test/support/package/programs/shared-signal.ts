@@ -16,11 +16,17 @@ const { kv } = client;
 const { index } = await client.send("first");
 const { revision } = await kv.put("first", "1");
 const lease = await kv.grantLease(600_000);
+const replica = await client.replicate("nothing", { initial: () => ({}), apply: () => null });
 
 const calls: Record<string, Call> = {
   send: (options) => client.send("x", options),
   log: (options) => client.log({ from: index, to: index, ...options }).next(),
   follow: (options) => client.follow({ from: index, to: index, ...options }).next(),
+  entry: (options) => client.entry(index, options),
+  propose: (options) => replica.propose(1, options),
+  read: (options) => replica.read(() => 0, options),
+  leader: (options) => client.leader(options),
+  members: (options) => client.members(options),
   locks: (options) => client.locks(options),
   put: (options) => kv.put("key", "value", options),
   get: (options) => kv.get("key", options),
@@ -50,9 +56,6 @@ for (const [name, call] of Object.entries(calls)) {
   await aborted;
   await repeat(() => call({}));
 }
-
-const counter = await client.replicate("counter", { initial: () => ({}), apply: () => null });
-await repeat(() => counter.read(() => 0));
 
 // These calls end only through their signal. The read lets them reach their pause between renewals.
 const stopping = new AbortController();
