@@ -18,6 +18,8 @@ const { revision } = await kv.put("first", "1");
 const lease = await kv.grantLease(600_000);
 const replica = await client.replicate("nothing", { initial: () => ({}), apply: () => null });
 
+let lockCount = 0;
+
 const calls: Record<string, Call> = {
   send: (options) => client.send("x", options),
   log: (options) => client.log({ from: index, to: index, ...options }).next(),
@@ -28,6 +30,7 @@ const calls: Record<string, Call> = {
   leader: (options) => client.leader(options),
   members: (options) => client.members(options),
   locks: (options) => client.locks(options),
+  withLock: (options) => client.withLock(`lock-${lockCount++}`, () => {}, options),
   put: (options) => kv.put("key", "value", options),
   get: (options) => kv.get("key", options),
   list: (options) => kv.list({ prefix: "key" }, options),
