@@ -60,6 +60,13 @@ interface Step {
   readonly run: () => void;
 }
 
+interface RankedStep {
+  readonly attempt: Attempt;
+  readonly step: Step;
+  /** The charges by which the step is compared with those of other accounts. */
+  readonly rankMs: number;
+}
+
 /** Decides when the steps of one port's handshakes run. */
 export class HandshakeBudget {
   readonly #clock: Clock;
@@ -143,11 +150,13 @@ export class HandshakeBudget {
   }
 
   /** Returns the waiting step whose account has the lowest charges. */
-  #findNext(nowMs: MonotonicMs): { attempt: Attempt; step: Step; rankMs: number } | null {
-    let next = null;
+  #findNext(nowMs: MonotonicMs): RankedStep | null {
+    let next: RankedStep | null = null;
     for (const [attempt, step] of this.#waiting) {
-      const chargedMs = Math.floor(step.account.sumAt(nowMs) / PRECISION_MS) * PRECISION_MS;
-      const rankMs = chargedMs + (this.#admittedHosts.has(attempt.host) ? 0 : RESERVE_MS);
+      // Thousands of steps can wait in one account, and they all have the same rank.
+      if (step.account === next?.step.account && attempt.number > next.attempt.number) continue;
+      const chargedMs: number = Math.floor(step.account.sumAt(nowMs) / PRECISION_MS) * PRECISION_MS;
+      const rankMs: number = chargedMs + (this.#admittedHosts.has(attempt.host) ? 0 : RESERVE_MS);
       if (next === null || (rankMs - next.rankMs || attempt.number - next.attempt.number) < 0)
         next = { attempt, step, rankMs };
     }
