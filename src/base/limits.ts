@@ -73,3 +73,9 @@ export const MAX_OTHER_HOSTS = 16;
  * bits need about 11 KiB.
  */
 export const MAX_HANDSHAKE_BYTES = 16 * 1_024;
+
+/**
+ * The maximum number of open connections at the etcd port. A TLS port allows as many handshakes in
+ * addition.
+ */
+export const MAX_PORT_CONNECTIONS = 4_096;

@@ -4,6 +4,7 @@
  */
 
 import type { AddressInfo, Server, Socket } from "node:net";
+import { MAX_PORT_CONNECTIONS } from "../../../base/limits.ts";
 import { type Clock, sleep, systemClock } from "../../../base/os/clock.ts";
 import { allowOnlyPrograms } from "../../../network/service/access.ts";
 import {
@@ -23,7 +24,7 @@ import { describeOverload, kindOf, type Overload, type ReportOverload } from "./
 import { ResetGuard } from "./reset-guard.ts";
 
 const DEFAULT_LIMITS: Limits = {
-  maxConnections: 4_096,
+  maxConnections: MAX_PORT_CONNECTIONS,
   maxCalls: 20_000,
   // A real client may cancel all of its 10,000 streams at once.
   maxResets: 15_000,

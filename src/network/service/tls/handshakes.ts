@@ -6,7 +6,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket } from "node:tls";
-import { MAX_HANDSHAKE_BYTES } from "../../../base/limits.ts";
+import { MAX_HANDSHAKE_BYTES, MAX_PORT_CONNECTIONS } from "../../../base/limits.ts";
 import type { Clock } from "../../../base/os/clock.ts";
 import { ConnectionCounts } from "../connection-counts.ts";
 import { connectionBudget } from "../descriptors.ts";
@@ -18,9 +18,7 @@ import { parseLimits } from "./limits.ts";
 import type { RejectionLog, RejectionReason } from "./rejections.ts";
 import { DecryptedStream, EncryptedStream } from "./streams.ts";
 
-/** The maximum number of connections that have not completed their handshake. */
-const MAX_HANDSHAKES = 1_024;
-/** The time from the start of a connection within which its handshake must be complete. */
+/** The time that a connection may wait for its turn, and the time that its handshake then has. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** The first byte of every TLS connection (RFC 8446 §5.1). */
 const HANDSHAKE_RECORD = 22;
@@ -28,9 +26,12 @@ const HANDSHAKE_RECORD = 22;
 const PLAINTEXT_RESPONSE =
   "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain\r\n\r\nThis port requires TLS. Use an https:// URL and a client certificate.\n";
 
-/** Returns the limit on a port's handshakes, which leaves most descriptors to the clients. */
+/**
+ * Returns the limit on a port's handshakes. It lets all clients reconnect at the same time, but
+ * leaves most descriptors to the admitted connections.
+ */
 export function maxHandshakes(): number {
-  return Math.min(MAX_HANDSHAKES, Math.floor(connectionBudget() / 4));
+  return Math.min(MAX_PORT_CONNECTIONS, Math.floor(connectionBudget() / 4));
 }
 
 /**
@@ -48,7 +49,7 @@ interface Handshake {
   readonly stream: EncryptedStream;
   readonly attempt: Attempt;
   readonly onAuthenticated: OnAuthenticated;
-  readonly cancelTimeout: () => void;
+  cancelTimeout: () => void;
   /** The number of bytes that were read from the client. */
   receivedBytes: number;
 }
@@ -97,41 +98,69 @@ export class Handshakes {
   accept(socket: Socket, onAuthenticated: OnAuthenticated): void {
     const host = socket.remoteAddress;
     if (host === undefined) return void socket.destroy();
-    if (this.#pending.size >= maxHandshakes()) this.#evict();
     const stream = new EncryptedStream(socket);
     const attempt = this.#budget.open(host);
-    // The runtime's own `handshakeTimeout` would leave the socket open.
-    const cancelTimeout = this.#clock.after(HANDSHAKE_TIMEOUT_MS, () =>
-      this.#reject(stream, this.#budget.cancel(attempt) ? "budget" : "timeout"),
-    );
+    const cancelTimeout = this.#startTimeout(stream, attempt);
     const handshake = { socket, stream, attempt, onAuthenticated, cancelTimeout, receivedBytes: 0 };
     this.#pending.set(stream, handshake);
     this.#counts.add(host);
-    let hasData = false;
-    socket.on("close", () => {
-      // A load balancer's TCP probe sends nothing, and is not worth a line in the log.
-      if (hasData) this.#reject(stream, "aborted");
-      else this.#take(stream);
-    });
-    socket.once("data", (chunk: Buffer) => {
-      hasData = true;
-      if (chunk[0] !== HANDSHAKE_RECORD) {
-        socket.write(PLAINTEXT_RESPONSE);
-        return this.#reject(stream, "plaintext");
-      }
-      socket.pause().unshift(chunk);
-      this.#budget.enqueue(attempt, 0, () => {
-        this.#server.emit("connection", stream);
-        // The runtime starts TLS in a task of its own. It would hold earlier bytes back until then,
-        // and their time would not be charged.
-        this.#clock.defer(() => this.#readNext(handshake));
-      });
-    });
+    this.#awaitTurn(handshake);
+    if (this.#pending.size > maxHandshakes()) this.#evict();
   }
 
   /** Closes the connections that have not completed their handshake. */
   close(): void {
     for (const stream of this.#pending.keys()) this.#take(stream)?.socket.destroy();
+  }
+
+  /**
+   * Collects the client's first bytes, and starts TLS when the budget allows it. The socket is read
+   * in the meantime, so that a client that gives up leaves the queue without a charge.
+   */
+  #awaitTurn(handshake: Handshake): void {
+    const { socket, stream, attempt } = handshake;
+    let received = Buffer.alloc(0);
+    let hasData = false;
+    const collect = (chunk: Buffer): void => {
+      if (!hasData && chunk[0] !== HANDSHAKE_RECORD) {
+        socket.write(PLAINTEXT_RESPONSE);
+        return this.#reject(stream, "plaintext");
+      }
+      // These bytes cannot include a request, because the server has not responded yet.
+      if (received.length + chunk.length > MAX_HANDSHAKE_BYTES)
+        return this.#reject(stream, "too large");
+      received = Buffer.concat([received, chunk]);
+      if (!hasData) this.#budget.enqueue(attempt, 0, start);
+      hasData = true;
+    };
+    const start = (): void => {
+      // The client has given up, and the socket is about to close.
+      if (!socket.readable) return;
+      // If the wait counted, a long queue would start each handshake just before its timeout. The
+      // handshake would then fail, and its charge would slow down the queue even more.
+      handshake.cancelTimeout();
+      handshake.cancelTimeout = this.#startTimeout(stream, attempt);
+      socket.off("data", collect).pause().unshift(received);
+      // The listener for "close" would retain the bytes for as long as the connection is open.
+      received = Buffer.alloc(0);
+      this.#server.emit("connection", stream);
+      // The runtime starts TLS in a task of its own. It would hold earlier bytes back until then,
+      // and their time would not be charged.
+      this.#clock.defer(() => this.#readNext(handshake));
+    };
+    socket.on("data", collect).on("close", () => {
+      // A load balancer's TCP probe sends nothing, and is not worth a line in the log.
+      if (hasData) this.#reject(stream, "aborted");
+      else this.#take(stream);
+    });
+  }
+
+  /** Returns the function that cancels the timeout. */
+  #startTimeout(stream: Socket, attempt: Attempt): () => void {
+    // The runtime's own `handshakeTimeout` would leave the socket open.
+    return this.#clock.after(HANDSHAKE_TIMEOUT_MS, () =>
+      this.#reject(stream, this.#budget.cancel(attempt) ? "budget" : "timeout"),
+    );
   }
 
   /** Passes the client's next bytes to TLS when the budget allows it, until the handshake ends. */
@@ -185,13 +214,21 @@ export class Handshakes {
   }
 
   /**
-   * Makes room for a new TLS handshake by closing the oldest one of the host that has the most. A
-   * host that floods the port thus loses its own connections first.
+   * Closes the newest handshake of the host that has the most, which may be the one just accepted.
+   * A host that floods the port thus loses its own connections first. Its older handshakes are
+   * nearer to their end, and closing them would leave their time charged to the host as a failure.
+   *
+   * Of several such hosts, the one with the oldest handshake loses. Otherwise, idle connections
+   * from many addresses, one from each, would keep out every new client.
    */
   #evict(): void {
-    const highest = Math.max(...this.#counts.byHost.values());
-    for (const [stream, { attempt }] of this.#pending)
-      if (this.#counts.byHost.get(attempt.host) === highest) return this.#reject(stream, "flood");
+    const counts = this.#counts.byHost;
+    const highest = Math.max(...counts.values());
+    const handshakes = [...this.#pending.values()];
+    const { host } = handshakes.find(
+      ({ attempt }) => counts.get(attempt.host) === highest,
+    )!.attempt;
+    this.#reject(handshakes.findLast(({ attempt }) => attempt.host === host)!.stream, "flood");
   }
 
   #reject(stream: Socket, reason: RejectionReason, detail?: string): void {

@@ -48,7 +48,7 @@ const EXPLANATIONS = {
   timeout: "it did not complete the TLS handshake in time",
   "too large": `it sent more than ${MAX_HANDSHAKE_BYTES / 1_024} KiB without completing the TLS handshake\nLeave only the client's own certificate and its intermediate CAs in its certificate file.`,
   budget:
-    "its TLS handshake had to wait too long, because failed handshakes have used up their share of the server's time\nStop or block the clients that this log reports as rejected for other reasons.",
+    "its TLS handshake had to wait too long, because thousands of clients are connecting, or failed handshakes have used up their share of the server's time\nIf this continues, stop or block the clients that this log reports as rejected for other reasons.",
   flood: "too many TLS handshakes are in progress, and this host has the largest number of them",
   other:
     "the TLS handshake failed with %s\nTo find the cause, check the client's certificate with 'openssl verify -purpose sslclient', and connect with 'openssl s_client'.",

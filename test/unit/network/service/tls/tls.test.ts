@@ -49,6 +49,8 @@ import { temporaryDirectory } from "../../../../support/temporary-directory.ts";
 
 const DAY_MS = 86_400_000;
 const OPEN_KEY = unauthenticatedKey("lab");
+/** The start of a TLS handshake, after which the server waits for 512 more bytes. */
+const RECORD_HEADER = Buffer.from([22, 3, 1, 2, 0]);
 
 /** An echo server behind a terminator. Its timers run only in `advance`. */
 class Port {
@@ -115,6 +117,19 @@ class Port {
     return track(connectTcp({ host: "127.0.0.1", port: this.#port, localAddress }));
   }
 
+  /** Opens connections that send nothing, and returns them in the order of their arrival. */
+  async flood(count: number, hostOf: (at: number) => string): Promise<Socket[]> {
+    // Connect one at a time, because a burst would overflow the listen queue. The kernel may then
+    // use SYN cookies, and never pass a connection that sends nothing to the server.
+    const sockets: Socket[] = [];
+    while (sockets.length < count) {
+      const socket = this.connectPlain(hostOf(sockets.length));
+      sockets.push(socket);
+      await once(socket, "connect");
+    }
+    return sockets;
+  }
+
   serves(options: ConnectionOptions): Promise<boolean> {
     return echoes(this.connect(options));
   }
@@ -123,6 +138,11 @@ class Port {
 function track<T extends Socket>(socket: T): T {
   onTestFinished(() => void socket.destroy());
   return socket.on("error", () => {}).resume();
+}
+
+/** Returns the positions of the sockets that are closed. */
+function findClosed(sockets: readonly Socket[]): number[] {
+  return sockets.flatMap(({ destroyed }, at) => (destroyed ? at : []));
 }
 
 function echoes(socket: Socket): Promise<boolean> {
@@ -298,28 +318,86 @@ describe("TlsTerminator", () => {
   it("closes a handshake that stalls", async () => {
     const port = await new Port().start();
     const socket = port.connectPlain();
-    socket.write(Buffer.from([22, 3, 1, 2, 0]));
+    socket.write(RECORD_HEADER);
     expect(await port.serves(await clientOf(KEY_A))).toBe(true);
     await port.advance(HANDSHAKE_TIMEOUT_MS);
     await until("the connection is closed", () => socket.destroyed);
     expect(port.rejections).toMatchObject([{ reason: "timeout" }]);
   });
 
-  it.runIf(process.platform === "linux")("lets a flood displace only itself", async () => {
-    const port = await new Port().start();
-    const slow = port.connectPlain();
-    await until("the slow client is accepted", () => port.accepted === 1);
-    // Connect one at a time, because a burst would overflow the listen queue. The kernel may then
-    // use SYN cookies, and never pass a connection that sends nothing to the server.
-    const flood: Socket[] = [];
-    while (flood.length < maxHandshakes() + 9) {
-      const socket = port.connectPlain("127.0.0.2");
-      flood.push(socket);
-      await once(socket, "connect");
+  describe("with a handshake that waits for its turn", () => {
+    /** Returns a port whose budget is used up for some seconds, and a connection in its queue. */
+    async function startWaiting(chargeMs = BUDGET_MS) {
+      const port = await new Port().start();
+      const client = await clientOf(KEY_A);
+      const established = port.connect(client);
+      expect(await echoes(established)).toBe(true);
+      port.rejectionCostMs = chargeMs;
+      expect(await port.serves({ ...(await clientOf(KEY_B)), ca: client.ca })).toBe(false);
+      port.rejectionCostMs = 0;
+      const socket = port.connectPlain();
+      socket.write(RECORD_HEADER);
+      await until("the connection is accepted", () => port.accepted === 3);
+      // This round trip gives the server time to read the header.
+      expect(await echoes(established)).toBe(true);
+      const reasons = () => port.rejections.slice(1).map(({ reason }) => reason);
+      return { port, client, socket, reasons };
     }
-    await until("ten are closed", () => flood.filter(({ destroyed }) => destroyed).length === 10);
-    expect(await port.serves({ ...(await clientOf(KEY_A)), socket: slow })).toBe(true);
-    expect(port.rejections).toMatchObject([{ reason: "flood", client: "127.0.0.2" }]);
+
+    it("gives it the full time after the wait", async () => {
+      const { port, client, reasons } = await startWaiting();
+      await port.advance(HANDSHAKE_TIMEOUT_MS - 1_000);
+      // A later handshake from the same address cannot start before it.
+      expect(await port.serves(client)).toBe(true);
+      await port.advance(HANDSHAKE_TIMEOUT_MS - 1_000);
+      expect(reasons()).toEqual([]);
+      await port.advance();
+      expect(reasons()).toEqual(["timeout"]);
+    });
+
+    it("closes it if its turn does not come in time", async () => {
+      const { port, reasons } = await startWaiting(100 * BUDGET_MS);
+      await port.advance(HANDSHAKE_TIMEOUT_MS);
+      expect(reasons()).toEqual(["budget"]);
+    });
+
+    it("drops it before its turn if the client gives up", async () => {
+      const { socket, reasons } = await startWaiting();
+      socket.end();
+      await until("it is rejected", () => reasons().length > 0);
+      expect(reasons()).toEqual(["aborted"]);
+    });
+
+    it("drops it before its turn if the client exceeds the size limit", async () => {
+      const { socket, reasons } = await startWaiting();
+      socket.write(Buffer.alloc(MAX_HANDSHAKE_BYTES));
+      await until("it is rejected", () => reasons().length > 0);
+      expect(reasons()).toEqual(["too large"]);
+    });
+  });
+
+  describe.runIf(process.platform === "linux")("with too many handshakes", () => {
+    it("closes only the newest ones of the address that has the most", async () => {
+      const port = await new Port().start();
+      const client = await clientOf(KEY_A);
+      const slow = port.connectPlain();
+      await until("the slow client is accepted", () => port.accepted === 1);
+      const flood = await port.flood(maxHandshakes() + 9, () => "127.0.0.2");
+      await until("ten are closed", () => findClosed(flood).length === 10);
+      expect(findClosed(flood)).toEqual([...flood.keys()].slice(-10));
+      expect(await port.serves(client)).toBe(true);
+      expect(await port.serves({ ...client, socket: slow })).toBe(true);
+      expect(await port.serves({ ...client, socket: flood[0]! })).toBe(true);
+      expect(port.rejections).toMatchObject([{ reason: "flood", client: "127.0.0.2" }]);
+    });
+
+    it("closes the oldest one for a new client if every address has one", async () => {
+      const port = await new Port().start();
+      const flood = await port.flood(maxHandshakes(), (at) => `127.1.${at >> 7}.${1 + (at % 128)}`);
+      expect(await port.serves(await clientOf(KEY_A))).toBe(true);
+      await until("one is closed", () => findClosed(flood).length > 0);
+      expect(findClosed(flood)).toEqual([0]);
+    });
   });
 
   it("renews its certificate only for a new name, and keeps its clients", async () => {
