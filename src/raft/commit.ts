@@ -2,7 +2,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/types.ts";
-import { COMMIT_NOTICE_DELAY_MS } from "./heartbeat.ts";
+import { maybeScheduleCommitNotice } from "./heartbeat.ts";
 import { isVoter, majorityValue } from "./membership.ts";
 import { advanceReads } from "./read-index.ts";
 import { becomeFollower } from "./roles.ts";
@@ -24,10 +24,7 @@ export function advanceCommitIndex(state: CoreState, leadership: LeaderState): v
   commitTo(state, index);
   leadership.uncommitted.dropThrough(index);
   leadership.lastCommitMs = state.nowMs;
-  leadership.commitNoticeAtMs = Math.min(
-    leadership.commitNoticeAtMs,
-    state.nowMs + COMMIT_NOTICE_DELAY_MS,
-  );
+  for (const peer of leadership.peers.values()) maybeScheduleCommitNotice(state, leadership, peer);
   advanceReads(state, leadership);
   maybeStepDownAfterRemoval(state, leadership);
 }

@@ -1,19 +1,23 @@
 /**
  * Sends the leader's heartbeats, which prevent elections (§5.2) and carry the commit index.
  *
- * If the commit index advances and no AppendEntries message carries it soon, the leader sends an
- * early heartbeat, called a commit notice.
+ * Readers on a follower wait for the commit index, so the leader sends a new one immediately, in an
+ * early heartbeat called a commit notice. The exception is back-to-back writes, where each write
+ * arrives just after the previous one is committed. A notice and its reply would compete with the
+ * next write, whose AppendEntries message carries the commit index anyway. If the latest write
+ * arrived that way, the leader therefore waits briefly for another.
  */
 
-import type { LogIndex } from "../base/types.ts";
+import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Progress } from "./progress.ts";
 import { type CoreState, type LeaderState, nextRound, send } from "./state.ts";
 
 /**
- * The time that the leader waits for an AppendEntries message to carry a new commit index, before
- * it sends the commit index in an extra heartbeat.
+ * The time after a commit within which the next write counts as back-to-back. It is also the
+ * longest time for which the leader delays a commit notice. It must cover the round trip to a
+ * client on a busy machine, but not the write itself, so it suits slow disks as well as fast ones.
  */
-export const COMMIT_NOTICE_DELAY_MS = 5;
+export const BACK_TO_BACK_WINDOW_MS = 5;
 
 /**
  * Sends a heartbeat to every other member, and restarts the heartbeat timer.
@@ -24,35 +28,52 @@ export function broadcastHeartbeats(state: CoreState, leadership: LeaderState): 
   const round = nextRound(state);
   for (const peer of leadership.peers.values()) sendHeartbeat(state, peer, round);
   leadership.heartbeatAtMs = state.nowMs + state.timings.heartbeatMs;
-  leadership.commitNoticeAtMs = Infinity;
   return round;
 }
 
-/** Sends an extra heartbeat to each follower that has not been sent the latest commit index. */
+/**
+ * Schedules a commit notice if a heartbeat could carry a higher commit index than `peer` has been
+ * sent. Call this function when the commit index or the follower's matchIndex advances, because a
+ * follower with a slow disk acknowledges an entry only after a quorum has committed it.
+ */
+export function maybeScheduleCommitNotice(
+  state: CoreState,
+  leadership: LeaderState,
+  peer: Progress,
+): void {
+  if (peer.sentCommitIndex >= commitIndexFor(state, peer)) return;
+  const delayMs = peer.isBackToBack ? BACK_TO_BACK_WINDOW_MS : 0;
+  const dueMs = Math.max(state.nowMs, leadership.lastCommitMs + delayMs);
+  peer.commitNoticeAtMs = Math.min(peer.commitNoticeAtMs, dueMs);
+}
+
+/** Sends the commit notices that are due. */
 export function sendCommitNotices(state: CoreState, leadership: LeaderState): void {
-  leadership.commitNoticeAtMs = Infinity;
+  if (state.nowMs < commitNoticeDeadlineMs(leadership)) return;
   const round = nextRound(state);
-  for (const peer of leadership.peers.values()) {
-    if (peer.sentCommitIndex < commitIndexFor(state, peer)) sendHeartbeat(state, peer, round);
-  }
+  for (const peer of leadership.peers.values())
+    if (state.nowMs >= peer.commitNoticeAtMs) sendHeartbeat(state, peer, round);
+}
+
+/** Returns the time of the earliest commit notice, or Infinity if none is scheduled. */
+export function commitNoticeDeadlineMs(leadership: LeaderState): MonotonicMs {
+  let deadlineMs = Infinity;
+  for (const peer of leadership.peers.values())
+    deadlineMs = Math.min(deadlineMs, peer.commitNoticeAtMs);
+  return deadlineMs;
 }
 
 /**
- * Records that an AppendEntries message ending at `lastIndex` carried the commit index to `peer`.
- *
- * Once the commit index has been sent to every follower, the extra heartbeat is canceled. A busy
- * leader therefore sends no extra heartbeats, unless a follower is unreachable or lagging.
+ * Records that a message has carried `commitIndex` to `peer`, and cancels the commit notice if that
+ * could add nothing.
  */
 export function recordCommitIndexSent(
-  { commitIndex }: CoreState,
-  leadership: LeaderState,
+  state: CoreState,
   peer: Progress,
-  lastIndex: LogIndex,
+  commitIndex: LogIndex,
 ): void {
-  peer.sentCommitIndex = Math.max(peer.sentCommitIndex, Math.min(commitIndex, lastIndex));
-  for (const { sentCommitIndex } of leadership.peers.values())
-    if (sentCommitIndex < commitIndex) return;
-  leadership.commitNoticeAtMs = Infinity;
+  peer.sentCommitIndex = Math.max(peer.sentCommitIndex, commitIndex);
+  if (peer.sentCommitIndex >= commitIndexFor(state, peer)) peer.commitNoticeAtMs = Infinity;
 }
 
 /**
@@ -66,7 +87,7 @@ function commitIndexFor(state: CoreState, peer: Progress): LogIndex {
 /** Sends a heartbeat with the given round (sequence number) to one follower. */
 export function sendHeartbeat(state: CoreState, peer: Progress, round: number): void {
   const commitIndex = commitIndexFor(state, peer);
-  peer.sentCommitIndex = Math.max(peer.sentCommitIndex, commitIndex);
+  recordCommitIndexSent(state, peer, commitIndex);
   send(state, peer.id, {
     type: "heartbeat",
     term: state.hardState.term,

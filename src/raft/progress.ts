@@ -86,6 +86,13 @@ export interface Progress {
   bootId: BootId | null;
   /** The highest commit index that the leader has sent to the follower. */
   sentCommitIndex: LogIndex;
+  /** The time at which to send a commit notice (heartbeat.ts). Infinity if none is needed. */
+  commitNoticeAtMs: MonotonicMs;
+  /**
+   * True if the leader sent the latest new entries just after a commit. It then expects further
+   * entries just after the next commit, and delays the commit notice.
+   */
+  isBackToBack: boolean;
   /** The time of the next retry. Infinity if the leader is not waiting for an acknowledgment. */
   retryAtMs: MonotonicMs;
   /**
@@ -135,6 +142,8 @@ export function createProgress(
     lastContactMs: nowMs,
     bootId: null,
     sentCommitIndex: 0,
+    commitNoticeAtMs: Infinity,
+    isBackToBack: false,
     retryAtMs: Infinity,
     retries: 0,
     rtt: new RttEstimator(),

@@ -7,7 +7,12 @@ import { assert } from "../base/assert.ts";
 import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../base/types.ts";
 import { advanceCommitIndex } from "./commit.ts";
 import { recordFollowerContact } from "./delays.ts";
-import { recordCommitIndexSent, sendHeartbeat } from "./heartbeat.ts";
+import {
+  BACK_TO_BACK_WINDOW_MS,
+  maybeScheduleCommitNotice,
+  recordCommitIndexSent,
+  sendHeartbeat,
+} from "./heartbeat.ts";
 import { markLostData, provesDataLoss, maybeSendLostData } from "./lost-data.ts";
 import type { AppendEntriesReply, HeartbeatReply } from "./messages.ts";
 import {
@@ -99,7 +104,7 @@ export function handleSent(
   // The caller could not read the entries. The send stays pending until the retry timer expires.
   if (peer.state === "replicate" && lastIndex < pendingSend.fromIndex) return;
   peer.pendingSend = null;
-  recordCommitIndexSent(state, leadership, peer, lastIndex);
+  recordCommitIndexSent(state, peer, Math.min(state.commitIndex, lastIndex));
   maybeStartRttSample(peer, lastIndex, state.nowMs);
   if (peer.state === "probe") {
     peer.probePrevLogIndex = prevLogIndex;
@@ -110,6 +115,7 @@ export function handleSent(
   } else if (lastIndex >= peer.nextIndex) {
     if (peer.inflight.isEmpty) peer.retryAtMs = state.nowMs + pollDelayMs(peer);
     peer.nextIndex = lastIndex + 1;
+    peer.isBackToBack = state.nowMs - leadership.lastCommitMs < BACK_TO_BACK_WINDOW_MS;
     peer.inflight.push(prevLogIndex + 1, lastIndex, bytes, pendingSend.round);
     const bytesPerMs = state.catchUpRates.get(peer.id) ?? 0;
     peer.catchUpLimiter.consume(bytes, bytesPerMs, leadership.proposedBytes, state.nowMs);
@@ -367,6 +373,7 @@ function handleMatched(
     }
   }
   maybeSendTimeoutNow(state, leadership);
+  maybeScheduleCommitNotice(state, leadership, peer);
   advanceCommitIndex(state, leadership);
 }
 

@@ -191,7 +191,6 @@ function becomeLeader(state: CoreState, votes: readonly NodeId[]): void {
     noopIndex,
     peers,
     heartbeatAtMs: state.nowMs,
-    commitNoticeAtMs: Infinity,
     uncommitted: new RangeQueue(),
     proposedBytes: 0,
     lastCommitMs: -Infinity,

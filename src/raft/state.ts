@@ -175,11 +175,6 @@ export interface LeaderState {
   readonly peers: Map<NodeId, Progress>;
   /** The time of the next heartbeat broadcast. */
   heartbeatAtMs: MonotonicMs;
-  /**
-   * The time at which to send extra heartbeats with a new commit index. Infinity if none are
-   * needed.
-   */
-  commitNoticeAtMs: MonotonicMs;
   /** The sizes of the proposals that are not committed yet. */
   readonly uncommitted: RangeQueue;
   /** The total size of all proposals in this term. */

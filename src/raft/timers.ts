@@ -8,7 +8,7 @@ import { checkLocalDisk, checkQuorum, quorumDeadlineMs } from "./check-quorum.ts
 import { recordExpiredCampaign } from "./delays.ts";
 import { isSyncingVote } from "./election-timer.ts";
 import { canCampaign, diskStallDeadlineMs } from "./eligibility.ts";
-import { broadcastHeartbeats, sendCommitNotices } from "./heartbeat.ts";
+import { broadcastHeartbeats, commitNoticeDeadlineMs, sendCommitNotices } from "./heartbeat.ts";
 import { maybeEndYield } from "./pre-vote.ts";
 import { expireReads, readsDeadlineMs } from "./read-index.ts";
 import { formatElectionTimeout } from "./reasons.ts";
@@ -53,14 +53,14 @@ function tickLeader(state: CoreState, leadership: LeaderState): void {
   retryAppends(state, leadership);
   expireThrottles(state, leadership);
   if (state.nowMs >= leadership.heartbeatAtMs) broadcastHeartbeats(state, leadership);
-  if (state.nowMs >= leadership.commitNoticeAtMs) sendCommitNotices(state, leadership);
+  sendCommitNotices(state, leadership);
   expireReads(state, leadership);
 }
 
 function leaderDeadlineMs(state: CoreState, leadership: LeaderState): MonotonicMs {
   return Math.min(
     leadership.heartbeatAtMs,
-    leadership.commitNoticeAtMs,
+    commitNoticeDeadlineMs(leadership),
     retryDeadlineMs(leadership),
     throttleDeadlineMs(leadership),
     transferDeadlineMs(state, leadership),

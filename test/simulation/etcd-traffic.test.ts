@@ -50,15 +50,17 @@ describe("a call through a follower's server", () => {
   it("does not wait for the leader's commit notice after a put", async () => {
     const { etcd, sim, leader, follower } = await startServers();
     const { network } = sim.scenario.cluster;
-    network.quality = { ...network.quality, minDelayMs: 1, maxDelayMs: 1 };
+    network.quality = { ...network.quality, minDelayMs: 0.5, maxDelayMs: 0.5 };
     for (const machine of sim.scenario.cluster.machines.values())
       machine.diskQuality = { ...machine.diskQuality, minSyncMs: 1, maxSyncMs: 1 };
     const timePut = async ({ api }: typeof leader): Promise<number> => {
       await sim.runFor(200);
+      // The leader delays its notice only for a write that directly follows another.
+      await sim.wait(api.put(putRequest("a"), DEFAULT_CALL));
       const startMs = etcd.nowMs;
       return sim.wait(api.put(putRequest("a"), DEFAULT_CALL).then(() => etcd.nowMs - startMs));
     };
-    // Forwarding adds one round trip of 2 ms, and nothing else.
-    expect((await timePut(follower)) - (await timePut(leader))).toBeLessThan(2.5);
+    // Forwarding adds one round trip of 1 ms, and nothing else.
+    expect((await timePut(follower)) - (await timePut(leader))).toBeLessThan(1.5);
   });
 });

@@ -56,6 +56,8 @@ describe("Core.nextDeadlineMs", () => {
     const node = new CoreFixture().becomeLeader();
     node.ack(2, 1);
     node.ack(3, 1);
+    // The commit notices are due immediately.
+    node.advance(0);
     for (let i = 0; i < 200; i++) {
       const deadlineMs = node.core.nextDeadlineMs();
       expect(deadlineMs).toBeGreaterThan(node.nowMs);

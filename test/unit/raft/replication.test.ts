@@ -28,19 +28,6 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toEqual([]);
   });
 
-  it("sends a new commit index along with the next entries instead of in a separate message", () => {
-    const node = new CoreFixture().becomeLeader();
-    for (let index = 1; index <= 10; index++) {
-      node.sendAll();
-      expect(node.advance(1)).toEqual([]);
-      for (const id of [2, 3]) node.ack(id, index);
-      expect(node.advance(2)).toEqual([]);
-      if (index < 10) node.core.propose(1, 100);
-      node.drain();
-    }
-    expect(node.advance(3)).toMatchObject([{ leaderCommit: 10 }, { leaderCommit: 10 }]);
-  });
-
   it("does not resend the whole log if a follower restarts right after a leader change", () => {
     const node = new CoreFixture({ log: [1, 1, 1] }).becomeLeader();
     node.sendAll();
