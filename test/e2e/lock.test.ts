@@ -206,9 +206,13 @@ describe.skipIf(process.platform !== "linux").concurrent("a service behind a she
   const BEYOND_DEADLINE_MS = 5_000;
 
   /** Runs the service as a child of `sh -c`. `raft lock` leads a process group of its own. */
-  async function startService(name: string, cluster = fixture) {
+  async function startService(
+    name: string,
+    cluster = fixture,
+    script = 'bash -c "$0" "$1"; exit $?',
+  ) {
     const file = join(cluster.directory, name);
-    const command = ["sh", "-c", 'bash -c "$0" "$1"; exit $?', SERVICE, file];
+    const command = ["sh", "-c", script, SERVICE, file];
     const holder = cluster.start(["lock", name, "--ttl=5s", "--", ...command], {
       wrapper: ["setsid"],
     });
@@ -233,6 +237,32 @@ describe.skipIf(process.platform !== "linux").concurrent("a service behind a she
     expect((await holder.exited).code).toBe(143);
     expect(holder.stdoutLines.slice(1)).toEqual(["TERM", "INT", "clean"]);
     await waiter.waitForLine(/^next$/);
+  });
+
+  // A shell starts its background jobs with SIGINT ignored, which `env` can undo.
+  it.each([
+    ["SIGINT", "env --default-signal=INT", ["INT"]],
+    ["SIGINT", "env", ["TERM"]],
+    ["SIGTERM", "setsid", ["TERM"]],
+  ] as const)(
+    "gets one signal if the group gets %s, as a job of %s",
+    async (signal, launcher, expected) => {
+      const script = `trap exit INT TERM; ${launcher} bash -c "$0" "$1" & wait`;
+      const { holder } = await startService(`${signal} ${launcher}`, fixture, script);
+      process.kill(-holder.pid, signal);
+      await holder.waitForLine(/background processes are still running/);
+      await holder.waitForLine(/^(INT|TERM)$/);
+      expect(holder.stdoutLines.slice(1)).toEqual(expected);
+      await holder.kill();
+    },
+  );
+
+  it("does not keep the lock through a process that it leaves behind", async () => {
+    const service = 'trap "sleep 600 & exit" TERM; echo started; while :; do sleep 0.05; done';
+    const holder = fixture.start(["lock", "left", "--", "sh", "-c", 'bash -c "$0"; :', service]);
+    await holder.waitForLine(/^started$/);
+    holder.signal("SIGTERM");
+    await until("raft lock exits", () => !holder.isRunning);
   });
 
   it("is killed, with a warning, if the shell has failed", async () => {

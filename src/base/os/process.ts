@@ -38,6 +38,12 @@ export function isSuspended(pid: number): boolean {
   return processStat(pid)?.[0] === "T";
 }
 
+/** Reports whether a process is known to ignore a signal, whose number must be below 32. */
+export function isIgnoringSignal(pid: number, signal: number): boolean {
+  const { 30: ignoredMask = "0" } = processStat(pid) ?? [];
+  return ((Number(ignoredMask) >> (signal - 1)) & 1) === 1;
+}
+
 /**
  * Returns the fields of /proc/PID/stat after the process name, starting with the state and the
  * parent's PID. Returns null if the process has exited or the system is not Linux.

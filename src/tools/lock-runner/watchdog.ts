@@ -25,6 +25,7 @@ import {
   sendSignal,
 } from "../../base/os/posix/signals.ts";
 import { killWhenThisProcessDies, spawnCommand } from "../../base/os/posix/spawn.ts";
+import { isIgnoringSignal } from "../../base/os/process.ts";
 import type { KillCause, RunResult } from "./types.ts";
 import {
   KILL_INTERVAL_MS,
@@ -54,9 +55,11 @@ export async function runWatchdog(clock: Clock): Promise<void> {
   const { SIGTSTP, SIGTTIN, SIGTTOU } = constants.signals;
   ignoreSignals([SIGTSTP, SIGTTIN, SIGTTOU]);
   const receivedSignals = new Set<number>();
-  catchSignals((signal) => void receivedSignals.add(signal));
-
   let run: SupervisedRun | undefined;
+  catchSignals((signal) => {
+    receivedSignals.add(signal);
+    run?.handleGroupSignal(signal);
+  });
   process.on("SIGCHLD", () => run?.reap());
   process.on("message", (message: MessageToWatchdog) => {
     if (message.type === "run") run = new SupervisedRun(message, clock, receivedSignals);
@@ -115,9 +118,15 @@ class SupervisedRun {
   #isLost = false;
   /** Whether a signal has asked `raft lock` to stop. */
   #isStopping = false;
-  /** Whether a SIGTERM that was due to be forwarded had already reached the whole process group. */
-  #wasGroupTerminated = false;
-  #areDescendantsTerminated = false;
+  /** Whether the parent has reported such a signal. The watchdog's own copy can arrive earlier. */
+  #isStopReported = false;
+  /** Whether the command has exited, and each process that it leaves behind must be terminated. */
+  #terminatesOrphans = false;
+  /**
+   * The processes that have been asked to stop, by the watchdog or by a signal to their group. They
+   * and their children get no further SIGTERM, because it can interrupt a shutdown that has begun.
+   */
+  readonly #stoppingPids = new Set<number>();
   #isKilling = false;
   #isFinished = false;
   #cancelTimer = (): void => {};
@@ -142,6 +151,17 @@ class SupervisedRun {
     }
   }
 
+  /** Handles a signal that the watchdog has received itself, as all of its process group have. */
+  handleGroupSignal(signal: number): void {
+    const isStop =
+      STOP_SIGNALS.includes(signal) && !this.#request.launch.ignoredSignals.includes(signal);
+    if (!isStop || this.#pid === null || this.#isFinished) return;
+    this.#isStopping = true;
+    for (const pid of listDescendants()) {
+      if (isInOwnProcessGroup(pid) && !isIgnoringSignal(pid, signal)) this.#stoppingPids.add(pid);
+    }
+  }
+
   /** Kills all processes under the lease, because the process that renewed the lease is gone. */
   async abandon(): Promise<void> {
     this.handleMessage({ type: "lease lost" });
@@ -159,13 +179,12 @@ class SupervisedRun {
     // A signal to the process group may have ended the command, so wait for the watchdog's copy.
     else if (wasRunning)
       this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#handleBackgroundProcesses(exitCode));
+    else if (this.#terminatesOrphans) this.#terminateDescendants();
   }
 
   #handleBackgroundProcesses(exitCode: number): void {
     if (this.#isFinished) return;
     if (this.#isLost) return this.#terminateDescendants();
-    // The parent reports a stop signal too, but on a busy machine that can take much longer.
-    this.#isStopping ||= STOP_SIGNALS.some((signal) => this.#receivedSignals.has(signal));
     if (exitCode !== 0 && !this.#isStopping) {
       this.#terminateDescendants();
       this.#deadlines.markStopping();
@@ -178,9 +197,11 @@ class SupervisedRun {
   }
 
   #handleSignal(signal: number, isStop: boolean): void {
+    const isFirstStop = isStop && !this.#isStopReported;
+    this.#isStopReported ||= isStop;
     this.#isStopping ||= isStop;
     if (this.#pid !== null)
-      this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#forward(signal, isStop));
+      this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#forward(signal, isFirstStop));
     else if (isStop) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
     else this.#earlySignals.push(signal);
   }
@@ -189,12 +210,10 @@ class SupervisedRun {
    * Forwards a signal to the command, or to its orphans once it has exited. Omits processes that
    * already got the signal as members of the group.
    */
-  #forward(signal: number, isStop: boolean): void {
+  #forward(signal: number, isFirstStop: boolean): void {
     if (this.#isFinished || this.#pid === null) return;
     const wasSentToGroup = this.#receivedSignals.delete(signal);
-    this.#wasGroupTerminated ||= wasSentToGroup && signal === SIGTERM;
-    if (isStop && this.#exitCode !== null && !this.#areDescendantsTerminated)
-      return this.#terminateDescendants();
+    if (isFirstStop && this.#exitCode !== null) return this.#terminateDescendants();
     for (const pid of this.#exitCode === null ? [this.#pid] : listChildren()) {
       if (!wasSentToGroup || !isInOwnProcessGroup(pid)) sendSignal(pid, signal);
     }
@@ -233,21 +252,22 @@ class SupervisedRun {
   /** Asks the command to stop, because its lease has not been renewed in time. */
   #handleLeaseExpiring(): void {
     this.#isLost = true;
+    // SIGKILL follows, so also warn the processes that have outlived an earlier signal.
+    this.#stoppingPids.clear();
     if (this.#exitCode !== null) this.#terminateDescendants();
     else if (this.#pid !== null) terminate(this.#pid);
     send({ type: "lease expiring" });
   }
 
   /**
-   * Sends SIGTERM to the command's descendants, once. Omits those that got it as members of the
-   * group, because a second SIGTERM can interrupt a shutdown that has begun.
+   * Sends SIGTERM to the descendants that have not been asked to stop. `reap` repeats this, because
+   * a process that is stopping can still start another one and leave it behind.
    */
   #terminateDescendants(): void {
-    if (this.#areDescendantsTerminated) return;
-    this.#areDescendantsTerminated = true;
-    const wasSentToGroup = this.#wasGroupTerminated || this.#receivedSignals.has(SIGTERM);
-    for (const pid of listDescendants()) {
-      if (!wasSentToGroup || !isInOwnProcessGroup(pid)) terminate(pid);
+    this.#terminatesOrphans = true;
+    for (const pid of listDescendants([...this.#stoppingPids])) {
+      this.#stoppingPids.add(pid);
+      terminate(pid);
     }
   }
 
