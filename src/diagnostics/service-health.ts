@@ -36,6 +36,7 @@ export function diagnoseServices(
       const reason = "it gets no response from the leader, although its node does";
       return { type: "service down", peers, kind, problem: problem ?? reason };
     }
+    // A service that has loaded the store gets `LEADER_GRACE_MS` to notice a new leader.
     const needsOnlyLeader = state === "waiting" && store !== null;
     return kind === "store" && !needsOnlyLeader ? { type: "store loading", peers } : [];
   });

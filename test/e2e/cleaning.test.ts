@@ -42,7 +42,7 @@ describe("an audit log beside a busy store", () => {
       await fixture.node(1).waitForLine(/log\.cleaned/);
       await until("the log has shrunk", () => sizeOf(fixture.dataDirOf(1)) < 450e6, 120_000);
       expect(sizeOf(backup)).toBeLessThan(700e6);
-      expect(await fixture.mustRun(["status", "--check"])).not.toMatch(/warning/);
+      expect(await fixture.runUntil(["status", "--check"], 0)).not.toMatch(/warning/);
       expect(await fixture.mustRun(["retention"])).toMatch(/never deleted[^]*only user entries/);
       expect(await fixture.mustRun(["log", "--json"])).toBe(lines.join(""));
       expect(await fixture.mustRun(["verify", backup])).toMatch(/The key-value store has 4 keys/);

@@ -28,8 +28,14 @@ export interface Readiness {
 export function nodeReadiness(report: NodeReport): Readiness {
   // The gateway is evidently running, even if its node has not noticed that yet.
   const services = report.services?.filter(({ kind }) => kind !== "http");
+  // A loaded store that lags does not count, because heavy writes could otherwise take all gateways
+  // out of a load balancer together.
+  const isLoaded = storeUsageOf([report]) !== null;
+  const failures = diagnoseServices({ ...report, services }).filter(
+    ({ type }) => type !== "store loading" || !isLoaded,
+  );
   return {
-    failures: diagnoseServices({ ...report, services }).map(summarize),
+    failures: failures.map(summarize),
     warnings: diagnoseStoreSize(storeUsageOf([report]), [report.disk]).map(summarize),
   };
 }

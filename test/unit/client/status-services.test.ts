@@ -163,6 +163,11 @@ describe("the readiness of a gateway", () => {
     ]);
   });
 
+  it("succeeds while the loaded store of its own node lags behind the log", () => {
+    const lagging = running({ state: "loading" });
+    expect(nodeReadiness(reportsOf(lagging, SERVING)[0]!).failures).toEqual([]);
+  });
+
   it("fails while its own node loads the store, because the other nodes may be loading too", () => {
     expect(nodeReadiness(reportsOf(LOADING, LOADING)[0]!).failures).toHaveLength(1);
   });
