@@ -192,6 +192,7 @@ export class LockContender {
     const { kv, clock, userHost } = this.#deps;
     const { deadlineMs, signal } = options;
     const key = contenderKey(this.#name, lease.id);
+    // After a failed call, the key may exist, and a full store would refuse to write it again.
     let own = await kv.get(key, { signal });
     for (;;) {
       const token =
@@ -201,7 +202,7 @@ export class LockContender {
       const queue = await this.#readQueue({ key, token }, signal);
       const { lock, predecessor, revision } = queue;
       ({ own } = queue);
-      // The tokens also differ if a put of an earlier call has created the key before this one.
+      // Either the key is gone, or a delayed put of an earlier call has given it an older token.
       if (own?.createRevision !== token) continue;
       if (predecessor === null) return this.#confirm(lease, token, signal);
       if (clock.monotonicMs() >= deadlineMs) return { type: "busy", lock: lock! };

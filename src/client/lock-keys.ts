@@ -25,7 +25,10 @@ export const LOCK_NAME_RULE = `1 to ${MAX_NAME_BYTES} bytes without slashes or c
 /** The name of a lock and the fencing token with which a client holds it. */
 export interface HeldLock {
   readonly name: string;
-  /** The fencing token, which is higher than that of every earlier holder. */
+  /**
+   * The fencing token, which is higher than that of every earlier holder, unless `raft kv import`
+   * has brought back old revisions.
+   */
   readonly token: number;
 }
 

@@ -32,7 +32,8 @@ const LOST_ADVICE =
  *
  * @param signal - Aborted when the work must stop. The reason is a `RaftError` with the code
  *   `LEASE_LOST`, or the reason of the caller's own signal.
- * @param token - The fencing token, which is higher than that of every earlier holder.
+ * @param token - The fencing token, which is higher than that of every earlier holder, unless
+ *   `raft kv import` has brought back old revisions.
  */
 export type LockCallback<T> = (signal: AbortSignal, token: number) => T | PromiseLike<T>;
 

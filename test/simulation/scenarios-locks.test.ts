@@ -1,6 +1,7 @@
 /** Tests the lock recipe and fenced writes on a simulated cluster, with faults of every kind. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { DEFAULT_TTL_MS } from "../../src/base/limits.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { KvList, KvTransaction, KvTransactionResult } from "../../src/client/kv/types.ts";
 import type { AcquiredLock, LockContender } from "../../src/client/lock-contender.ts";
@@ -162,7 +163,7 @@ describe("a lock", () => {
     survivor.start();
     const { client } = await connect("cleo");
     const startedMs = await wait(client.withLock("vip", () => fixture.cluster.nowMs));
-    expect(startedMs - recoveredMs).toBeGreaterThanOrEqual(TTL_MS);
+    expect(startedMs - recoveredMs).toBeGreaterThanOrEqual(DEFAULT_TTL_MS);
   });
 
   it("is reported as lost as soon as its key is deleted", async () => {
