@@ -31,7 +31,7 @@ const LOST_ADVICE =
  * The work that `withLock` runs while it holds the lock.
  *
  * @param signal - Aborted when the work must stop. The reason is a `RaftError` with the code
- *   `LEASE_LOST`, or the reason of the caller's own signal.
+ *   `LEASE_LOST`, the reason of the caller's own signal, or the error that the callback threw.
  * @param token - The fencing token, which is higher than that of every earlier holder, unless
  *   `raft kv import` has brought back old revisions.
  */
@@ -183,6 +183,8 @@ class LockCall {
       return outcome.value;
     }
     const cause: unknown = outcome.reason;
+    // Other work of the callback may still be running, as after a rejection of `Promise.all`.
+    this.#workController.abort(cause);
     if (loss === null || cause === loss) throw cause;
     throw reworded(loss, loss.summary, { advice: loss.advice, cause });
   }

@@ -143,9 +143,11 @@ describe("withLock on a healthy cluster", () => {
       },
     ],
     ["rejects", (error: Error) => Promise.reject(error)],
-  ])("releases the lock and passes on the error if the callback %s", async (_, fail) => {
+  ])("aborts the signal, releases the lock and fails if the callback %s", async (_, fail) => {
     const error = new Error("failed");
-    expect((await ended(lock(ana, {}, () => fail(error)))).error).toBe(error);
+    const call = lock(ana, {}, () => fail(error));
+    expect((await ended(call)).error).toBe(error);
+    expect(call.started?.signal.reason).toBe(error);
     expect(currentLock()).toBeUndefined();
   });
 
