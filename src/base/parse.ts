@@ -42,8 +42,9 @@ export function parseDuration(text: string, minMs = 1, maxMs = MAX_DURATION_MS):
     return parseFailure("expected a duration in seconds or milliseconds, such as 5s or 500ms");
   const durationMs = Math.round(Number(match[1]) * (match[2] === "s" ? 1_000 : 1));
   if (durationMs >= minMs && durationMs <= maxMs) return { ok: true, value: durationMs };
+  const unit = match[2] === undefined ? ", and a number without a unit means milliseconds" : "";
   return parseFailure(
-    `the duration must be from ${formatDurationArgument(minMs)} to ${formatDurationArgument(maxMs)}`,
+    `the duration must be from ${formatDurationArgument(minMs)} to ${formatDurationArgument(maxMs)}${unit}`,
   );
 }
 

@@ -70,6 +70,12 @@ describe("option values", () => {
     expect(read({}, {})).toBe(2_000);
   });
 
+  it("names the default unit if a duration without one is out of range", () => {
+    expect(parseDuration("30", 5_000, 600_000)).toMatchObject({
+      rule: "the duration must be from 5s to 600s, and a number without a unit means milliseconds",
+    });
+  });
+
   it("rejects a very short timeout without a unit, because the user probably meant seconds", () => {
     expect(parseTimeout("5")).toEqual({
       ok: false,
