@@ -70,8 +70,8 @@ export function serviceNameOf(directory: string): string | null {
  * Builds suggested commands that use the user's own path to the executable and cluster name.
  * Instances are immutable.
  *
- * It builds no command that starts an existing node, because only the user knows that node's
- * options, and whether it is a service.
+ * It builds no command that starts an existing node, because only that node's machine knows where
+ * its data is, and whether it is a service.
  */
 export class CommandSuggestions {
   /** The name with which the user runs the executable, such as "./raft". */

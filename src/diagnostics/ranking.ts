@@ -35,6 +35,7 @@ const RANKING = [
   "superseded",
   "wrong id",
   "older cluster",
+  "bootstrap declined",
   "bootstrap conflict",
   "initial members mismatch",
   "version mismatch",

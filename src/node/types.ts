@@ -5,6 +5,7 @@ import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity } from "../base/types.ts";
 import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
+import type { StoredNode } from "../diagnostics/messages/membership.ts";
 import type { RejectionCode } from "../network/protocol/responses.ts";
 import type { LogPoint, RevocationReport } from "../network/protocol/revocations.ts";
 import type { NodeReport, ServiceReport } from "../network/protocol/status-report.ts";
@@ -31,8 +32,9 @@ export interface NodeOptions {
   /** Returns the state of the key file that this process watches. Must not access the file. */
   readonly keyFile?: () => KeyFileState;
   /**
-   * Returns the other members of this cluster whose data is on this machine. It may read their
-   * directories, so the node calls it only while it lacks the cluster's data.
+   * Returns the members of any cluster with this name whose data is on this machine. While one of
+   * them is stopped, the node bootstraps no cluster. The function may read their directories, so
+   * the node calls it only while it has no bootstrap record.
    */
   readonly localMembers?: () => readonly LocalMember[];
   /** Addresses to contact in addition to discovery, as HOST, HOST:PORT or ID=HOST:PORT. */
@@ -83,10 +85,7 @@ export interface NodeOptions {
 }
 
 /** A member whose data directory is on this machine. */
-export interface LocalMember extends Pick<NodeIdentity, "id" | "incarnation"> {
-  /** True if a process holds the lock of the directory. */
-  readonly isLocked: boolean;
-}
+export interface LocalMember extends StoredNode, Pick<NodeIdentity, "incarnation"> {}
 
 /** The last known state of a node's key file. */
 export interface KeyFileState {

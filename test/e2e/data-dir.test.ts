@@ -25,12 +25,7 @@ describe("a node with a custom --data-dir", () => {
     expect(message.join("\n")).toContain(
       "Nodes 1, 2 and 3 are on this machine, but not running.\nThe data of node 1 is in HERE/d1.",
     );
-    const empty = fixture.up(2);
-    await empty.waitForLine(/node\.started/);
-    expect(normalizeOutput(empty.lines.slice(0, 3).join("\n"), fixture)).toMatch(
-      /^starting node 2 of cluster "raft" with an empty log.*\n.*\n The node with --id 2 .*--data-dir HERE\/d2 has /,
-    );
-    await empty.stop();
+    await expectFailure(fixture, ["up", "--id", "2"], 8, /The node with --id 2 .*\/d2 has /);
     for (const id of [1, 3]) fixture.up(id, "--data-dir", `d${id}`);
     const { id } = await fixture.leader();
     await waitForText(fixture.node(id), /node 2 has not responded yet[^]*?Start node 2 again/);

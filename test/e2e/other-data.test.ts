@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster, waitForText } from "../support/e2e/cluster-fixture.ts";
 import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
 
 const WARNING = "storage.other_data_found";
@@ -28,7 +28,7 @@ async function outputOfStart(fixture: ProcessFixture, command: string, env = {})
 describe("raft up with an empty data directory", () => {
   it.each([
     ["up --id 2", {}],
-    ["up --id 2 --cluster g4", {}],
+    ["up --id 2 --cluster g4 --data-dir new", {}],
     ["up --id 1 --cluster g5", {}],
     ["up --id 1", { RAFT_CLUSTER: "g5" }],
     ["up --id 1 --data-dir new", {}],
@@ -74,11 +74,102 @@ describe("raft up with an empty data directory", () => {
   });
 });
 
+describe("an empty node beside a stopped member of a cluster with its name", () => {
+  const START_OLD = /has the data of node 1, which[^]*?raft (up --id .*)[^]*?raft (wipe .*)/;
+  const SINGLE = ["--id", "2", "--voters", "2", "--cluster", "g4"];
+
+  it.each([
+    ["its default directory", {}],
+    ["a directory from a variable", { RAFT_DATA_DIR: "new" }],
+  ])("waits in %s, and prints a command that starts the old data", async (_, env) => {
+    const fixture = await createMachineWithData();
+    const empty = fixture.start(["up", ...SINGLE], { env });
+    const [, start = ""] = START_OLD.exec(await waitForText(empty, START_OLD))!;
+    expect(empty.lines.join("\n")).not.toMatch(/bootstrap\.|storage\.other_data_found/);
+    await empty.stop();
+    await fixture.start(start.split(" "), { env }).ready();
+    expect(await fixture.mustRun(["log", "--cluster", "g4"])).toContain("last week");
+  });
+
+  it("bootstraps as soon as the printed command has wiped the old data", async () => {
+    const fixture = await createMachineWithData();
+    const empty = fixture.start(["up", ...SINGLE]);
+    const [, , wipe = ""] = START_OLD.exec(await waitForText(empty, START_OLD))!;
+    await fixture.mustRun([...wipe.split(" "), "--yes"]);
+    await empty.ready();
+  });
+
+  it("shows its warning if it starts in the background", async () => {
+    const fixture = await createMachineWithData();
+    const { stderr } = await fixture.run(["up", "--id", "2", "--cluster", "g4", "-d"]);
+    await fixture.mustRun(["stop", "2", "--cluster", "g4"]);
+    expect(stderr).toMatch(START_OLD);
+  });
+
+  it("bootstraps with --data-dir on the command line, unless that is a service's", async () => {
+    const fixture = await createMachineWithData();
+    const serviceDirectory = join(fixture.directory, "var", "lib", "raft", "g4", "2");
+    const service = fixture.start(["up", ...SINGLE, "--data-dir", serviceDirectory]);
+    await waitForText(service, START_OLD);
+    await service.stop();
+    await fixture.start(["up", ...SINGLE, "--data-dir", "new"]).ready();
+  });
+
+  it("is added to a running cluster", async () => {
+    const fixture = await startCluster(3);
+    await fixture.node(1).stop();
+    const added = fixture.up(4);
+    await waitForText(added, /members add 4/);
+    await fixture.mustRun(["members", "add", "4", "--learner"]);
+    await added.ready();
+  });
+});
+
+describe("three machines that return in every assignment of their IDs", () => {
+  const IDS = [1, 2, 3];
+  const ASSIGNMENTS = ["132", "213", "231", "312", "321", "123"];
+  const REMEDY = /has the data of node[^]*?raft (up --id .*)/;
+
+  it.each(["separate homes", "a shared home"])("reach the old entries with %s", async (homes) => {
+    const first = createFixture();
+    const isShared = homes === "a shared home";
+    const machines = IDS.map((id) =>
+      id === 1 || isShared
+        ? first
+        : createFixture({ cluster: first.cluster, sameNetworkAs: first }),
+    );
+    const start = (ids: readonly number[]) => machines.map((machine, at) => machine.up(ids[at]!));
+    let nodes = start(IDS);
+    await Promise.all(nodes.map((node) => node.ready()));
+    await first.mustRun(["send", "last week"]);
+
+    for (const assignment of ASSIGNMENTS) {
+      await Promise.all(nodes.map((node) => node.stop()));
+      const ids = [...assignment].map(Number);
+      const started = start(ids);
+      const isWrong = (at: number): boolean => !isShared && ids[at] !== at + 1;
+      const remedies = await Promise.all(
+        started.map(async (node, at) =>
+          isWrong(at) ? REMEDY.exec(await waitForText(node, REMEDY))![1]! : null,
+        ),
+      );
+      await Promise.all(started.filter((_, at) => isWrong(at)).map((node) => node.stop()));
+      nodes = remedies.map((remedy, at) =>
+        remedy === null ? started[at]! : machines[at]!.start(remedy.split(" ")),
+      );
+      await Promise.all(nodes.map((node) => node.ready()));
+      expect(await first.mustRun(["log"]), assignment).toContain("last week");
+      const output = [...started, ...nodes].flatMap(({ lines }) => lines).join("\n");
+      expect(output, assignment).not.toMatch(/bootstrap\.completed|Otherwise, stop/);
+    }
+  });
+});
+
 describe("raft recover", () => {
   it("does not choose between two clusters that have the same name", async () => {
     const fixture = createFixture();
     for (const id of [1, 2]) {
-      await fixture.up(id, "--voters", String(id)).ready();
+      await fixture.up(id, "--voters", String(id), "--data-dir", fixture.dataDirOf(id)).ready();
       await fixture.mustRun(["send", `from node ${id}`]);
       await fixture.node(id).stop();
     }

@@ -174,6 +174,14 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/bootstrap-search.test.ts"],
   },
   {
+    name: "bootstrap-beside-old-data",
+    description: "An empty node bootstraps a cluster although its machine has a stopped member.",
+    file: "src/node/bootstrap/bootstrap-state.ts",
+    find: "if (this.hasJoined || this.isDeclining) return;",
+    replace: "if (this.hasJoined) return;",
+    detectedBy: ["test/unit/node/bootstrap/bootstrap-state.test.ts"],
+  },
+  {
     name: "term-and-vote-not-restored",
     description: "A node restarts with the term of its last entry and without its vote.",
     file: "src/storage/directory/hard-state.ts",

@@ -144,7 +144,7 @@ export const upCommand: RaftCommand = {
     if (hasEndedInsecure) logAtAnyLevel(tlsRequiredWarning(settings));
     // The parent process of `--local` logs the signal for all of its nodes.
     if (!settings.isChild) logSignal(context.signal, log);
-    if (!isParent) return runNode(settings, log, context);
+    if (!isParent) return runNode(args, settings, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
     return runLocalCluster(settings, localLog, context);
   },
@@ -227,6 +227,7 @@ function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void
 
 /** Starts the node and its services, logs its events, and waits until it stops. */
 async function runNode(
+  args: ArgumentReader,
   settings: UpSettings,
   log: Logger,
   context: CommandContext,
@@ -263,7 +264,7 @@ async function runNode(
   };
   const beforeStop = (): Promise<void> => services.stop();
   const keys = new KeyWatcher(options.key, settings.keyPath, context);
-  const localMembers = watchLocalMembers(options, context.machine);
+  const localMembers = watchLocalMembers(args, options, context.machine);
   const node = await startNodeOrThrow(
     { ...options, onEvent, beforeStop, services, localMembers, keyFile: () => keys.state() },
     context,

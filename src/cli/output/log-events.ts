@@ -239,6 +239,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "data mismatch": ["member.data_mismatch", null],
   "data copied": ["member.data_copied", null],
   "wrong id": ["member.wrong_id", null],
+  "bootstrap declined": ["cluster.old_data", null],
   "older cluster": ["cluster.old_data", "diagnostic.cleared"],
   superseded: ["cluster.replaced", "diagnostic.cleared"],
   "successor missing": ["cluster.replacement_unreachable", "diagnostic.cleared"],

@@ -1,7 +1,9 @@
 /** Keeps an empty node from hiding data that this machine has under another ID, name or path. */
 
 import { formatNodes } from "../../base/lists.ts";
-import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
+import { isSameFile } from "../../base/os/file-system.ts";
+import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
+import { formatNodeFlags, formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
@@ -17,10 +19,10 @@ import {
   type LocalNode,
   readInitialVoters,
   readLocalIdentity,
-  readLockState,
   tryInspect,
 } from "../host/local-nodes.ts";
 import type { Logger } from "../output/logger.ts";
+import { belongsToUnit } from "./existing-data.ts";
 import type { NodeSettings, UpSettings } from "./node-options.ts";
 
 /** The maximum number of stopped nodes that a message lists. */
@@ -28,7 +30,7 @@ const MAX_LISTED_NODES = 9;
 
 /**
  * Warns of this machine's stopped nodes that have data, if the nodes that are about to start have
- * none. The user may have meant to continue with that data.
+ * none and may bootstrap a cluster. The user may have meant to continue with that data.
  *
  * @throws {CommandError} With exit code 8 if this start would create a data directory although a
  *   stopped node has the same ID, and the user has not chosen between the two.
@@ -40,36 +42,42 @@ export async function checkOtherData(
   context: CommandContext,
 ): Promise<void> {
   if (isChild || !nodes.every(isEmpty)) return;
+  const { machine } = context;
   const [{ id, key, dataDir }] = nodes;
-  const stopped = await findStoppedNodes(nodes[0], context.machine);
+  const stopped = await findStoppedNodes(nodes[0], machine);
   const subject = `${formatNodes(nodes.map((node) => node.id))} of cluster "${key.cluster}"`;
   // A key file contains the name of its cluster.
   const namesCluster =
     args.text("cluster") !== null || (args.text("key-file") !== null && keyPath !== null);
-  // The name in `raft.env` is a default, and does not choose between two nodes of that cluster.
-  const isNameFromFile =
-    !args.isOnCommandLine("cluster") &&
-    context.machine.envFile?.names.includes(variableOf("cluster")) === true;
-  const isChosen = isParent || args.text("data-dir") !== null || (namesCluster && !isNameFromFile);
+  const isChosen = isParent || args.text("data-dir") !== null;
   const sameId = stopped.filter(
     (node) => node.id === id && (!namesCluster || node.cluster === key.cluster),
   );
   if (!isChosen && sameId.length > 0 && readLocalIdentity(dataDir) === null) {
+    const sameName = sameId.filter((node) => node.cluster === key.cluster);
     const message = lines(
       `cannot tell which node ${id} to start, because this machine has data for a node ${id} elsewhere`,
       "To continue with that data, start its node as you did before.",
       ...formatNodeList(sameId),
-      advice(
-        `To start a new, empty ${subject} instead:`,
-        `${formatCommandLine(context)} --cluster ${key.cluster}`,
-      ),
+      sameName.length === 0
+        ? advice(
+            `To start a new, empty ${subject} instead:`,
+            `${formatCommandLine(context)} --cluster ${key.cluster}`,
+          )
+        : advice(
+            `To start a new, empty ${subject} instead, first permanently delete its old data:`,
+            ...sameName.map((node) => formatWipeCommand(node, context.executable)),
+          ),
     );
     throw new CommandError(message, EXIT.rejected);
   }
   // The background process logs the warning, and `raft up -d` then shows it.
   if (args.isEnabled("detach")) return;
+  // The node itself reports a member that keeps it from bootstrapping.
+  const insists = insistsOnDirectory(args, nodes[0], machine);
+  if (!insists && stopped.some((node) => node.cluster === key.cluster)) return;
   if (stopped[0] === undefined) {
-    if (!isChosen && !namesCluster && mayMeanLocalCluster(nodes[0], context.machine)) {
+    if (!isChosen && !namesCluster && mayMeanLocalCluster(nodes[0], machine)) {
       const message = `starting a new ${subject}, which is separate from this machine's cluster "${LOCAL_CLUSTER}"\nIf you meant that cluster, stop this node, and add --cluster ${LOCAL_CLUSTER}.`;
       log({ event: "storage.other_data_found", message });
     }
@@ -78,25 +86,50 @@ export async function checkOtherData(
   const message = lines(
     `starting ${subject} with an empty log, although this machine has other data`,
     "If you meant that data, stop the new nodes on all machines, and start its node as you did before.",
-    ...formatNodeList(stopped),
+    ...formatNodeList(stopped.map((node) => selectable(node, machine))),
   );
   log({ event: "storage.other_data_found", message, fields: { dataDir: stopped[0].directory } });
 }
 
-/** Returns the node option `localMembers`. It searches for directories only once, at the start. */
+/**
+ * Returns the node option `localMembers`, with which the node refuses to bootstrap beside old data.
+ * It searches for directories only once, at the start.
+ */
 export function watchLocalMembers(
+  args: ArgumentReader,
   node: NodeSettings,
   machine: HostEnvironment,
 ): () => readonly LocalMember[] {
-  const others = (isEmpty(node) ? findLocalNodes(machine) : []).filter(
-    ({ id, cluster }) => cluster === node.key.cluster && id !== node.id,
-  );
+  const others = (insistsOnDirectory(args, node, machine) ? [] : findLocalNodes(machine))
+    .filter(({ cluster }) => cluster === node.key.cluster)
+    .filter(({ directory }) => !isSameFile(directory, node.dataDir));
   return () =>
-    others.flatMap(({ id, directory }) => {
-      const identity = readLocalIdentity(directory);
+    others.flatMap((other) => {
+      const identity = readLocalIdentity(other.directory);
       if (identity?.member !== true) return [];
-      return { id, incarnation: identity.incarnation, isLocked: readLockState(directory) !== null };
+      const { id, cluster, dataDir } = selectable(other, machine);
+      const { incarnation } = identity;
+      return { id, cluster, dataDir, incarnation, service: serviceNameOf(other.directory) };
     });
+}
+
+/**
+ * Reports whether the user has asked for a node in this very directory. A variable may be a
+ * forgotten default, and every unit names its directory.
+ */
+function insistsOnDirectory(
+  args: ArgumentReader,
+  node: NodeSettings,
+  machine: HostEnvironment,
+): boolean {
+  const isNamed = args.isOnCommandLine("data-dir") && args.text("data-dir") !== null;
+  return isNamed && !belongsToUnit(node, machine);
+}
+
+/** Makes commands name even a default directory if a variable would select another one. */
+function selectable(node: LocalNode, { environment }: HostEnvironment): LocalNode {
+  const hasVariable = (environment[variableOf("data-dir")] ?? "") !== "";
+  return hasVariable ? { ...node, dataDir: node.directory } : node;
 }
 
 /** Reports whether a node has no data yet, or has never been part of a bootstrapped cluster. */

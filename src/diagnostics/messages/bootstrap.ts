@@ -6,13 +6,14 @@ import type { NodeId } from "../../base/types.ts";
 import { initialVotersFlag } from "../command-suggestions.ts";
 import { advice, lines, type PeerName } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
-import { formatMachineOf, formatWipeClause, guide, wordsFor } from "../remedies.ts";
+import { formatMachineOf, formatWipeClause, guide, onHosts, wordsFor } from "../remedies.ts";
 
 /** Any of the bootstrap diagnostics that this file describes. */
 export type BootstrapDiagnostic =
   | NotBootstrappedDiagnostic
   | InitialMembersMismatchDiagnostic
   | NotInitialMemberDiagnostic
+  | BootstrapDeclinedDiagnostic
   | OlderClusterDiagnostic
   | BootstrapConflictDiagnostic;
 
@@ -35,6 +36,12 @@ export interface NotInitialMemberDiagnostic {
   readonly type: "not initial member";
   readonly ids: readonly NodeId[];
   readonly initialVoters: readonly NodeId[];
+}
+
+/** Reports empty peers that bootstrap no cluster, because their machines have stopped members. */
+export interface BootstrapDeclinedDiagnostic {
+  readonly type: "bootstrap declined";
+  readonly peers: readonly PeerName[];
 }
 
 /**
@@ -119,6 +126,18 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
         suggestions.command(`members add ${ids.join(" ")}`),
       ),
       `If the cluster is already running, restart ${nodes} with --peers and the address of one member. The members need no restart.`,
+    );
+  },
+
+  "bootstrap declined": ({ peers }, { suggestions }) => {
+    const { nodes, is, their } = wordsFor(peers);
+    const machines = peers.length === 1 ? "machine has" : "machines have";
+    return lines(
+      `${nodes}${onHosts(peers)} ${is} empty, but ${their} ${machines} data from an earlier run`,
+      advice(
+        "The usual cause is another --id than last time. Wipe nothing. To see how to start that data:",
+        suggestions.command("status"),
+      ),
     );
   },
 

@@ -6,6 +6,7 @@ import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../base/os/clock.ts";
+import { formatNodeFlags, formatWipeCommand, type NodeData } from "../directory-errors.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
 import { formatMachineOf, guide, wordsFor } from "../remedies.ts";
@@ -94,8 +95,14 @@ export interface NonMemberDiagnostic {
 export interface WrongIdDiagnostic {
   readonly type: "wrong id";
   readonly id: NodeId;
-  /** The ID of the member whose data is on the node's machine. */
-  readonly storedId: NodeId;
+  /** The stopped member whose data is on the node's machine. */
+  readonly stored: StoredNode;
+}
+
+/** A node whose data is on the machine that reports it. */
+export interface StoredNode extends NodeData {
+  /** The name of the systemd service that runs the node, or null. */
+  readonly service: string | null;
 }
 
 /**
@@ -179,11 +186,18 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
     );
   },
 
-  "wrong id": ({ id, storedId }, { machine }) =>
-    lines(
-      `node ${id} has no data, but ${machine} has the data of node ${storedId}, which is not running`,
-      `Wipe nothing. Stop node ${id} on ${machine}, and start it with --id ${storedId}.`,
-    ),
+  "wrong id": ({ id, stored }, { machine, suggestions: { executable } }) => {
+    const wipe = formatWipeCommand(stored, executable);
+    const [start, discard] =
+      stored.service === null
+        ? [`${executable} up ${formatNodeFlags(stored)}`, wipe]
+        : [`sudo systemctl start ${stored.service}`, `sudo ${wipe}`];
+    return lines(
+      `node ${id} has no data, but ${machine} has the data of node ${stored.id}, which is not running`,
+      advice(`To continue with that data, stop the empty node, and run on ${machine}:`, start),
+      advice("Only if you no longer need that data, permanently delete it instead:", discard),
+    );
+  },
 
   "data mismatch": ({ ids, createdAtMs }, { cluster, suggestions }) =>
     lines(formatMemberExists(ids, cluster, createdAtMs), memberExistsAdvice(ids, suggestions)),

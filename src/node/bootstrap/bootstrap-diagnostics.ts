@@ -124,25 +124,52 @@ export function diagnoseBootstrap(
 }
 
 /**
- * Diagnoses an empty node that was probably started with another machine's ID. Returns null unless
- * the only data of the cluster on this machine is that of one stopped member. On a machine that
- * runs several nodes, a stopped member says nothing about the ID that the user meant.
+ * Diagnoses an empty node whose machine has the data of a stopped member, if the user has probably
+ * meant to start that member. The result replaces `problems`, which are the node's other
+ * diagnostics.
  */
 export function diagnoseWrongId(
-  { id, hellos }: Pick<BootstrapState, "id" | "hellos">,
+  state: BootstrapState,
   cluster: ObservedCluster | null,
   localMembers: readonly LocalMember[],
+  problems: readonly Diagnostic[],
 ): Diagnostic | null {
+  const { id, hellos, phase } = state;
+  const stopped = localMembers.filter((local) => !state.isConnected(local));
+  if (stopped[0] === undefined) return null;
+  const withLog = hellos.filter(hasLog);
+  if (withLog.length === 0)
+    return phase === "waiting" ? { type: "wrong id", id, stored: stopped[0] } : null;
+  // The node has found a cluster, which it may be meant to join. On a machine that runs several of
+  // its members, a stopped one says nothing about the ID that the user meant.
   const members =
     cluster?.members ??
-    hellos.filter(hasLog).flatMap(({ bootstrapRecord }) => bootstrapRecord?.initialMembers ?? []);
+    withLog.flatMap(({ bootstrapRecord }) => bootstrapRecord?.initialMembers ?? []);
   const [stored, ...others] = localMembers.filter((local) =>
     members.some(({ incarnation }) => incarnation === local.incarnation),
   );
-  if (stored === undefined || others.length > 0 || stored.isLocked) return null;
-  // A shared home directory may not show the lock of a member that runs on another machine.
-  if (hellos.some(({ incarnation }) => incarnation === stored.incarnation)) return null;
-  return { type: "wrong id", id, storedId: stored.id };
+  const lacksData = problems.some(
+    ({ type }) => type === "older cluster" || type === "data mismatch",
+  );
+  const isWrong =
+    lacksData && stored !== undefined && others.length === 0 && stopped.includes(stored);
+  return isWrong ? { type: "wrong id", id, stored } : null;
+}
+
+/**
+ * Reports the empty peers that decline to bootstrap. Their hellos do not confirm the connection
+ * over which they have arrived.
+ */
+function diagnoseDeclining(state: BootstrapState, hellos: readonly NodeHello[]): Diagnostic[] {
+  const declining = hellos.filter(
+    ({ id, bootstrapRecord, initialVoters, connectedMembers }) =>
+      bootstrapRecord === null &&
+      connectedMembers.length === 0 &&
+      initialVoters.includes(id) &&
+      initialVoters.includes(state.id),
+  );
+  const peers = declining.map(nameOf).toSorted((a, b) => a.id - b.id);
+  return peers.length === 0 ? [] : [{ type: "bootstrap declined", peers }];
 }
 
 /** Says at which addresses the host names in `--peers` have led to none of the missing nodes. */
@@ -245,6 +272,7 @@ function diagnoseInitialVoters(
   ]);
   if (voterGroups.length > 1)
     diagnostics.push({ type: "initial members mismatch", groups: voterGroups });
+  diagnostics.push(...diagnoseDeclining(state, fresh));
   for (const peer of fresh) {
     if (!isSameIds(peer.initialVoters, state.initialVoters)) continue;
     for (const id of others) {
@@ -387,9 +415,11 @@ function diagnoseAsMember(
   );
   const wiped = fresh.map(({ id }) => id);
   const quorumLoss = analyzeQuorumLoss(ids, present, wiped);
-  if (isAbandoned(quorumLoss, cluster))
-    diagnostics.push(olderClusterDiagnostic([self, ...withData.map(nameOf)], quorumLoss));
-  return diagnostics;
+  if (!isAbandoned(quorumLoss, cluster)) return diagnostics;
+  // The data that seems lost may be on the machines of the empty nodes, so offer no wipe.
+  const declining = quorumLoss.awaitedIds.length === 0 ? diagnoseDeclining(state, fresh) : [];
+  if (declining.length > 0) return [...diagnostics, ...declining];
+  return [...diagnostics, olderClusterDiagnostic([self, ...withData.map(nameOf)], quorumLoss)];
 }
 
 /**

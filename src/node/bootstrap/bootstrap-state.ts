@@ -12,6 +12,9 @@
  * announces a record only after it has synced the record to disk. A node becomes a member only
  * after every initial member has accepted the record. Therefore, two different records that list
  * the same data directory can never both have members.
+ *
+ * Those rules cannot protect data that no process has opened. A node therefore stays in the first
+ * stage while its machine has the data of a stopped member, which the user may have meant to start.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -79,6 +82,11 @@ export class BootstrapState {
    * data directory keeps its record permanently.
    */
   readonly acceptedBy = new Set<NodeId>();
+  /**
+   * Whether this node takes no part in a bootstrap, because its machine has a stopped member of a
+   * cluster with this name. It may still join an existing cluster.
+   */
+  isDeclining = false;
 
   constructor(options: BootstrapStateOptions) {
     this.cluster = options.cluster;
@@ -95,10 +103,17 @@ export class BootstrapState {
    *
    * @param hellos - The latest hello of each connected process. Each must come from a completed
    *   handshake with this process, which proves that messages travel in both directions.
+   * @param localMembers - The members of any cluster with this name whose data is on this machine.
+   *   Each counts as stopped until it is connected, because only its hello keeps the peers from
+   *   bootstrapping.
    */
-  update(hellos: readonly NodeHello[]): void {
+  update(
+    hellos: readonly NodeHello[],
+    localMembers: readonly { readonly incarnation: Incarnation }[] = [],
+  ): void {
     this.hellos = hellos;
-    if (this.hasJoined) return;
+    this.isDeclining = this.record === null && localMembers.some((each) => !this.isConnected(each));
+    if (this.hasJoined || this.isDeclining) return;
     this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
     if (this.record === null || this.phase === "copy") return;
     this.hasJoined = this.#isAcceptedByAll(this.record);
@@ -120,6 +135,7 @@ export class BootstrapState {
     assert(this.canJoin(record), "a node has joined twice, or with a second bootstrap record");
     this.record = record;
     this.hasJoined = true;
+    this.isDeclining = false;
   }
 
   /** The stage of the bootstrap that this node has reached. */
@@ -151,8 +167,17 @@ export class BootstrapState {
     });
   }
 
-  /** Returns the connected initial members, sorted by ID, for this node's hello. */
+  /** Reports whether a connected process runs on the data directory with this incarnation. */
+  isConnected({ incarnation }: { readonly incarnation: Incarnation }): boolean {
+    return this.hellos.some((hello) => hello.incarnation === incarnation);
+  }
+
+  /**
+   * Returns the connected initial members, sorted by ID, for this node's hello. A node that
+   * declines returns none, so that no peer accepts a record that could never be complete.
+   */
   connectedMembers(): readonly { readonly id: NodeId; readonly incarnation: Incarnation }[] {
+    if (this.isDeclining) return [];
     return this.effectiveVoters.flatMap((id) =>
       this.hellosFrom(id).map(({ incarnation }) => ({ id, incarnation })),
     );

@@ -31,7 +31,7 @@ import type { Connection } from "../../network/transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "../peers.ts";
-import type { NodeOptions } from "../types.ts";
+import type { LocalMember, NodeOptions } from "../types.ts";
 import {
   diagnoseBootstrap,
   diagnoseTimings,
@@ -369,11 +369,7 @@ export class Bootstrapper {
         (node) => node.beacon.clusterId === directory.clusterId && !this.#wasConnected(node),
       ),
     });
-    const lacksData =
-      bootstrapState.record === null &&
-      problems.some(({ type }) => type === "older cluster" || type === "data mismatch");
-    const localMembers = lacksData ? (options.localMembers?.() ?? []) : [];
-    const wrongId = lacksData ? diagnoseWrongId(bootstrapState, cluster, localMembers) : null;
+    const wrongId = diagnoseWrongId(bootstrapState, cluster, this.#localMembers(), problems);
     // The remedies for lost data would discard the data of a member, so they are omitted.
     if (wrongId !== null) return [wrongId];
     const diagnostics = [...timings, ...problems];
@@ -386,6 +382,11 @@ export class Bootstrapper {
     return removal === null || (removal.type === "data mismatch" && isCovered)
       ? diagnostics
       : [...diagnostics, removal];
+  }
+
+  #localMembers(): readonly LocalMember[] {
+    const { options, bootstrapState } = this.#deps;
+    return bootstrapState.record === null ? (options.localMembers?.() ?? []) : [];
   }
 
   /**
@@ -407,7 +408,7 @@ export class Bootstrapper {
     // already exists.
     const isBootstrapped = bootstrapState.hellos.some(({ hasJoined }) => hasJoined);
     const isEarly = clock.monotonicMs() < this.#startedMs + WAITING_REPORT_DELAY_MS;
-    if (!this.isBootstrapping || isBootstrapped || isEarly) return;
+    if (!this.isBootstrapping || bootstrapState.isDeclining || isBootstrapped || isEarly) return;
     const ids = bootstrapState.effectiveVoters.filter(
       (id) => id !== self.id && !this.#reportedConnected.has(id),
     );
@@ -456,6 +457,7 @@ export class Bootstrapper {
     // address at which the peer is known to be reachable.
     bootstrapState.update(
       connections.map(({ remote }) => ({ ...remote.hello, addresses: [peers.addressOf(remote)] })),
+      this.#localMembers(),
     );
     const record = this.#persist(null);
     if (record !== null) this.#reportBootstrapped(record);

@@ -339,7 +339,14 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "non-member", ids: [4], members: [1, 2, 3] },
   { type: "non-member", ids: [4, 5], members: [1, 2, 3] },
   { type: "non-member", ids: [4], members: [1, 2, 3], wasRemoved: true },
-  { type: "wrong id", id: 1, storedId: 2 },
+  { type: "wrong id", id: 1, stored: { id: 2, cluster: "g4", dataDir: null, service: null } },
+  {
+    type: "wrong id",
+    id: 1,
+    stored: { id: 3, cluster: "g4", dataDir: "/var/lib/raft/g4/3", service: "raft-g4-3" },
+  },
+  { type: "bootstrap declined", peers: [LAB_NODES[1]] },
+  { type: "bootstrap declined", peers: [LAB_NODES[1], LAB_NODES[2]] },
   { type: "data mismatch", ids: [1], createdAtMs: localTime(14, 5) },
   { type: "data mismatch", ids: [4, 5], createdAtMs: null },
   { type: "data copied", id: 1, lost: [] },
@@ -406,7 +413,9 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
   });
 
   it("prints no command that depends on how a node was installed", () => {
-    const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
+    // That diagnostic comes from the machine that has the data, which knows how to select it.
+    const examples = EXAMPLES.filter(({ type }) => type !== "wrong id");
+    const text = examples.map((diagnostic) => format(diagnostic)).join("\n");
     expect(text).not.toMatch(/raft (up|wipe(?! \d+')|recover|restore) |systemctl/);
   });
 
@@ -423,7 +432,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
       for (const [index, line] of lines.entries()) {
         // A quoted name refers to a command or a guide, and takes no arguments that could be wrong.
         if (!/(?<!')\.\/raft /.test(line)) continue;
-        expect(line).toMatch(/^ {4}\.\/raft /);
+        expect(line).toMatch(/^ {4}(sudo )?\.\/raft /);
         expect(lines[index - 1]).toMatch(/:$|^ {4}\.\/raft /);
       }
     }

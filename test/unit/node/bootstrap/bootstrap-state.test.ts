@@ -111,7 +111,7 @@ describe("BootstrapState", () => {
   it("refuses a proposal to create a cluster if the proposal names the wrong cluster or data directory", () => {
     const node3 = nodeOf(3);
     const other = helloOf({ id: 1, bootstrapRecord: recordOf("1a", "2a", "3b") });
-    expect(diagnoseAfter(node3, [helloOf({ id: 2 }), other])).toMatchObject([
+    expect(diagnoseAfter(node3, [helloConnectedToNode1({ id: 2 }), other])).toMatchObject([
       { type: "bootstrap conflict" },
     ]);
     receiveHellos(node3, helloOf({ id: 1, bootstrapRecord: { ...RECORD, cluster: "g4" } }));
@@ -141,27 +141,70 @@ describe("BootstrapState", () => {
   });
 });
 
-describe("diagnoseWrongId", () => {
-  const local = (id: NodeId, isLocked = false) => ({ id, incarnation: `${id}a`, isLocked });
-  const node3 = { id: 3, hellos: [memberHello(1)] };
+describe("an empty node whose machine has the data of a member", () => {
+  const local = (id: NodeId, incarnation = `${id}a`) => {
+    return { id, incarnation, cluster: CLUSTER, dataDir: null, service: null };
+  };
+  const oldMember = local(2, "2old");
+  const emptyPeers = [2, 3].map((id) => helloConnectedToNode1({ id }));
 
-  it("names the stopped member whose data is on the machine of an empty node", () => {
-    expect(diagnoseWrongId(node3, null, [local(2)])).toMatchObject({ id: 3, storedId: 2 });
+  it("creates no record and confirms no peer, until that data is gone", () => {
+    const node1 = nodeOf(1);
+    node1.update(emptyPeers, [oldMember]);
+    expect([node1.record, node1.connectedMembers()]).toEqual([null, []]);
+    node1.update(emptyPeers, []);
+    expect([node1.record, node1.connectedMembers().length]).toEqual([RECORD, 2]);
+  });
+
+  it("accepts no record", () => {
+    const node1 = nodeOf(1);
+    node1.update([acceptedHello(2), acceptedHello(3)], [oldMember]);
+    expect(node1.record).toBeNull();
+  });
+
+  it("joins an existing cluster", () => {
+    const node2 = wipedNode2();
+    node2.update([memberHello(1)], [local(3)]);
+    node2.join(RECORD);
+    expect([node2.phase, node2.connectedMembers().length]).toEqual(["member", 1]);
+  });
+
+  it("is reported by an empty peer, and by a member instead of the offer to wipe it", () => {
+    const declining = [2, 3].map((id) => helloOf({ id, incarnation: `${id}b` }));
+    for (const state of [nodeOf(1), memberNode1()])
+      expect(diagnoseAfter(state, declining)).toMatchObject([
+        { type: "bootstrap declined", peers: [{ id: 2 }, { id: 3 }] },
+      ]);
+  });
+
+  /** Returns the diagnosis of an empty node 3 whose peers have sent `hellos`. */
+  function diagnose(hellos: readonly NodeHello[], localMembers: ReturnType<typeof local>[]) {
+    const node3 = nodeOf(3, null, { incarnation: "3b" });
+    node3.update(hellos, localMembers);
+    return diagnoseWrongId(node3, null, localMembers, diagnosePeers(node3));
+  }
+
+  it("names a stopped member if it has found no cluster", () => {
+    const stored = local(1);
+    expect(diagnose([], [stored, oldMember])).toEqual({ type: "wrong id", id: 3, stored });
+  });
+
+  it("names the one stopped member of the cluster that it has found", () => {
+    expect(diagnose([memberHello(1)], [local(2)])).toMatchObject({ stored: { id: 2 } });
   });
 
   it.each([
-    ["the member is starting", [local(2, true)]],
-    ["the member is connected, although its lock is not visible", [local(1)]],
-    ["the machine has several members", [local(2), local(1, true)]],
-    ["the data is from another cluster", [{ ...local(2), incarnation: "2b" }]],
-  ])("reports nothing if %s", (_, localMembers) => {
-    expect(diagnoseWrongId(node3, null, localMembers)).toBeNull();
+    ["the member is connected", [local(1)]],
+    ["the machine has several members", [local(2), local(1)]],
+    ["the data is from another cluster", [oldMember]],
+  ])("leaves the advice to the cluster that it has found if %s", (_, localMembers) => {
+    expect(diagnose([memberHello(1)], localMembers)).toBeNull();
   });
 });
 
 describe("diagnosePeers", () => {
   const olderCluster = { type: "older cluster" };
-  const node2 = helloOf({ id: 2, incarnation: "2b" });
+  const node2 = helloConnectedToNode1({ id: 2, incarnation: "2b" });
   const currentMembers = [1, 2, 3].map(
     (id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const,
   );
@@ -189,7 +232,7 @@ describe("diagnosePeers", () => {
     [
       "tells a wiped node which members have lost their data if too few remain for a quorum",
       wipedNode2(),
-      [memberHello(1), helloOf({ id: 3, incarnation: "3b" })],
+      [memberHello(1), helloConnectedToNode1({ id: 3, incarnation: "3b" })],
       [{ ...olderCluster, peers: [nameOf(memberHello(1))], emptyIds: [2, 3], awaitedIds: [] }],
     ],
     [
@@ -226,7 +269,7 @@ describe("diagnosePeers", () => {
     [
       "warns a member that kept running while a quorum of the voters was wiped",
       memberNode1(),
-      [node2, helloOf({ id: 3, incarnation: "3b" })],
+      [node2, helloConnectedToNode1({ id: 3, incarnation: "3b" })],
       [{ ...olderCluster, emptyIds: [2, 3], awaitedIds: [] }],
       activeCluster,
     ],
@@ -297,7 +340,11 @@ describe("diagnosePeers", () => {
       hasJoined: true,
     });
     expect(
-      diagnoseAfter(node1, [replacement, helloOf({ id: 3, incarnation: "3b" })], cluster),
+      diagnoseAfter(
+        node1,
+        [replacement, helloConnectedToNode1({ id: 3, incarnation: "3b" })],
+        cluster,
+      ),
     ).toEqual([]);
     node1.update(node1.hellos.filter((hello) => hello !== replacement));
     expect(diagnoseAfter(node1, [], cluster)).toMatchObject([{ ...olderCluster, awaitedIds: [2] }]);
