@@ -125,6 +125,21 @@ describe("an empty node beside a stopped member of a cluster with its name", () 
   });
 });
 
+describe("raft up --local", () => {
+  it.each([
+    ["the name", () => ({ RAFT_CLUSTER: "g4" })],
+    ["the directory", (directory: string) => ({ RAFT_DATA_DIR: directory })],
+  ])("refuses a real node of which a variable has %s, and prints a way out", async (_, envOf) => {
+    const fixture = await createMachineWithData();
+    const env = envOf(join(fixture.directory, "state", "raft", "g4", "1"));
+    const { code, stderr } = await fixture.run(["up", "--local", "1"], { env });
+    expect([code, stderr]).toEqual([8, expect.stringContaining("--local did not create")]);
+    const separate = fixture.start(/raft (up .*)/.exec(stderr)![1]!.split(" "), { env });
+    await separate.waitForLine(/bootstrap\.completed/);
+    expect(separate.lines.join("\n")).toContain('cluster "local"');
+  });
+});
+
 describe("three machines that return in every assignment of their IDs", () => {
   const IDS = [1, 2, 3];
   const ASSIGNMENTS = ["132", "213", "231", "312", "321", "123"];

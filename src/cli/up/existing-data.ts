@@ -6,9 +6,11 @@ import { advice } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import { isUnmounted, listOwnRecords } from "../../client/lookup/custom-directories.ts";
 import { type HostEnvironment, serviceDataDirectory } from "../../client/lookup/paths.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import type { NodeOptions } from "../../node/types.ts";
 import { isSameFile, listDirectories } from "../../base/os/file-system.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
+import { parseNodeId } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { checkDataFormat, readLocalIdentity } from "../host/local-nodes.ts";
@@ -28,6 +30,36 @@ export function belongsToLocalCluster(directory: string, cluster: string): boole
     const sibling = readLocalIdentity(join(parent, name));
     return sibling?.isLocal === true && sibling.cluster === cluster;
   });
+}
+
+/**
+ * Refuses to run `--local` on the data of a real cluster. It would cut that node off from its
+ * peers, and surround it with empty nodes that use their IDs.
+ *
+ * @param directory - The directory in which each node of `--local` gets a subdirectory.
+ * @throws {CommandError} With exit code 8.
+ */
+export function checkIsLocalData(
+  directory: string,
+  args: ArgumentReader,
+  { executable }: CommandContext,
+): void {
+  const numbered = listDirectories(directory).filter((name) => parseNodeId(name).ok);
+  for (const path of [directory, ...numbered.map((name) => join(directory, name))]) {
+    const identity = readLocalIdentity(path);
+    if (identity === null || identity.isLocal === true) continue;
+    const { id, cluster } = identity;
+    const defaults = (["key-file", "data-dir"] as const).flatMap((name) =>
+      args.text(name) === null ? [] : ` --${name} ${OFF}`,
+    );
+    const name = cluster === LOCAL_CLUSTER ? "demo" : LOCAL_CLUSTER;
+    const message = advice(
+      `cannot use --local on the data of node ${id} of cluster "${cluster}", because --local did not create that node\n` +
+        `The data in ${path} is unchanged. To run a separate cluster on this machine:`,
+      `${executable} up --local ${args.text("local")} --cluster ${name}${defaults.join("")}`,
+    );
+    throw new CommandError(message, EXIT.rejected);
+  }
 }
 
 /** Reports whether a systemd unit keeps its data in the directory of this node. */

@@ -40,7 +40,7 @@ import { isUserDataDirectory, userDataDirectory } from "../host/paths.ts";
 import { readTokenFile } from "../host/token-file.ts";
 import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
-import { belongsToLocalCluster, checkNoDataIsMissing } from "./existing-data.ts";
+import { belongsToLocalCluster, checkIsLocalData, checkNoDataIsMissing } from "./existing-data.ts";
 import { portLockPath, readChosenPort } from "./local-etcd-port.ts";
 import {
   checkCredentials,
@@ -179,6 +179,7 @@ export function readUpSettings(
   const service = serviceDataDirectory(machine, cluster, id);
   const directory =
     !isLocal && isSameFile(requestedDirectory, service) ? service : requestedDirectory;
+  if (isParent) checkIsLocalData(directory, reader, context);
   const isCustomDirectory = !isUserDataDirectory(machine, directory, cluster, directoryId);
   const directoryOf = (nodeId: NodeId): string =>
     isLocal ? platformPath(machine).join(directory, String(nodeId)) : directory;
