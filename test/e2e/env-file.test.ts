@@ -1,6 +1,6 @@
 /** Tests that commands take the defaults of their variables from `raft.env`. */
 
-import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -23,6 +23,16 @@ describe("raft.env", () => {
     await fixture.up(1, "--size", "1", "--data-dir", "mine").ready();
     await fixture.node(1).stop();
     await expectFailure(fixture, ["up", "--id", "1"], 8, /cannot tell[^]*--data-dir \S*mine/);
+  });
+
+  it("creates no data directory from a value with a comment or a variable", async () => {
+    const { fixture, write } = createMachine();
+    const disk = join(fixture.directory, "disk");
+    for (const name of ["data # big disk", "$HOSTNAME"]) {
+      write(`RAFT_DATA_DIR=${disk}/${name}`);
+      await expectFailure(fixture, ["up", "--id", "1"], 2, /nothing is expanded/i);
+    }
+    expect(existsSync(disk)).toBe(false);
   });
 
   it("supplies the options of a node in the background, which names the file", async () => {

@@ -1,7 +1,7 @@
 /** Finds and reads `raft.env`, which holds defaults for the environment variables. */
 
 import { dirname } from "node:path";
-import { messageOf, quoted } from "../../base/text.ts";
+import { messageOf, printable, quoted } from "../../base/text.ts";
 import { isDirectory, readSmallFile, untrustedOwnerOf } from "../../base/os/file-system.ts";
 import { fileSystemTypeOf, isExposed } from "../../base/os/key-file-access.ts";
 import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
@@ -31,6 +31,10 @@ const KNOWN_VARIABLES = new Set([
 const PATH_VARIABLE = /_(FILE|DIR)$|^RAFT_TLS_/;
 /** Matches NAME=value. The value is in double quotes, in single quotes, or starts with neither. */
 const ASSIGNMENT = /^(\w+)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s"'].*)?)$/;
+/** Matches an assignment that a comment follows, outside the quotes of the value if it has any. */
+const TRAILING_COMMENT = /^\w+\s*=(?:\s*"[^"]*"|\s*'[^']*'|(?!\s*["']).*)\s[#;]/;
+/** Matches the characters with which a shell inserts a variable or the output of a command. */
+const EXPANSION = /[$`]/;
 
 /**
  * Returns the machine with the variables of the first `raft.env` added to its environment. The
@@ -91,6 +95,10 @@ function readEnvFile(path: string, { platform }: HostEnvironment): string | null
 /**
  * Parses the lines as systemd parses /etc/default/raft, except that a backslash is an ordinary
  * character, as Windows paths need. `util.parseEnv` would skip a malformed line silently.
+ *
+ * A line that a shell would expand or cut short is an error, because a node that takes such a path
+ * literally starts with an empty data directory. So is a value with a control character, because
+ * many messages print a value.
  */
 function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map<string, string> {
   const variables = new Map<string, string>();
@@ -98,6 +106,10 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
     if (/^\s*([#;]|$)/.test(line)) continue;
     const invalid = (reason: string): LookupError =>
       new LookupError(`invalid line ${index + 1} in ${path}: ${reason}`);
+    if (TRAILING_COMMENT.test(line.trim()))
+      throw invalid(
+        `a comment needs a line of its own, but found ${quoted(line.trim())}\nNothing is expanded or removed in this file. Move the comment, or put the value in quotes if that text is part of it.`,
+      );
     const [, name, doubleQuoted, singleQuoted, plain] = ASSIGNMENT.exec(line.trim()) ?? [];
     if (name === undefined)
       throw invalid(
@@ -106,6 +118,13 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
     if (!KNOWN_VARIABLES.has(name))
       throw invalid(`unknown variable ${name}\n'raft help up' lists the variables.`);
     const value = doubleQuoted ?? singleQuoted ?? plain ?? "";
+    if (printable(value) !== value)
+      throw invalid(`the value of ${name} contains a control character: ${quoted(value)}`);
+    const expansion = singleQuoted === undefined ? EXPANSION.exec(value) : null;
+    if (expansion !== null)
+      throw invalid(
+        `the value of ${name} contains ${expansion[0]}, but nothing is expanded in this file\nWrite the value in full, or put it in single quotes if that character is part of it.`,
+      );
     const isPath = PATH_VARIABLE.test(name) && value !== "" && value !== OFF;
     if (isPath && !platformPath(machine).isAbsolute(value))
       throw invalid(`${name} needs an absolute path, without ~ or variables`);

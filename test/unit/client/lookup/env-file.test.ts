@@ -27,17 +27,38 @@ describe("withEnvFile", () => {
   });
 
   it.each([
+    ["'/srv/$HOSTNAME `id` # a'", "/srv/$HOSTNAME `id` # a"],
+    [' "/srv/data # a ; b"', "/srv/data # a ; b"],
+  ])("takes the quoted value %s literally", (text, value) => {
+    expect(createMachine(`RAFT_DATA_DIR=${text}`).read()).toEqual({ RAFT_DATA_DIR: value });
+  });
+
+  it.each([
     ["RAFT_CLUSTER", "expected RAFT_NAME=value"],
     ["export RAFT_CLUSTER=g4", "expected RAFT_NAME=value"],
     ['RAFT_CLUSTER="g4', "expected RAFT_NAME=value"],
-    ["RAFT_CLUSTER='g4' # ours", "expected RAFT_NAME=value"],
+    ["RAFT_CLUSTER='g4' # ours", "a comment needs a line of its own"],
+    ['RAFT_CLUSTER="g4" # "ours"', "a comment needs a line of its own"],
+    ["RAFT_DATA_DIR=/srv/data # big disk", "a comment needs a line of its own"],
+    ["RAFT_DATA_DIR=/srv/data\t;big disk", "a comment needs a line of its own"],
+    ["RAFT_PEERS= # none", "a comment needs a line of its own"],
+    [
+      "RAFT_DATA_DIR=/srv/$HOSTNAME",
+      "the value of RAFT_DATA_DIR contains $, but nothing is expanded",
+    ],
+    ['RAFT_DATA_DIR="/srv/${USER}"', "the value of RAFT_DATA_DIR contains $"],
+    ["RAFT_DATA_DIR=/srv/`hostname`", "the value of RAFT_DATA_DIR contains `"],
+    [
+      "RAFT_KEY_FILE='/\x1b[2J'",
+      'the value of RAFT_KEY_FILE contains a control character: "/\\x1b[2J"',
+    ],
     ["RAFT_PEER=lab1", "unknown variable RAFT_PEER"],
     ["RAFT_CHILD_OF=1", "unknown variable RAFT_CHILD_OF"],
     ["LD_PRELOAD=/x.so", "unknown variable LD_PRELOAD"],
     ["RAFT_KEY_FILE=raft.key", "RAFT_KEY_FILE needs an absolute path"],
     ["RAFT_DATA_DIR=~/data", "RAFT_DATA_DIR needs an absolute path"],
-    ["RAFT_TLS_CA=$HOME/ca.pem", "RAFT_TLS_CA needs an absolute path"],
-  ])("rejects the line %s", (line, reason) => {
+    ["RAFT_TLS_CA=ca.pem", "RAFT_TLS_CA needs an absolute path"],
+  ])("rejects the line %j", (line, reason) => {
     const { path, read } = createMachine(`# first\n${line}\n`);
     expect(read).toThrow(`invalid line 2 in ${path}: ${reason}`);
   });
