@@ -1,6 +1,14 @@
 /** Tests that commands take the defaults of their variables from `raft.env`. */
 
-import { copyFileSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  renameSync,
+  existsSync,
+  mkdirSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -65,6 +73,30 @@ describe("raft.env", () => {
     symlinkSync(join(handout, "raft"), program);
     const { stderr } = await fixture.run(["status", "--timeout", "1s"], { program });
     expect(stderr).toMatch(/RAFT_CLUSTER in \S+handout\/raft\.env names cluster "g5"/);
+  });
+
+  it("may be a symbolic link, except in a directory that other users can write to", async () => {
+    const { fixture, path, write } = createMachine();
+    write("RAFT_PEER=lab1");
+    renameSync(path, `${path}.target`);
+    symlinkSync("raft.env.target", path);
+    await expectFailure(fixture, ["status"], 2, "unknown variable RAFT_PEER");
+    chmodSync(dirname(path), 0o775);
+    await expectFailure(fixture, ["status"], 8, /is a symbolic link[^]*chmod g-w/);
+  });
+
+  it("does not keep a running node from following a linked key file that it names", async () => {
+    const { fixture, write } = createMachine();
+    // A Kubernetes Secret has this layout.
+    const secret = join(fixture.directory, "secret");
+    mkdirSync(secret);
+    chmodSync(secret, 0o1777);
+    await fixture.mustRun(["key", "new", "--key-file", join(secret, "target")]);
+    symlinkSync("target", join(secret, "raft.key"));
+    write("RAFT_CLUSTER=g4", `RAFT_KEY_FILE=${secret}/raft.key`);
+    await fixture.up(1, "--size", "1").ready();
+    await fixture.mustRun(["key", "rotate"]);
+    await fixture.mustRun(["key", "rotate", "--finish"]);
   });
 
   it("is named in the errors that it causes, and does not affect the help", async () => {

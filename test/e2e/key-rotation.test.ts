@@ -150,7 +150,9 @@ describe.skipIf(!isRoot)("commands run as root", () => {
       fs.symlinkSync(target, link);
       const { stderr } = await fixture.run(["key", "rotate", "--key-file", link]);
       expect([attributesOf(target), fs.statSync(target).size]).toEqual(["0:0 666", 0]);
-      expect(stderr).toContain("does not contain a raft key");
+      expect(stderr).toContain(
+        kind === "a device" ? "not a regular file" : "does not contain a raft key",
+      );
     },
   );
 
@@ -173,7 +175,8 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     const planted = join(fixture.directory, "raft.key");
     fs.writeFileSync(planted, "");
     fs.chownSync(planted, OTHER_UID, OTHER_GID);
-    await expectFailure(fixture, ["key", "rotate", "--key-file", planted], 8, "already exists");
+    await expectFailure(fixture, ["key", "rotate", "--key-file", planted], 8, "refusing to write");
+    expect(fs.statSync(planted).size).toBe(0);
 
     await fixture.bootstrap(1);
     await fixture.node(1).stop();

@@ -12,7 +12,7 @@ export const DIRECTORY_MODE = 0o700;
 /** The permissions of a new file, which give access only to its owner. */
 export const FILE_MODE = 0o600;
 /** The permission bits that allow the group or other users to write. */
-export const OTHERS_WRITE_MODE = 0o022;
+const OTHERS_WRITE_MODE = 0o022;
 
 /** The user and group that own a file. */
 interface Owner {
@@ -59,17 +59,7 @@ export function openRegularFile(
   { followsLink = false, maxBytes = Infinity },
 ): number {
   const { O_NOFOLLOW, O_NONBLOCK } = fs.constants;
-  const check = (stat: fs.Stats): void => {
-    if (stat.isSymbolicLink())
-      throw new DiskFailure(
-        "EINVAL",
-        path,
-        "a symbolic link, which could lead anywhere\nReplace the link with a copy of the file, or delete it.",
-      );
-    if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
-    if (stat.size > maxBytes)
-      throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);
-  };
+  const check = (stat: fs.Stats): void => checkRegularFile(path, stat, maxBytes);
   check(followsLink ? fs.statSync(path) : fs.lstatSync(path));
   // The file may be replaced after that check, so open it without risk, and check it again.
   const fd = fs.openSync(path, flags | O_NONBLOCK | (followsLink ? 0 : O_NOFOLLOW));
@@ -80,6 +70,42 @@ export function openRegularFile(
     fs.closeSync(fd);
     throw thrown;
   }
+}
+
+/** Throws the errors of {@link openRegularFile} for the file at `path` that `stat` describes. */
+export function checkRegularFile(path: string, stat: fs.Stats, maxBytes: number): void {
+  if (stat.isSymbolicLink())
+    throw new DiskFailure(
+      "EINVAL",
+      path,
+      "a symbolic link, which could lead anywhere\nReplace the link with a copy of the file, or delete it.",
+    );
+  if (!stat.isFile()) throw new DiskFailure("EINVAL", path, "not a regular file");
+  if (stat.size > maxBytes)
+    throw new DiskFailure("EFBIG", path, `the file exceeds the limit of ${maxBytes} bytes`);
+}
+
+/** Reports whether the group or all users can write to a directory. */
+export function isShared(directory: fs.Stats): boolean {
+  return (directory.mode & OTHERS_WRITE_MODE) !== 0;
+}
+
+/**
+ * Reports whether a file or link is in a shared directory, and its owner is not this user, root or
+ * the directory's owner. Always false on Windows.
+ */
+export function hasUntrustedOwner(file: fs.Stats, directory: fs.Stats): boolean {
+  const ownUid = process.getuid?.();
+  if (ownUid === undefined) return false;
+  return isShared(directory) && ![ownUid, 0, directory.uid].includes(file.uid);
+}
+
+/**
+ * Reports whether two results of `stat` describe the same file. The owners must be equal too,
+ * because another user's new file can get the inode number of a deleted one.
+ */
+export function isSameInode(a: fs.Stats, b: fs.Stats): boolean {
+  return a.dev === b.dev && a.ino === b.ino && a.uid === b.uid;
 }
 
 /**

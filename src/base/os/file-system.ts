@@ -11,7 +11,7 @@ import { withDiskErrors, explainFailure, isAccessible, userName } from "./file-e
 import {
   DIRECTORY_MODE,
   FILE_MODE,
-  OTHERS_WRITE_MODE,
+  hasUntrustedOwner,
   inheritedOwner,
   maybeSetOwner,
   openOrCreate,
@@ -279,23 +279,6 @@ export function allowGroupToRead(path: string): void {
 }
 
 /**
- * Detects a file or link that another user may have planted in a shared directory.
- *
- * @returns The name of the file's owner, if other users can write to the directory and the owner is
- *   not this user, root or the directory's owner. Otherwise null.
- */
-export function untrustedOwnerOf(path: string): string | null {
-  return withDiskErrors(path, () => {
-    const ownUid = process.getuid?.();
-    const owner = fs.lstatSync(path, { throwIfNoEntry: false })?.uid;
-    if (ownUid === undefined || owner === undefined) return null;
-    const { uid, mode } = fs.statSync(dirname(path));
-    const isShared = (mode & OTHERS_WRITE_MODE) !== 0;
-    return isShared && ![ownUid, 0, uid].includes(owner) ? userName(owner) : null;
-  });
-}
-
-/**
  * Returns the top directory of the file system that contains `path`, without symbolic links.
  * Returns null if the path cannot be examined.
  */
@@ -371,16 +354,16 @@ export function isReadable(path: string): boolean {
  * @throws {DiskFailure} If the file cannot be opened, or another user may have planted it.
  */
 export function openAppend(path: string): number {
-  const untrustedOwner = untrustedOwnerOf(path);
-  if (untrustedOwner !== null)
-    throw new DiskFailure(
-      "EACCES",
-      path,
-      `the file belongs to ${untrustedOwner}, so it is not safe to write to it`,
-    );
-  return withDiskErrors(path, () =>
-    openOrCreate(path, fs.constants.O_WRONLY | fs.constants.O_APPEND),
-  );
+  return withDiskErrors(path, () => {
+    const file = fs.lstatSync(path, { throwIfNoEntry: false });
+    if (file !== undefined && hasUntrustedOwner(file, fs.statSync(dirname(path))))
+      throw new DiskFailure(
+        "EACCES",
+        path,
+        `the file belongs to ${userName(file.uid)}, so it is not safe to write to it`,
+      );
+    return openOrCreate(path, fs.constants.O_WRONLY | fs.constants.O_APPEND);
+  });
 }
 
 /** Closes a file descriptor that `openAppend` returned. */

@@ -2,9 +2,10 @@
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
+import { type ConfigFileOptions, readConfigFile } from "./config-file.ts";
 import { DiskFailure, orNull } from "./disk.ts";
 import { withDiskErrors } from "./file-errors.ts";
-import { inheritedOwner } from "./file-ownership.ts";
+import { inheritedOwner, isSameInode } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
 
 /**
@@ -18,32 +19,37 @@ import { RealFile } from "./real-disk.ts";
  *
  * @param isKey - Reports whether the file's current text is a key. This check keeps a wrong path
  *   from destroying an unrelated file. It is skipped for an empty file.
+ * @throws {UntrustedFileError} If another user may have planted the file in order to read the key.
  * @throws {DiskFailure} If the file cannot be written, is not a regular file, or contains something
  *   other than a key.
  */
-export function rewriteKeyFile(path: string, text: string, isKey: (old: string) => boolean): void {
+export function rewriteKeyFile(
+  path: string,
+  text: string,
+  isKey: (old: string) => boolean,
+  options: ConfigFileOptions,
+): void {
+  const file = readConfigFile(path, options);
+  if (file === null) throw new DiskFailure("ENOENT", path, "the file does not exist");
+  const { stat } = file;
+  const old = new TextDecoder().decode(file.bytes);
   withDiskErrors(path, () => {
-    const checked = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
+    // Root must not overwrite an empty file that it reached through another user's link.
+    const isForeignLink =
+      inheritedOwner(dirname(path)) !== null && !isSameInode(fs.lstatSync(path), stat);
+    if (old === "" ? isForeignLink : !isKey(old))
+      throw new DiskFailure(
+        "EINVAL",
+        path,
+        "the file does not contain a raft key, so it was not overwritten",
+      );
+    const checked = reopen(path, fs.constants.O_RDONLY, stat);
     try {
-      const stat = fs.fstatSync(checked);
-      const old = stat.isFile() ? fs.readFileSync(checked, "utf8") : null;
-      // Root must not overwrite an empty file that it reached through another user's link.
-      const isForeignLink =
-        inheritedOwner(dirname(path)) !== null && !isSameInode(fs.lstatSync(path), stat);
-      if (old === null || (old === "" ? isForeignLink : !isKey(old)))
-        throw new DiskFailure(
-          "EINVAL",
-          path,
-          "the file does not contain a raft key, so it was not overwritten",
-        );
       // The owner may replace a read-only key. If chmod fails, opening the file reports the reason.
       orNull(() => fs.fchmodSync(checked, (stat.mode & 0o770) | 0o200));
-      try {
-        overwrite(path, stat, text);
-      } finally {
-        orNull(() => fs.fchmodSync(checked, stat.mode & 0o770));
-      }
+      overwrite(path, stat, text);
     } finally {
+      orNull(() => fs.fchmodSync(checked, stat.mode & 0o770));
       fs.closeSync(checked);
     }
   });
@@ -53,20 +59,11 @@ export function rewriteKeyFile(path: string, text: string, isKey: (old: string) 
  * Replaces the contents of the file at `path` with `text`, so that a crash cannot leave half a key.
  * It first extends the file with blank lines, and then writes the text, which fits into one disk
  * sector.
- *
- * @param stat - The file that the caller has checked. The function throws if it opens a different
- *   one, because `path` may be a link that another user has redirected since the check.
  */
 function overwrite(path: string, stat: fs.Stats, text: string): void {
-  const fd = fs.openSync(path, "r+");
+  const fd = reopen(path, fs.constants.O_RDWR, stat);
   const file = new RealFile(path, path, fd, (run) => run(), false);
   try {
-    if (!isSameInode(fs.fstatSync(fd), stat))
-      throw new DiskFailure(
-        "EINVAL",
-        path,
-        "another process replaced the file while this command was running",
-      );
     file.writeSync(stat.size, Buffer.alloc(Math.max(0, text.length - stat.size), "\n"));
     file.fsyncSync();
     file.writeSync(0, Buffer.from(text.padEnd(stat.size, "\n")));
@@ -77,6 +74,17 @@ function overwrite(path: string, stat: fs.Stats, text: string): void {
   }
 }
 
-function isSameInode(a: fs.Stats, b: fs.Stats): boolean {
-  return a.dev === b.dev && a.ino === b.ino;
+/**
+ * Opens the file that the caller has checked, and that `stat` describes. Throws if `path` leads to
+ * a different one, because another user may have replaced the file or a link since the check.
+ */
+function reopen(path: string, flags: number, stat: fs.Stats): number {
+  const fd = fs.openSync(path, flags | fs.constants.O_NONBLOCK);
+  if (isSameInode(fs.fstatSync(fd), stat)) return fd;
+  fs.closeSync(fd);
+  throw new DiskFailure(
+    "EINVAL",
+    path,
+    "another process replaced the file while this command was running",
+  );
 }

@@ -25,7 +25,6 @@ import {
   fileSize,
   fileIdentity,
   makeDirectory,
-  untrustedOwnerOf,
   writeNewFile,
 } from "../../base/os/file-system.ts";
 import { formatKeyFile, parseKeyFile } from "../../network/transport/key-file.ts";
@@ -278,11 +277,10 @@ async function rotateKey(
     );
   const key = generateKey(previousKey.cluster, systemEntropy);
   const rotatingKey = withPreviousKey(key, previousKey);
-  // Do not write the key into an existing file that belongs to an untrusted user, who may have
-  // created that file in order to read the key.
-  const isReusable =
-    found !== null || (fileIdentity(path) !== null && untrustedOwnerOf(path) === null);
-  if (isReusable) replaceKeyFile(path, rotatingKey);
+  const isReusable = found !== null || fileIdentity(path) !== null;
+  // A name does not make an empty file trusted, because another user may have created that file in
+  // order to read the key.
+  if (isReusable) replaceKeyFile(path, rotatingKey, found !== null && specifiedPath !== null);
   else createKeyFile(path, rotatingKey, CHOOSE_ANOTHER_PATH);
   const isService = path === serviceKeyPath(machine, cluster);
   if (isService && !isReusable) allowGroupToRead(path);
@@ -321,7 +319,7 @@ async function createClientKey(
       `${path} already exists and is not a client key of cluster "${key.cluster}"\nMove the file away, then run this command again.`,
       8,
     );
-  else if (!hasSameSecret(key, old)) replaceKeyFile(path, key);
+  else if (!hasSameSecret(key, old)) replaceKeyFile(path, key, false);
   const outcome =
     old === null
       ? "Created a client key"

@@ -263,7 +263,9 @@ async function runNode(
     void starting.then(() => logEvent(event, clock.wallMs()));
   };
   const beforeStop = (): Promise<void> => services.stop();
-  const keys = new KeyWatcher(options.key, settings.keyPath, context);
+  const keys = new KeyWatcher(options.key, settings.keyPath, context, {
+    isSpecified: settings.isKeySpecified,
+  });
   const localMembers = watchLocalMembers(args, options, context.machine);
   const node = await startNodeOrThrow(
     { ...options, onEvent, beforeStop, services, localMembers, keyFile: () => keys.state() },

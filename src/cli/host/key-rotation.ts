@@ -4,8 +4,14 @@ import { diagnoseKeyRotation, listMemberKeys } from "../../client/status-keys.ts
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, lines } from "../../diagnostics/format.ts";
-import { findKey, serviceKeyPath } from "../../client/lookup/key-file.ts";
+import {
+  findKey,
+  findKeyAt,
+  MAX_KEY_FILE_BYTES,
+  serviceKeyPath,
+} from "../../client/lookup/key-file.ts";
 import { sleep } from "../../base/os/clock.ts";
+import { UntrustedFileError } from "../../base/os/config-file.ts";
 import { rewriteKeyFile } from "../../base/os/key-file.ts";
 import { formatKeyFile, parseKeyFile } from "../../network/transport/key-file.ts";
 import {
@@ -26,9 +32,23 @@ import { SERVICE_USER } from "./paths.ts";
 const LOAD_TIMEOUT_MS = 3_000;
 const RETRY_DELAY_MS = 250;
 
-/** Replaces the contents of an existing key file in place. */
-export function replaceKeyFile(path: string, key: ClusterKey): void {
-  rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok);
+/**
+ * Replaces the contents of an existing key file in place.
+ *
+ * @param isSpecified - True if the user has named this file as the key to use, and so trusts it.
+ * @throws {CommandError} If another user may have planted the file (exit code 8).
+ */
+export function replaceKeyFile(path: string, key: ClusterKey, isSpecified: boolean): void {
+  try {
+    const options = { maxBytes: MAX_KEY_FILE_BYTES, isSpecified };
+    rewriteKeyFile(path, formatKeyFile(key), (old) => parseKeyFile(old).ok, options);
+  } catch (error) {
+    if (!(error instanceof UntrustedFileError)) throw error;
+    throw new CommandError(
+      `refusing to write a key to ${error.message}\nKeep your key files in a directory that only you can write to.`,
+      EXIT.rejected,
+    );
+  }
 }
 
 /** Tells the user how to install the service's key file at `path` on the other machines. */
@@ -121,13 +141,14 @@ export async function finishRotation(
     return EXIT.success;
   });
   // Read the file again, because its cluster name may differ from the one that --cluster gives.
-  const stored = findKey(path, machine)!.key;
-  if (!isSameKey(stored, key))
+  const isSpecified = args.text("key-file") !== null;
+  const stored = (isSpecified ? findKey : findKeyAt)(path, machine)?.key;
+  if (stored === undefined || !isSameKey(stored, key))
     throw new CommandError(
       `cannot finish the key rotation, because ${path} has changed meanwhile\nRun this command again.`,
       EXIT.rejected,
     );
-  replaceKeyFile(path, withoutPreviousKey(stored));
+  replaceKeyFile(path, withoutPreviousKey(stored), isSpecified);
   await waitForFirstDrop(args, context);
   await terminal.writeOutput(`${path}\n`);
   const isService = path === serviceKeyPath(machine, key.cluster);

@@ -15,8 +15,12 @@ import {
 } from "../../client/lookup/key-file.ts";
 import type { KeyFileState } from "../../node/types.ts";
 import { sleep } from "../../base/os/clock.ts";
-import { untrustedOwnerOf } from "../../base/os/file-system.ts";
-import { isExposed, type KeyFileContent, readKeyFileAsync } from "../../base/os/key-file-access.ts";
+import {
+  type ConfigFile,
+  isExposed,
+  readConfigFileAsync,
+  UntrustedFileError,
+} from "../../base/os/config-file.ts";
 import { checkKeyChange } from "../../network/transport/key-change.ts";
 import { parseKeyFile } from "../../network/transport/key-file.ts";
 import { type ClusterKey, fingerprintOf, isSameKey } from "../../network/transport/key.ts";
@@ -34,14 +38,17 @@ interface KeyWatcherOptions {
    * because a rotation waits only for nodes, and may be finished between two of its reads.
    */
   readonly maySkipSteps?: boolean;
-  readonly read?: typeof readKeyFileAsync;
+  /** True if the user has named the key file, which is then trusted in a shared directory. */
+  readonly isSpecified?: boolean;
+  readonly read?: typeof readConfigFileAsync;
 }
 
 /** Holds the key of a running process, and replaces it when the key file takes a valid step. */
 export class KeyWatcher {
   readonly #context: Pick<CommandContext, "machine" | "clock">;
-  readonly #read: typeof readKeyFileAsync;
+  readonly #read: typeof readConfigFileAsync;
   readonly #maySkipSteps: boolean;
+  readonly #isSpecified: boolean;
   #key: ClusterKey;
   /** The key file. Until there is one, these are the paths at which a restart would find it. */
   #paths: readonly string[];
@@ -59,12 +66,17 @@ export class KeyWatcher {
     key: ClusterKey,
     path: string | null,
     context: Pick<CommandContext, "machine" | "clock">,
-    { maySkipSteps = false, read = readKeyFileAsync }: KeyWatcherOptions = {},
+    {
+      maySkipSteps = false,
+      isSpecified = false,
+      read = readConfigFileAsync,
+    }: KeyWatcherOptions = {},
   ) {
     const { machine } = context;
     this.#context = context;
     this.#read = read;
     this.#maySkipSteps = maySkipSteps;
+    this.#isSpecified = isSpecified;
     this.#key = key;
     this.#hasFile = path !== null;
     this.#paths =
@@ -106,12 +118,15 @@ export class KeyWatcher {
 
   async #load(): Promise<KeyFileDiagnostic | null> {
     let unreadable: KeyFileDiagnostic | null = null;
+    const options = { maxBytes: MAX_KEY_FILE_BYTES, isSpecified: this.#isSpecified };
     for (const path of this.#paths) {
       try {
-        const file = await this.#read(path, MAX_KEY_FILE_BYTES);
+        const file = await this.#read(path, options);
         if (file !== null) return this.#handleFile(path, file);
         if (this.#hasFile) return rejection(path, "unusable", "it does not exist");
       } catch (error) {
+        if (error instanceof UntrustedFileError)
+          return rejection(path, "unusable", error.reason.split("\n", 1)[0]!);
         unreadable ??= rejection(path, "unusable", `it cannot be read (${messageOf(error)})`);
       }
     }
@@ -119,8 +134,11 @@ export class KeyWatcher {
   }
 
   /** Switches to the key in `file`, or returns the reason why it must not be used. */
-  #handleFile(path: string, file: KeyFileContent): KeyFileDiagnostic | null {
-    if (this.#context.machine.platform !== "win32" && isExposed(file))
+  #handleFile(path: string, file: ConfigFile): KeyFileDiagnostic | null {
+    if (
+      this.#context.machine.platform !== "win32" &&
+      isExposed(file.stat.mode, file.fileSystemType)
+    )
       return rejection(path, "exposed", "every user of that machine has access to it");
     const text = new TextDecoder().decode(file.bytes);
     if (this.#parsed?.text !== text) this.#parsed = { text, result: parseKeyFile(text) };
@@ -142,10 +160,6 @@ export class KeyWatcher {
       };
       return rejection(path, refusal, reasons[refusal]);
     }
-    // Any user can write a valid first key. This check blocks, but the file has just been read.
-    const owner = this.#hasFile ? null : untrustedOwnerOf(path);
-    if (owner !== null)
-      return rejection(path, "unusable", `it belongs to ${owner} and is in a shared directory`);
     this.#key = { ...key, cluster };
     this.#paths = [path];
     this.#hasFile = true;

@@ -68,7 +68,10 @@ export async function runLocalCluster(
     if (!isInUse || readChosenPort(directory) === null)
       await chooseFreePort(directory, settings.etcd.host);
   }
-  const keys = new KeyWatcher(key, settings.keyPath, context, { maySkipSteps: true });
+  const keys = new KeyWatcher(key, settings.keyPath, context, {
+    maySkipSteps: true,
+    isSpecified: settings.isKeySpecified,
+  });
   const inherited = { keys, peers: [], loopbackOnly: true, logLevel };
   const services = new Services(context, log);
   const watching = new AbortController();

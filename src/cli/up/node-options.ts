@@ -122,6 +122,8 @@ export interface UpSettings {
   readonly isChild: boolean;
   /** The path of the key file in use. Null if the cluster has no authentication. */
   readonly keyPath: string | null;
+  /** True if an option or a variable names the key file. */
+  readonly isKeySpecified: boolean;
   readonly suggestions: CommandSuggestions;
   readonly logLevel: LogLevel;
   /** The services that this process runs as child processes. */
@@ -212,6 +214,7 @@ export function readUpSettings(
     isChild,
     logLevel: logging.level,
     keyPath,
+    isKeySpecified: reader.text("key-file") !== null,
     etcd,
     suggestions,
     services: readServices(reader, machine, wanted, target),

@@ -3,7 +3,13 @@
 import { orNull } from "../../base/os/disk.ts";
 import { checkAccess, isReadable } from "../../base/os/file-system.ts";
 import { type ClusterKey, unauthenticatedKey } from "../../network/transport/key.ts";
-import { findKey, type FoundKey, installedClusters, serviceKeyPath } from "./key-file.ts";
+import {
+  findKey,
+  findKeyAt,
+  type FoundKey,
+  installedClusters,
+  serviceKeyPath,
+} from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
 import { DEFAULT_CLUSTER } from "./variables.ts";
@@ -91,7 +97,7 @@ export function findClusterKey(
 ): { readonly cluster: string; readonly found: FoundKey | null } {
   const readServiceKey = (cluster: string): FoundKey | null => {
     const path = specifiedPath === null ? serviceKeyPath(machine, cluster) : null;
-    return path !== null && isReadable(path) ? findKey(path, machine) : null;
+    return path !== null && isReadable(path) ? findKeyAt(path, machine) : null;
   };
   const initialKey =
     (specifiedCluster === null ? null : readServiceKey(specifiedCluster)) ??

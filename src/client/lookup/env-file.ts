@@ -2,8 +2,13 @@
 
 import { dirname } from "node:path";
 import { messageOf, printable, quoted } from "../../base/text.ts";
-import { isDirectory, readSmallFile, untrustedOwnerOf } from "../../base/os/file-system.ts";
-import { fileSystemTypeOf, isExposed } from "../../base/os/key-file-access.ts";
+import {
+  type ConfigFile,
+  isExposed,
+  readConfigFile,
+  UntrustedFileError,
+} from "../../base/os/config-file.ts";
+import { isDirectory } from "../../base/os/file-system.ts";
 import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
 import { LookupError } from "./lookup-error.ts";
 import { type HostEnvironment, platformPath, searchPaths } from "./paths.ts";
@@ -69,22 +74,16 @@ export function withEnvFile(machine: HostEnvironment): HostEnvironment {
 /** Returns the text of the file without a byte order mark, or null if there is no such file. */
 function readEnvFile(path: string, { platform }: HostEnvironment): string | null {
   if (!isDirectory(dirname(path))) return null;
-  let owner: string | null;
-  let file: ReturnType<typeof readSmallFile>;
+  let file: ConfigFile | null;
   try {
-    owner = untrustedOwnerOf(path);
-    file = owner === null ? readSmallFile(path, MAX_ENV_FILE_BYTES) : null;
+    file = readConfigFile(path, { maxBytes: MAX_ENV_FILE_BYTES, isSpecified: false });
   } catch (error) {
+    if (error instanceof UntrustedFileError)
+      throw new LookupError(`refusing to use ${error.message}`, { type: "untrusted env file" });
     throw new LookupError(`cannot read the default options: ${messageOf(error)}`);
   }
-  if (owner !== null)
-    throw new LookupError(
-      `refusing to use ${path}: it belongs to ${owner} and is in a directory that other users can write to`,
-      { type: "untrusted env file" },
-    );
   if (file === null) return null;
-  const access = { mode: file.mode & ~WORLD_READ_MODE, fileSystemType: fileSystemTypeOf(path) };
-  if (platform !== "win32" && isExposed(access))
+  if (platform !== "win32" && isExposed(file.stat.mode & ~WORLD_READ_MODE, file.fileSystemType))
     throw new LookupError(`refusing to use ${path}: every user of this machine can change it`, {
       type: "writable env file",
       path,

@@ -4,13 +4,13 @@ import { dirname } from "node:path";
 import { isClusterName } from "../../base/limits.ts";
 import { capitalize, messageOf } from "../../base/text.ts";
 import {
-  isDirectory,
-  listDirectories,
-  readSmallFile,
-  realPath,
-  untrustedOwnerOf,
-} from "../../base/os/file-system.ts";
-import { fileSystemTypeOf, isExposed, isOnReadOnlyMount } from "../../base/os/key-file-access.ts";
+  type ConfigFile,
+  isExposed,
+  isOnReadOnlyMount,
+  readConfigFile,
+  UntrustedFileError,
+} from "../../base/os/config-file.ts";
+import { isDirectory, listDirectories, realPath } from "../../base/os/file-system.ts";
 import { parseKeyFile } from "../../network/transport/key-file.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
 import { LookupError } from "./lookup-error.ts";
@@ -45,26 +45,27 @@ export interface FoundKey {
 export function findKey(specifiedPath: string | null, machine: HostEnvironment): FoundKey | null {
   if (specifiedPath !== null) return readSpecifiedKey(specifiedPath, machine);
   for (const path of defaultKeyPaths(machine)) {
-    if (!isDirectory(dirname(path))) continue;
-    const untrustedOwner = untrustedOwnerOf(path);
-    // Ignoring the file would be worse than failing, because a user who relies on that key would
-    // then run without authentication.
-    if (untrustedOwner !== null)
-      throw new LookupError(
-        `refusing to use the key file ${path}: it belongs to ${untrustedOwner} and is in a directory that other users can write to`,
-        { type: "untrusted key file", path },
-      );
-    const key = readKeyFile(path, machine);
-    if (key !== null) return { key, path };
+    const found = findKeyAt(path, machine);
+    if (found !== null) return found;
   }
   return null;
+}
+
+/**
+ * Reads the key file at a path that the user has not named. Returns null if there is none.
+ *
+ * @throws {LookupError} In the same cases as {@link findKey}.
+ */
+export function findKeyAt(path: string, machine: HostEnvironment): FoundKey | null {
+  const key = isDirectory(dirname(path)) ? readKeyFile(path, false, machine) : null;
+  return key === null ? null : { key, path };
 }
 
 /** Reads a key file that the user has named. An error says if the path comes from a variable. */
 function readSpecifiedKey(specifiedPath: string, machine: HostEnvironment): FoundKey {
   const path = absolutePath(machine, specifiedPath);
   try {
-    const key = readKeyFile(path, machine);
+    const key = readKeyFile(path, true, machine);
     if (key === null) throw new LookupError(`the key file ${path} does not exist`);
     return { key, path };
   } catch (error) {
@@ -115,16 +116,26 @@ export function installedClusters(machine: HostEnvironment): readonly string[] {
   return listDirectories(serviceConfigDirectory(machine)).filter(isClusterName);
 }
 
-function readKeyFile(path: string, machine: HostEnvironment): ClusterKey | null {
-  let file: ReturnType<typeof readSmallFile>;
+function readKeyFile(
+  path: string,
+  isSpecified: boolean,
+  machine: HostEnvironment,
+): ClusterKey | null {
+  let file: ConfigFile | null;
   try {
-    file = readSmallFile(path, MAX_KEY_FILE_BYTES);
+    file = readConfigFile(path, { maxBytes: MAX_KEY_FILE_BYTES, isSpecified });
   } catch (error) {
+    // Ignoring the file would be worse than failing, because a user who relies on that key would
+    // then run without authentication.
+    if (error instanceof UntrustedFileError)
+      throw new LookupError(`refusing to use the key file ${error.message}`, {
+        type: "untrusted key file",
+        path,
+      });
     throw new LookupError(`cannot read the key file: ${messageOf(error)}`);
   }
   if (file === null) return null;
-  const fileSystemType = fileSystemTypeOf(path);
-  if (machine.platform !== "win32" && isExposed({ ...file, fileSystemType })) {
+  if (machine.platform !== "win32" && isExposed(file.stat.mode, file.fileSystemType)) {
     const origin = isOnReadOnlyMount(path)
       ? "\nThe file is mounted read-only, so change its mode outside the service or container. For a Kubernetes Secret, set defaultMode to 0440, and set an fsGroup."
       : "";

@@ -1,13 +1,22 @@
 /** Tests `raft key new` and `raft key client`. */
 
-import { existsSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { keyCommand } from "../../../../src/cli/commands/key.ts";
 import { findKey } from "../../../../src/client/lookup/key-file.ts";
 import { acquireLock } from "../../../../src/storage/directory/lock.ts";
 import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";
-import { generateKey } from "../../../../src/network/transport/key.ts";
+import { generateKey, toClientKey } from "../../../../src/network/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { outcomeOf, runCommand } from "../../../support/cli/run-command.ts";
@@ -73,6 +82,25 @@ describe("raft key new", () => {
 });
 
 describe("raft key client", () => {
+  it.runIf(process.getuid?.() === 0)(
+    "does not update another user's client.key in a shared directory",
+    async () => {
+      const root = temporaryDirectory("key");
+      const keyOf = (byte: number) =>
+        generateKey("g4", (count) => new Uint8Array(count).fill(byte));
+      const [path, planted] = [join(root, "client.key"), formatKeyFile(toClientKey(keyOf(8)))];
+      writeFileSync(join(root, "raft.key"), formatKeyFile(keyOf(7)), { mode: 0o600 });
+      writeFileSync(path, planted);
+      chownSync(path, 60_001, 60_001);
+      chmodSync(root, 0o1777);
+      const context = fakeCommandContext(fakeHost({ executableDirectory: root }), ["key"], []);
+      await expect(runCommand(keyCommand, { _: ["client"] }, context)).rejects.toThrow(
+        "user 60001",
+      );
+      expect(readFileSync(path, "utf8")).toBe(planted);
+    },
+  );
+
   it("derives a client key only from a cluster key, and replaces only an outdated client key", async () => {
     const root = temporaryDirectory("key");
     const machine = fakeHost({ executableDirectory: root, workingDirectory: root });

@@ -109,6 +109,16 @@ describe("KeyWatcher", () => {
     },
   );
 
+  it("ignores a later key behind a link in a shared directory", async () => {
+    const { watcher, path, write } = watch(A);
+    write(BA, `${path}.target`);
+    rmSync(path);
+    symlinkSync(`${path}.target`, path);
+    chmodSync(dirname(path), 0o1777);
+    expect(await watcher.check()).toBeNull();
+    expect(watcher.state().problem?.reason).toContain("is a symbolic link");
+  });
+
   it("reports a file system that does not respond", () => {
     let nowMs = 0;
     const context = { machine: fakeHost({}), clock: { ...systemClock, monotonicMs: () => nowMs } };

@@ -15,7 +15,7 @@ import { CommandError } from "../../../../src/cli/exit-codes.ts";
 import { withLookupErrors } from "../../../../src/cli/host/lookup-failure.ts";
 import { findKey, defaultKeyPaths } from "../../../../src/client/lookup/key-file.ts";
 import { openAppend } from "../../../../src/base/os/file-system.ts";
-import { isExposed } from "../../../../src/base/os/key-file-access.ts";
+import { isExposed } from "../../../../src/base/os/config-file.ts";
 import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";
 import { generateKey } from "../../../../src/network/transport/key.ts";
 import { fakeHost } from "../../../support/cli/fake-command-context.ts";
@@ -100,6 +100,6 @@ describe("isExposed", () => {
     ["unknown", "644", true],
     ["unknown", "777", false],
   ] as const)("excuses only a file system without modes (%s, mode %s)", (type, mode, expected) => {
-    expect(isExposed({ mode: parseInt(mode, 8), fileSystemType: TYPES[type] })).toBe(expected);
+    expect(isExposed(parseInt(mode, 8), TYPES[type])).toBe(expected);
   });
 });
