@@ -22,7 +22,7 @@ import { DiscoveredNodes, type DiscoveredNode } from "./discovered-nodes.ts";
 import { MulticastProbe } from "./multicast-probe.ts";
 import type { Lan, LanOptions } from "./multicast-socket.ts";
 import { expandPeer, MAX_PEERS, parsePeers } from "./peer-addresses.ts";
-import { TokenBucket, HostRateLimiter } from "./rate-limiter.ts";
+import { HostRateLimiter } from "./rate-limiter.ts";
 import type { Resolve } from "./resolver.ts";
 
 /**
@@ -92,11 +92,16 @@ const LOOKUP_INTERVAL_MS = 10_000;
 /** The maximum number of host name lookups in progress. Each lookup runs in a child process. */
 const MAX_CONCURRENT_LOOKUPS = 8;
 /**
- * The burst size of the rate limit for decoding discovery datagrams. The limit keeps a flood of
- * them from delaying replication, which does not depend on discovery.
+ * The rate limit for decoding discovery datagrams. It keeps a flood of them from delaying
+ * replication, which does not depend on discovery.
  */
-const DECODE_BURST = 4_000;
-const DECODE_PER_SECOND = 2_000;
+const TOTAL_DECODE_RATE = { burst: 4_000, perSecond: 2_000 };
+/**
+ * The quarter of {@link TOTAL_DECODE_RATE} that one host may use. During a flood from one address,
+ * a node must still reply to the others, because `raft wipe` takes its silence as a sign that it
+ * has stopped.
+ */
+const HOST_DECODE_RATE = { burst: 1_000, perSecond: 500 };
 /**
  * The maximum number of addresses that are queried by unicast. Beyond it, the oldest address is
  * evicted.
@@ -122,7 +127,7 @@ export class Discovery {
   readonly #specifiedPeers: ReturnType<typeof parsePeers>;
   readonly #senderId: string;
   readonly #discovered = new DiscoveredNodes();
-  readonly #decodeLimiter = new TokenBucket(DECODE_BURST, DECODE_PER_SECOND);
+  readonly #decodeLimiter = new HostRateLimiter(HOST_DECODE_RATE, TOTAL_DECODE_RATE);
   readonly #replyLimiter = new HostRateLimiter();
   readonly #multicastProbe = new MulticastProbe();
   /** The lookups by host name. `hosts` is the result of the last successful lookup, if any. */
@@ -201,7 +206,7 @@ export class Discovery {
    * @returns The reply that the caller must send to `from` on the same socket, or null.
    */
   receive(datagram: Uint8Array, from: Address): Uint8Array | null {
-    if (!this.#decodeLimiter.tryConsume(this.#options.now())) return null;
+    if (!this.#decodeLimiter.tryConsume(from.host, this.#options.now())) return null;
     const decoded = decodeDiscovery(datagram);
     if (typeof decoded === "string") return null;
     if (decoded.type === "beacon") {

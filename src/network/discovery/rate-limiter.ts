@@ -3,29 +3,42 @@
 import type { MonotonicMs } from "../../base/types.ts";
 import { evictOldest } from "./bounded-map.ts";
 
+/** The number of actions that are allowed at once, and per second on average. */
+interface Rate {
+  readonly burst: number;
+  readonly perSecond: number;
+}
+
 /**
- * The number of replies that one host may receive in a burst, for example when many nodes and
- * clients start at once.
+ * The replies or handshakes that one host may cause. The burst allows for many nodes and clients
+ * that start at once.
  */
-const HOST_BURST = 64;
-const HOST_PER_SECOND = 64;
+const HOST_REPLY_RATE: Rate = { burst: 64, perSecond: 64 };
 /**
- * The number of replies that all hosts together may receive in a burst. It limits the traffic that
- * an attacker can cause by forging source addresses.
+ * The replies or handshakes that all hosts together may cause. It limits the traffic that an
+ * attacker can cause by forging source addresses.
  */
-const TOTAL_BURST = 512;
-const TOTAL_PER_SECOND = 512;
+const TOTAL_REPLY_RATE: Rate = { burst: 512, perSecond: 512 };
 const MAX_TRACKED_HOSTS = 256;
 
-/** Limits the rate of an action for each remote host, and for all hosts together. */
+/**
+ * Limits the rate of an action for each remote host, and for all hosts together. An attempt that
+ * exceeds the limit of its host does not count toward the total.
+ */
 export class HostRateLimiter {
   readonly #hosts = new Map<string, TokenBucket>();
-  readonly #total = new TokenBucket(TOTAL_BURST, TOTAL_PER_SECOND);
+  readonly #hostRate: Rate;
+  readonly #total: TokenBucket;
+
+  constructor(hostRate = HOST_REPLY_RATE, totalRate = TOTAL_REPLY_RATE) {
+    this.#hostRate = hostRate;
+    this.#total = new TokenBucket(totalRate.burst, totalRate.perSecond);
+  }
 
   /** Reports whether the action is allowed for `host` now, and counts it if so. */
   tryConsume(host: string, nowMs: MonotonicMs): boolean {
-    const known = this.#hosts.get(host);
-    const bucket = known ?? new TokenBucket(HOST_BURST, HOST_PER_SECOND);
+    const { burst, perSecond } = this.#hostRate;
+    const bucket = this.#hosts.get(host) ?? new TokenBucket(burst, perSecond);
     this.#hosts.delete(host);
     this.#hosts.set(host, bucket);
     evictOldest(this.#hosts, MAX_TRACKED_HOSTS);

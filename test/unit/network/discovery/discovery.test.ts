@@ -208,12 +208,29 @@ describe("Discovery timers and rate limits", () => {
     let nowMs = 0;
     const node = await openForTest(await freePort(), beaconOf(1), { now: () => nowMs });
     const query = queryFrom(2);
-    const from = { host: "10.0.0.7", port: 1 };
-    for (let i = 0; i < 20_000; i++) node.discovery.receive(query, from);
+    const flood = (): void => {
+      for (let i = 0; i < 20_000; i++)
+        node.discovery.receive(query, { host: `10.0.0.${i % 10}`, port: 1 });
+    };
+    flood();
     expect(node.discovered).toHaveLength(4_000);
     nowMs += 1_000;
-    for (let i = 0; i < 20_000; i++) node.discovery.receive(query, from);
+    flood();
     expect(node.discovered).toHaveLength(6_000);
+  });
+
+  it("gives one host a quarter of that limit, and still replies to the others", async () => {
+    let nowMs = 0;
+    const node = await openForTest(await freePort(), beaconOf(1), { now: () => nowMs });
+    const query = queryFrom(2);
+    for (const decoded of [1_000, 500]) {
+      node.discovered.length = 0;
+      for (let port = 1; port <= 20_000; port++)
+        node.discovery.receive(query, { host: "10.0.0.66", port });
+      expect(node.discovered).toHaveLength(decoded);
+      expect(node.discovery.receive(query, { host: "10.0.0.7", port: 1 })).not.toBeNull();
+      nowMs += 1_000;
+    }
   });
 });
 
