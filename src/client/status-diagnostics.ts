@@ -42,8 +42,14 @@ export function diagnoseCluster(
     const nonMemberIds = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !nonMemberIds.includes(id));
     // Report only the disagreement, because it is not yet clear which nodes are the initial
-    // members.
-    if (disagreement !== null) return [{ type: "initial members mismatch", groups: disagreement }];
+    // members. A shared ID may explain it, because the nodes may belong to two groups.
+    if (disagreement !== null)
+      return [
+        ...nodeWarnings(status).filter(
+          (warning) => warning.type === "node warning" && warning.reportedType === "shared id",
+        ),
+        { type: "initial members mismatch", groups: disagreement },
+      ];
     return [
       ...(waitingFor.length === 0 ? [] : [{ type: "not bootstrapped", ids: waitingFor } as const]),
       ...(nonMemberIds.length === 0

@@ -94,6 +94,7 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "older cluster",
   "two clusters",
   "bootstrap conflict",
+  "shared id",
   "superseded",
   "clock skew",
   "missing entries",

@@ -37,6 +37,7 @@ const RANKING = [
   "older cluster",
   "bootstrap declined",
   "bootstrap conflict",
+  "shared id",
   "initial members mismatch",
   "version mismatch",
   "key mismatch",

@@ -13,7 +13,7 @@ const REDIAL_INTERVAL_MS = 5_000;
 const MAX_ADDRESSES = 256;
 
 /**
- * The addresses to dial, from `--peers`, from previous runs and from past connections. An address
+ * The addresses to dial, from `--peers` and from this or earlier connections to members. An address
  * is only a hint, because a peer is trusted only after a handshake.
  */
 export class AddressBook {

@@ -315,7 +315,7 @@ export class DataDirectory {
     this.#save({ successors: successorClusters });
   }
 
-  /** Returns the last known addresses of all peers, including those from previous runs. */
+  /** Returns the last known addresses of the members, including those from previous runs. */
   rememberedAddresses(): readonly Address[] {
     return Object.values(this.#identity.addresses).flatMap((text) => parseAddress(text) ?? []);
   }
@@ -326,7 +326,7 @@ export class DataDirectory {
   }
 
   /**
-   * Saves a peer's address for the next start. The address is written to disk within about a
+   * Saves a member's address for the next start. The address is written to disk within about a
    * second.
    */
   rememberAddress(id: NodeId, address: Address): void {

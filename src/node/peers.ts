@@ -128,11 +128,6 @@ export class Peers {
     }
     if (this.#hasOtherIncarnation(hello)) return;
     this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
-    // Do not save the address of a different cluster with the same name, because this node should
-    // not dial it after a restart. Nor may another process with a member's ID displace its address.
-    const isOtherDirectory = incarnation !== null && incarnation !== hello.incarnation;
-    if (!this.isForeign(hello) && !isOtherDirectory) directory.rememberAddress(hello.id, address);
-    this.#addressBook.add(address);
   }
 
   /** Returns the node of a successor cluster that last used the ID of a member, if any. */
@@ -179,8 +174,8 @@ export class Peers {
   }
 
   /**
-   * Copies the time of the last contact from each connection to the table of known peers. Also
-   * saves the address of a replacement, whose last hello may precede the new configuration.
+   * Copies the time of the last contact from each connection to the table of known peers, and
+   * remembers the addresses of the current members.
    */
   refresh(): void {
     for (const { remote, lastContactMs } of this.#deps.endpoint.nodes()) {
@@ -188,10 +183,22 @@ export class Peers {
       if (known?.hello.bootId === remote.identity.bootId)
         known.lastContactMs = Math.max(known.lastContactMs, lastContactMs);
     }
-    for (const { id, incarnation } of this.#deps.core()?.configuration.members ?? []) {
+    this.rememberAddresses(this.#deps.core()?.configuration.members ?? []);
+  }
+
+  /**
+   * Saves the addresses of the connected members of this node's cluster, so that this node dials
+   * them whenever the connection is lost, even after a restart.
+   *
+   * No other peer is remembered, because it may belong to another group with the same cluster name.
+   * One wrong `--peers` would then keep connecting the groups after it has been corrected.
+   */
+  rememberAddresses(members: readonly Pick<NodeIdentity, "id" | "incarnation">[]): void {
+    for (const { id, incarnation } of members) {
       const remote = this.connectionTo(id, incarnation)?.remote;
-      if (remote?.kind === "node" && !this.isForeign(remote.hello))
-        this.#deps.directory.rememberAddress(id, remote.address);
+      if (remote?.kind !== "node" || this.isForeign(remote.hello)) continue;
+      this.#deps.directory.rememberAddress(id, remote.address);
+      this.#addressBook.add(remote.address);
     }
   }
 
@@ -450,8 +457,9 @@ export class Peers {
       .flatMap(({ hello }) => hello.addresses.map(({ host }) => host));
     // An address that another machine also has, such as one behind NAT, cannot identify this one.
     const unique = external.filter((host) => !remoteHostsAdvertised.includes(host));
-    const reached = directory
-      .rememberedAddresses()
+    // Before the bootstrap, no address is remembered yet.
+    const met = [...this.known.values()].filter(({ hello }) => !this.isForeign(hello));
+    const reached = [...directory.rememberedAddresses(), ...met.map(({ address }) => address)]
       .filter(isRemote)
       .map(({ host }) => host);
     return nearestHosts(unique.length > 0 ? unique : external, reached);

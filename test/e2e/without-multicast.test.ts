@@ -68,4 +68,34 @@ describe.skipIf(noLanReason !== null).concurrent("nodes on a LAN without multica
     await first.node(1).kill();
     await others[0]!.mustRun(["send", "without node 1"]);
   });
+
+  it.for([
+    { restarted: "both groups", count: 6 },
+    { restarted: "the group with the mistake", count: 3 },
+  ])(
+    "form two clusters if a wrong --peers is corrected, after a restart of $restarted",
+    async ({ count }, context) => {
+      const machines = createLanWithoutMulticast(6, context);
+      const groups = [machines.slice(0, 3), machines.slice(3)] as const;
+      const idOf = ({ id }: LanHost): number => ((id - 1) % 3) + 1;
+      const up = (machine: LanHost, ...wrong: LanHost[]) => {
+        const peers = [...groups.find((group) => group.includes(machine))!, ...wrong];
+        return machine.up(idOf(machine), "--peers", peers.map(({ address }) => address).join());
+      };
+      const [[a1, a2, a3], [b1, b2, b3]] = groups;
+      for (const machine of [a1!, b1!, b2!]) up(machine);
+      await up(a2!, b1!).waitForLine(/two waiting nodes use the ID 1/);
+      for (const machine of [a3!, b3!]) await up(machine).waitForLine(/two waiting nodes/);
+      for (const machine of [a1!, b3!])
+        expect((await machine.run(["status"])).stdout).toMatch(/two waiting nodes.*--peers/is);
+
+      const restarted = machines.slice(0, count);
+      await Promise.all(restarted.map((machine) => machine.node(idOf(machine)).stop()));
+      for (const machine of restarted) up(machine);
+      await Promise.all(machines.map((machine) => machine.ready()));
+      for (const group of groups) await group[0]!.mustRun(["send", `from ${group[0]!.address}`]);
+      for (const group of groups)
+        expect(await group[2]!.mustRun(["log", "--raw"])).toBe(`from ${group[0]!.address}\n`);
+    },
+  );
 });

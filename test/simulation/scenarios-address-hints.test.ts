@@ -9,6 +9,7 @@ import { KEEP_ALIVE_INTERVAL_MS } from "../../src/node/peers.ts";
 import type { AddressHint } from "../../src/network/protocol/frames.ts";
 import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import { entropyOf } from "../../src/teaching/simulator/random-streams.ts";
+import { IDLE_TIMEOUT_MS } from "../../src/network/transport/endpoint.ts";
 import { generateKey } from "../../src/network/transport/key.ts";
 import type { Connection } from "../../src/network/transport/types.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
@@ -138,6 +139,23 @@ describe("nodes without multicast that all name node 1", () => {
     await expectFailover([], survivors, fixture);
   });
 
+  it("find each other without node 1 if the power fails as soon as they are members", async () => {
+    const fixture = createWithoutMulticast();
+    const { cluster } = fixture;
+    const survivors = cluster.others(fixture.machine(1));
+    // Node 1 must not complete the bootstrap before the other two have met.
+    cluster.partition([fixture.machine(1)], survivors);
+    fixture.machine(3).overrides.peers = [SEED_HOST, fixture.machine(2).host];
+    for (const machine of cluster.machines.values()) machine.start();
+    await fixture.runFor(5);
+    cluster.network.healAll();
+    await fixture.runUntil("all are members", () => fixture.replicas().length === 3);
+    for (const machine of cluster.machines.values()) machine.powerOff();
+    fixture.machine(3).overrides.peers = [SEED_HOST];
+    for (const machine of survivors) machine.start();
+    await expectFailover([], survivors, fixture);
+  });
+
   it("find each other again after nodes 2 and 3 have both changed their addresses", async () => {
     const fixture = await startWithoutMulticast();
     const seed = fixture.machine(1);
@@ -181,6 +199,26 @@ describe("nodes without multicast that all name node 1", () => {
     await fixture.runFor(10);
     const address = `${spare.host}:${defaultPort(spare.id)}`;
     expect(await addressesAfterRestart(fixture, late)).toContain(address);
+  });
+});
+
+describe("a member", () => {
+  it("does not dial a non-member again once that has stopped", async () => {
+    const fixture = await startWithoutMulticast();
+    const { cluster } = fixture;
+    const outsider = cluster.addOutsider(4, "10.0.0.66", cluster.key);
+    outsider.overrides.peers = [SEED_HOST];
+    outsider.start();
+    await fixture.runFor(5);
+    outsider.kill();
+    await cluster.run(cluster.nowMs + IDLE_TIMEOUT_MS + 10_000);
+    const counts = countByDestination(fixture);
+    await cluster.run(cluster.nowMs + 20_000);
+    expect(counts.get(outsider.host)).toBeUndefined();
+    expect(await addressesAfterRestart(fixture, fixture.machine(1))).toEqual([
+      "10.0.0.2:7402",
+      "10.0.0.3:7403",
+    ]);
   });
 });
 

@@ -232,6 +232,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "corrupt header": ["storage.corrupt_header", "diagnostic.cleared"],
   "headers repaired": ["storage.header_repaired", null],
   "node warning": ["peer.problem", "diagnostic.cleared"],
+  "shared id": ["peer.duplicate_id", "diagnostic.cleared"],
   "duplicate id": ["peer.duplicate_id", null],
   "id in use": ["node.id_in_use", null],
   "not initial member": ["bootstrap.not_initial_member", null],

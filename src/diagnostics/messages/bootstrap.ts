@@ -4,13 +4,14 @@ import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { initialVotersFlag } from "../command-suggestions.ts";
-import { advice, lines, type PeerName } from "../format.ts";
+import { advice, lines, onHost, type PeerName } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { formatMachineOf, formatWipeClause, guide, onHosts, wordsFor } from "../remedies.ts";
 
 /** Any of the bootstrap diagnostics that this file describes. */
 export type BootstrapDiagnostic =
   | NotBootstrappedDiagnostic
+  | SharedIdDiagnostic
   | InitialMembersMismatchDiagnostic
   | NotInitialMemberDiagnostic
   | BootstrapDeclinedDiagnostic
@@ -22,6 +23,13 @@ export interface NotBootstrappedDiagnostic {
   readonly type: "not bootstrapped";
   /** The IDs of the initial members that have not connected yet. */
   readonly ids: readonly NodeId[];
+}
+
+/** Reports two nodes that wait for the bootstrap with the same ID, but have not met each other. */
+export interface SharedIdDiagnostic {
+  readonly type: "shared id";
+  readonly first: PeerName;
+  readonly second: PeerName;
 }
 
 /** Reports that the nodes were started with different lists of initial members. */
@@ -97,6 +105,12 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
         `If ${they} ${is} already running, restart ${them} with --peers and the address of one other node.`,
     );
   },
+
+  "shared id": ({ first, second }) =>
+    lines(
+      `two waiting nodes use the ID ${first.id}, ${onHost(first)} and ${onHost(second)}`,
+      "If both are yours, give each its own --id. Otherwise, a wrong --peers has probably connected two groups. Correct it, stop all nodes of your group, and only then start them again.",
+    ),
 
   "initial members mismatch": ({ groups }) => {
     // Every node must recommend the same list, although each sees other groups. A longer list is

@@ -3,6 +3,7 @@
  * results of discovery. Performs no I/O.
  */
 
+import { isSameAddress } from "../../base/hosts.ts";
 import { formatNodes, groupBy } from "../../base/lists.ts";
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
@@ -65,7 +66,8 @@ export function diagnosePeers(
   // The initial voters no longer matter if the other nodes have bootstrapped without this node.
   if (phase === "accepted" || diagnostics.some(({ type }) => type === "non-member"))
     return diagnostics;
-  if (phase === "waiting") return [...diagnostics, ...diagnoseInitialVoters(state, hellos)];
+  if (phase === "waiting")
+    return [...diagnostics, ...diagnoseSharedId(state), ...diagnoseInitialVoters(state, hellos)];
   // Peers that wait for this node never bootstrap without it, so it cannot be added later.
   const waiting = hellos.filter(
     (hello) => hello.bootstrapRecord === null && hello.initialVoters.includes(state.id),
@@ -282,6 +284,27 @@ function diagnoseInitialVoters(
     }
   }
   return diagnostics;
+}
+
+/**
+ * Reports two waiting peers that use the ID of one initial voter, and so block the bootstrap. They
+ * have not met each other, because one of them would then exit.
+ */
+function diagnoseSharedId(state: BootstrapState): readonly Diagnostic[] {
+  for (const id of state.initialVoters) {
+    const [first, ...others] = state
+      .hellosFrom(id)
+      .filter(({ bootstrapRecord }) => bootstrapRecord === null)
+      .map(nameOf);
+    if (first === undefined) continue;
+    // At the same address, a killed process only seems to be running beside its successor.
+    const second = others.find(
+      ({ address }) =>
+        address !== null && first.address !== null && !isSameAddress(address, first.address),
+    );
+    if (second !== undefined) return [{ type: "shared id", first, second }];
+  }
+  return [];
 }
 
 /** Diagnoses a node that is not a member and whose peers have a different bootstrap record. */

@@ -73,7 +73,10 @@ export interface BootstrapperDependencies {
   readonly self: NodeIdentity;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "helloChanged">;
-  readonly peers: Pick<Peers, "known" | "connectionTo" | "nameOf" | "addressOf" | "reachableHosts">;
+  readonly peers: Pick<
+    Peers,
+    "known" | "connectionTo" | "nameOf" | "addressOf" | "reachableHosts" | "rememberAddresses"
+  >;
   readonly directory: Pick<
     DataDirectory,
     | "identity"
@@ -473,11 +476,13 @@ export class Bootstrapper {
    * @returns The bootstrap record if this node has just become a member, and null otherwise.
    */
   #persist(createdAtMs: WallMs | null): BootstrapRecord | null {
-    const { bootstrapState, directory, endpoint, clock } = this.#deps;
+    const { bootstrapState, peers, directory, endpoint, clock } = this.#deps;
     const { record, hasJoined } = bootstrapState;
     const { identity } = directory;
     const becomesMember = hasJoined && !identity.member;
     if (record === null || (identity.bootstrapRecord !== null && !becomesMember)) return null;
+    // The following write includes the addresses, so they survive an immediate crash.
+    peers.rememberAddresses(record.initialMembers);
     if (identity.bootstrapRecord === null)
       directory.writeBootstrapRecord(record, createdAtMs ?? clock.wallMs());
     if (becomesMember) directory.becomeMember(record);

@@ -156,6 +156,12 @@ describe("diagnoseCluster", () => {
     expect(diagnose({ disagreement: groups })).toEqual([
       { type: "initial members mismatch", groups },
     ]);
+    const warnings = ["shared id", "peer blocked"].map((type) => ({ type, text: type }));
+    const reports = [{ id: 1, warnings }] as unknown as ClusterStatus["reports"];
+    expect(diagnose({ disagreement: groups, reports })).toMatchObject([
+      { type: "node warning", reportedType: "shared id" },
+      { type: "initial members mismatch" },
+    ]);
   });
 });
 

@@ -39,6 +39,7 @@ function setUp(
   members: readonly { readonly id: number; readonly incarnation: string }[] | null = null,
   rememberedHost: string | null = null,
   auth: "none" | "key" = "none",
+  localHosts = ["10.0.0.1", "127.0.0.1"],
 ) {
   const nodeConnection: Endpoint["nodeConnection"] = (id, matches = () => true) =>
     connections.find(({ remote }) => {
@@ -59,8 +60,9 @@ function setUp(
       rememberAddress: () => {},
       rememberSuccessorMember: () => {},
       rememberedAddress: () => remembered,
+      rememberedAddresses: () => (remembered === null ? [] : [remembered]),
     },
-    localHosts: () => ["10.0.0.1", "127.0.0.1"],
+    localHosts: () => localHosts,
   };
   const core = () => (members === null ? undefined : { configuration: { members } });
   const peers = new Peers(stub<PeersDependencies>({ ...deps, core }));
@@ -109,6 +111,14 @@ describe("Peers.isAdmin", () => {
       expect(peers.isAdmin({ remote } as Connection)).toBe(hasNodeKey);
     },
   );
+});
+
+describe("Peers.reachableHosts", () => {
+  it("chooses the network of a peer even before the bootstrap, when no address is saved", () => {
+    const { peers } = setUp([], null, null, "none", ["192.168.9.1", "10.0.0.1", "127.0.0.1"]);
+    peers.handleHello(helloOf({ id: 2 }), { host: "10.0.0.2", port: 7_402 }, NOW_MS);
+    expect(peers.reachableHosts()).toEqual(["10.0.0.1"]);
+  });
 });
 
 describe("Peers.statusOf", () => {

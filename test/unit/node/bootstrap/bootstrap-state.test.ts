@@ -209,8 +209,28 @@ describe("diagnosePeers", () => {
     (id) => ({ id, incarnation: `${id}a`, role: "voter" }) as const,
   );
   const activeCluster = { clusterId: null, members: currentMembers, isActive: true };
+  const waitingAt = (incarnation: string, host: string): NodeHello =>
+    helloOf({
+      id: 2,
+      incarnation,
+      bootId: `${incarnation}.1`,
+      addresses: [{ host, port: 7_402 }],
+      connectedMembers: [{ id: 1, incarnation: "1a" }],
+    });
 
   it.each<[string, BootstrapState, readonly NodeHello[], readonly object[], ObservedCluster?]>([
+    [
+      "reports two waiting peers with one ID",
+      nodeOf(1),
+      [waitingAt("2a", "10.0.0.2"), waitingAt("2b", "10.0.0.22")],
+      [{ type: "shared id", first: { id: 2 }, second: { address: { host: "10.0.0.22" } } }],
+    ],
+    [
+      "reports no shared ID if a peer was killed, wiped and restarted",
+      nodeOf(1),
+      [waitingAt("2a", "10.0.0.2"), waitingAt("2b", "10.0.0.2")],
+      [],
+    ],
     [
       "reports a blocked connection if only other nodes can reach an initial member",
       nodeOf(1),

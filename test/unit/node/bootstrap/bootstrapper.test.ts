@@ -72,6 +72,7 @@ function setUp(
       helloChanged: () => void events.push("hello"),
     },
     peers: {
+      rememberAddresses: () => {},
       known: new Map(),
       connectionTo: () => ({ lastContactMs: 0 }),
       reachableHosts: () => ["10.0.0.4"],
