@@ -2,13 +2,25 @@
  * Passes the addresses of this node's peers on to the other peers, so that one reachable node is
  * enough to find all nodes on a network without multicast.
  *
+ * A node gets up to two hints about each other node. The *observed* address is the source of that
+ * node's datagrams. It is useless if a NAT router or a container's proxy has replaced it, as it
+ * does for two nodes in one room whose common peer is outside. The *declared* address comes from
+ * that node's hello, and is useless outside its own network. Only the receiver can find out which
+ * works.
+ *
  * The receiver dials a hint when it arrives, and never stores it. A hint therefore needs no expiry,
  * and cannot displace an address from `--peers` or from an earlier connection. The sender repeats
  * its hints with each keep-alive. As with a beacon, only the handshake decides which process is at
  * an address.
  */
 
-import { type Address, formatAddress, isLoopback, nearestHosts } from "../base/hosts.ts";
+import {
+  type Address,
+  formatAddress,
+  isLoopback,
+  isSameAddress,
+  nearestHosts,
+} from "../base/hosts.ts";
 import type { BootId, MonotonicMs } from "../base/types.ts";
 import { HostRateLimiter } from "../network/discovery/rate-limiter.ts";
 import type { AddressHint } from "../network/protocol/frames.ts";
@@ -55,7 +67,7 @@ export class AddressHints {
     if (shared === this.#lastShared && !isRepeatDue) return;
     this.#lastShared = shared;
     for (const receiver of responsive) {
-      const hints = responsive.flatMap((subject) => this.#hintAbout(subject, receiver) ?? []);
+      const hints = responsive.flatMap((subject) => this.#hintsAbout(subject, receiver));
       if (hints.length > 0) this.#deps.endpoint.send(receiver, { type: "addressHints", hints });
     }
   }
@@ -73,19 +85,22 @@ export class AddressHints {
     }
   }
 
-  /** Returns the hint that tells `receiver` where `subject` is, or null if it should get none. */
-  #hintAbout(
+  /** Returns the hints, at most two, that tell `receiver` where `subject` may be. */
+  #hintsAbout(
     { remote: subject }: NodeConnection,
     { remote: receiver }: NodeConnection,
-  ): AddressHint | null {
-    if (!this.#mayIntroduce(subject.hello, receiver.hello)) return null;
-    const { bootId } = subject.identity;
-    const { address } = subject;
-    if (!this.#isLocal(address) || this.#isLocal(receiver.address)) return { bootId, address };
-    // A local node responds at each of its addresses, but the receiver may reach only one.
-    const hosts = subject.hello.addresses.flatMap(({ host }) => (isLoopback(host) ? [] : host));
-    const [host] = nearestHosts(hosts, [receiver.address.host]);
-    return host === undefined ? null : { bootId, address: { host, port: address.port } };
+  ): readonly AddressHint[] {
+    if (!this.#mayIntroduce(subject.hello, receiver.hello)) return [];
+    const observed = subject.address;
+    const declared = nearestDeclaredAddress(subject.hello, receiver.hello);
+    // A proxy can make a remote node appear local, but not at the port that the node declares.
+    const isReceiverLocal =
+      this.#isLocal(receiver.address) &&
+      receiver.hello.addresses.some(({ port }) => port === receiver.address.port);
+    const isDistinct = declared !== undefined && !isSameAddress(declared, observed);
+    return (isDistinct ? [observed, declared] : [observed])
+      .filter(({ host }) => isReceiverLocal || !isLoopback(host))
+      .map((address) => ({ bootId: subject.identity.bootId, address }));
   }
 
   /**
@@ -107,4 +122,25 @@ export class AddressHints {
   #isLocal({ host }: Address): boolean {
     return isLoopback(host) || this.#deps.localHosts().includes(host);
   }
+}
+
+/**
+ * Returns the address in the hello of `subject` that is most likely on a network of `receiver`, or
+ * undefined if other machines can reach none of its addresses.
+ */
+function nearestDeclaredAddress(subject: NodeHello, receiver: NodeHello): Address | undefined {
+  const [subjectHosts, receiverHosts] = [externalHostsOf(subject), externalHostsOf(receiver)];
+  // An address that both declare, such as Vagrant's 10.0.2.15, would lead the receiver to itself.
+  // That is right only if the nodes share a machine, in which case no other address remains.
+  const own = subjectHosts.filter((host) => !receiverHosts.includes(host));
+  const references = receiverHosts.filter((host) => !subjectHosts.includes(host));
+  const [nearest] = nearestHosts(own.length > 0 ? own : subjectHosts, references);
+  return subject.addresses.find(({ host }) => host === nearest);
+}
+
+/** Returns the hosts in a hello, without loopback and the container bridges that follow it. */
+function externalHostsOf({ addresses }: NodeHello): readonly string[] {
+  const hosts = addresses.map(({ host }) => host);
+  const loopbackAt = hosts.findIndex(isLoopback);
+  return loopbackAt < 0 ? hosts : hosts.slice(0, loopbackAt);
 }

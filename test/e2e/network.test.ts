@@ -112,6 +112,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     const expected = [
       `Node ${disconnected.id} is running but cannot communicate with the leader, node ${leader.id}.`,
       "  Check the network between them, and allow UDP ports 7400-7499 in both directions.",
+      "  If they have never been in contact, as behind NAT or in containers, add the address of one to --peers of the other.",
     ].join("\n");
     for (const machine of machines)
       await until("the status names the broken link", async () => {

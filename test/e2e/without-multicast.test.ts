@@ -28,6 +28,48 @@ describe.skipIf(noLanReason !== null).concurrent("nodes on a LAN without multica
     },
   );
 
+  it.for(["outside their NAT router", "in a container that hides the senders"])(
+    "survive the loss of the first node if it is %s",
+    async (place, context) => {
+      const machines = createLanWithoutMulticast(4, context);
+      const [seed, second, third, router] = machines as [LanHost, LanHost, LanHost, LanHost];
+      const room = [second, third];
+      const isContainer = place.includes("container");
+      if (isContainer) seed.moveIntoContainer(router);
+      const address = isContainer ? router.address : seed.moveOutside(router, room);
+      // Both nodes must dial. Their second addresses are unrelated, but nearer to the router's.
+      for (const machine of room) machine.dropUnsolicited();
+      second.joinOtherNetwork("192.168.2.2/24");
+      third.joinOtherNetwork("172.20.0.3/24");
+      seed.up(1);
+      await Promise.all(room.map((machine) => machine.up(machine.id, "--peers", address).ready()));
+      await seed.ready();
+      await seed.mustRun(["transfer-leader", "1"]);
+      await seed.node(1).kill();
+      await second.mustRun(["send", "without node 1"]);
+      for (const machine of room) await machine.node(machine.id).stop();
+      for (const machine of room) machine.restart(machine.id);
+      expect(await third.mustRun(["log", "--raw"])).toBe("without node 1\n");
+    },
+  );
+
+  it("advise --peers if all are in containers, and can then fail over", async (context) => {
+    const hosts = createLanWithoutMulticast(6, context);
+    const [containers, machines] = [hosts.slice(0, 3), hosts.slice(3)];
+    const [first, second, third] = containers as [LanHost, LanHost, LanHost];
+    for (const [at, container] of containers.entries()) container.moveIntoContainer(machines[at]!);
+    first.up(1);
+    for (const container of [second, third])
+      container.up(container.id, "--peers", machines[0]!.address);
+    await first.ready();
+    expect(await first.runUntil(["status", "--check"], 6)).toContain("--peers");
+    await second.node(2).stop();
+    await second.up(2, "--peers", machines[2]!.address).ready();
+    await first.runUntil(["status", "--check"], 0);
+    await first.node(1).kill();
+    await third.mustRun(["send", "without node 1"]);
+  });
+
   it("survive the loss of the only follower that a replacement has named", async (context) => {
     const machines = createLanWithoutMulticast(4, context);
     const { leader, others } = await bootstrapLan(

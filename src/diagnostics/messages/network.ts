@@ -142,6 +142,9 @@ export interface FollowerLinkDownDiagnostic {
 /** The ports that a firewall must allow, as the messages name them. */
 const PORTS = "UDP ports 7400-7499";
 const FIREWALL_SECTION = "firewalls-and-networks-without-multicast";
+/** The remedy for two nodes that have never met, because no other node knows a usable address. */
+const NEVER_MET_ADVICE =
+  "If they have never been in contact, as behind NAT or in containers, add the address of one to --peers of the other.";
 
 /** The function that formats the message of each network diagnostic. */
 export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
@@ -196,7 +199,8 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
   "peer blocked": ({ reachableFrom, blockedId }, { self }) =>
     lines(
       `node ${self} cannot reach node ${blockedId}, although node ${reachableFrom} can`,
-      `A firewall is probably blocking the traffic. Allow ${PORTS} on both machines.`,
+      `A firewall may be blocking the traffic. Allow ${PORTS} on both machines.`,
+      `Behind NAT or in a container, add the address of node ${blockedId} to --peers of node ${self}.`,
     ),
 
   "timing mismatch": ({ ids, otherIds, flags }) => {
@@ -238,6 +242,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     return lines(
       `${nodes} ${is} running but cannot communicate with the leader, node ${leader}`,
       `Check the network between them, and allow ${PORTS} in both directions.`,
+      NEVER_MET_ADVICE,
     );
   },
 
@@ -246,5 +251,6 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       `${links.map((ids) => formatNodes(ids)).join(", and ")} cannot reach each other`,
       "If the current leader fails, they may be unable to elect a new one.",
       `Check the network between them, and allow ${PORTS} in both directions.`,
+      NEVER_MET_ADVICE,
     ),
 };

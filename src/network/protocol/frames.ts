@@ -85,7 +85,10 @@ const caller = struct({
   address: nullable(address),
 });
 
-/** The maximum number of hints in a frame. A node has no more connections to other nodes. */
+/**
+ * The maximum number of hints in a frame. It allows two for each of 32 nodes, which is twice the
+ * size of the largest cluster. Further hints are not sent.
+ */
 const MAX_ADDRESS_HINTS = 64;
 
 const addressHint = struct({ bootId: id16, address });

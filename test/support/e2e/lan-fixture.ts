@@ -243,6 +243,50 @@ export class LanHost extends ProcessFixture {
       }`);
   }
 
+  /**
+   * Moves this host from the LAN to a network of its own behind `router`, which hides the senders
+   * of the LAN behind its own address. The `hosts` of the LAN get a route to that network.
+   *
+   * @returns The new address of this host.
+   */
+  moveOutside(router: LanHost, hosts: readonly LanHost[]): string {
+    for (const host of hosts) ip(host.#namespace, `route add default via ${router.address}`);
+    return this.#moveBehind(router, "192.0.2");
+  }
+
+  /**
+   * Turns this host into a container on `machine`, with the address 172.17.0.2. The machine
+   * publishes the ports of the nodes, and hides the senders, as Docker's proxy does.
+   */
+  moveIntoContainer(machine: LanHost): void {
+    const address = this.#moveBehind(machine, "172.17.0");
+    machine.#applyRules(`table ip publish {
+      chain prerouting { type nat hook prerouting priority -100;
+        iifname "eth0" udp dport 7401-7499 dnat to ${address}; }
+      chain postrouting { type nat hook postrouting priority 100; oifname "eth0" masquerade; }
+    }`);
+  }
+
+  /** Links this host only to `router`, which masquerades what it forwards to this host. */
+  #moveBehind(router: LanHost, network: string): string {
+    const [inner, outer] = [this.#namespace, router.#namespace];
+    // The firewall rules of this host may refer to its old address.
+    this.#applyRules("flush ruleset");
+    ip(inner, "link delete eth0");
+    ip(inner, `link add eth0 type veth peer name routed netns ${outer}`);
+    ip(outer, `addr add ${network}.1/24 dev routed`);
+    ip(outer, "link set routed up");
+    ip(inner, `addr add ${network}.2/24 dev eth0`);
+    ip(inner, "link set eth0 up");
+    ip(inner, `route add default via ${network}.1`);
+    mustRun("ip", ["netns", "exec", outer, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"]);
+    router.#applyRules(`table ip hide {
+      chain postrouting { type nat hook postrouting priority 100;
+        oifname "routed" masquerade random; }
+    }`);
+    return `${network}.2`;
+  }
+
   /** Takes the host's interface down or up, as if its cable were unplugged or plugged in. */
   setLinkUp(isUp: boolean): void {
     ip(this.#namespace, `link set eth0 ${isUp ? "up" : "down"}`);

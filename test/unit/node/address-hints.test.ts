@@ -16,11 +16,12 @@ function connectionOf(
   host = `10.0.0.${id}`,
   advertised = [host],
   clusterId: string | null = null,
+  observedPort = 7_400 + id,
 ) {
   const port = 7_400 + id;
   const addresses = advertised.map((other) => ({ host: other, port }));
   const hello = helloOf({ id, bootId: `boot ${id}`, addresses, clusterId: clusterId });
-  const remote = { kind: "node", identity: hello, hello, address: { host, port } };
+  const remote = { kind: "node", identity: hello, hello, address: { host, port: observedPort } };
   return {
     remote,
     rttMs: 0.2,
@@ -74,9 +75,33 @@ describe("AddressHints.maybeShare", () => {
     const { share } = setUp([listensOnAll, listensOnLoopback, connectionOf(4)]);
     expect(share()).toEqual({
       2: ["127.0.0.1:7403", "10.0.0.4:7404"],
-      3: ["127.0.0.1:7402", "10.0.0.4:7404"],
+      3: ["127.0.0.1:7402", "10.0.0.1:7402", "10.0.0.4:7404"],
       4: ["10.0.0.1:7402"],
     });
+  });
+
+  it("gives no loopback address to a remote node that a proxy makes appear local", () => {
+    const proxied = [2, 3].map((id) =>
+      connectionOf(id, "127.0.0.1", [`192.168.1.${id}`, "127.0.0.1"], null, 50_000 + id),
+    );
+    expect(setUp(proxied).share()).toEqual({ 2: ["192.168.1.3:7403"], 3: ["192.168.1.2:7402"] });
+  });
+
+  it.each([
+    ["is nearest to the receiver's", ["192.0.2.77", "192.168.1.2"], ["192.168.1.3"]],
+    [
+      "is not also the receiver's",
+      ["10.0.2.15", "10.0.2.2", "192.168.1.2"],
+      ["10.0.2.15", "192.168.1.3"],
+    ],
+    ["is not on a container bridge", ["192.168.1.2", "127.0.0.1", "172.17.0.1"], ["172.17.0.2"]],
+    ["both have if they share a machine", ["192.168.1.2"], ["192.168.1.2"]],
+  ])("adds the declared address that %s", (_, subject, receiver) => {
+    const behindNat = [
+      connectionOf(2, "192.0.2.9", subject),
+      connectionOf(3, "192.0.2.9", receiver),
+    ];
+    expect(setUp(behindNat).share()[3]).toEqual(["192.0.2.9:7402", "192.168.1.2:7402"]);
   });
 
   it("does not introduce the nodes of different clusters to each other", () => {
