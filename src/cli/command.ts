@@ -131,17 +131,40 @@ export interface ListedCommand extends RaftCommand {
  * Returns advice to rerun the command with sudo, if `error` occurred because a file belongs to
  * another user. Otherwise returns "". The advice uses `sudo -E`, because the default paths depend
  * on HOME.
+ *
+ * @param commandLine - The command to run, or null if no command is safe to paste.
  */
-export function formatSudoAdvice(error: unknown, context: CommandContext): string {
+export function formatSudoAdvice(error: unknown, commandLine: string | null): string {
   if (!(error instanceof DiskFailure) || error.owner === null) return "";
   const [user, sudo] =
     error.owner === SERVICE_USER
       ? ["root", "sudo"]
       : [`user ${error.owner}`, `sudo -E -u ${error.owner}`];
-  return `\n${advice(`To run the command as ${user}:`, `${sudo} ${formatCommandLine(context)}`)}`;
+  if (commandLine === null)
+    return `\nRun the command again as ${user}, with '${sudo}', and add --cluster NAME.`;
+  return `\n${advice(`To run the command as ${user}:`, `${sudo} ${commandLine}`)}`;
 }
 
-/** Returns the current command line, quoted so that the user can paste it into a shell. */
+/**
+ * Returns the current command line for the user to run again, with further `options`. It names
+ * `cluster`, because another shell or sudo may have other defaults.
+ */
+export function formatRetryCommand(
+  context: CommandContext,
+  cluster: string,
+  ...options: readonly string[]
+): string {
+  const { argv } = context;
+  const optionsEnd = argv.includes("--") ? argv.indexOf("--") : argv.length;
+  const isNamed = argv.slice(0, optionsEnd).some((argument) => /^--cluster(=|$)/.test(argument));
+  const added = [...(isNamed ? [] : ["--cluster", cluster]), ...options];
+  return formatCommandLine({ ...context, argv: argv.toSpliced(optionsEnd, 0, ...added) });
+}
+
+/**
+ * Returns the current command line, quoted so that the user can paste it into a shell. For a
+ * command that changes a cluster, use {@link formatRetryCommand}.
+ */
 export function formatCommandLine({ executable, argv }: CommandContext): string {
   return [executable, ...argv.map(shellQuote)].join(" ");
 }

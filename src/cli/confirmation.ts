@@ -1,26 +1,24 @@
 /** Asks the user for confirmation before an irreversible action. */
 
 import { advice } from "../diagnostics/format.ts";
-import { type CommandContext, formatCommandLine } from "./command.ts";
+import { type CommandContext, formatRetryCommand } from "./command.ts";
 import { CommandError, EXIT, UsageError } from "./exit-codes.ts";
 
 /**
  * Shows `question` and returns the line that the user enters, or null at the end of the input.
  *
+ * @param cluster - The cluster that the action changes.
  * @throws {UsageError} If standard input is not a terminal. The message suggests `--yes`.
  * @throws {CommandError} With exit code 130 if the user presses Ctrl-C.
  */
 export async function promptUser(
   question: string,
+  cluster: string,
   context: CommandContext,
 ): Promise<string | null> {
-  const { terminal, argv, signal } = context;
+  const { terminal, signal } = context;
   if (!terminal.stdinIsTerminal) {
-    const optionsEnd = argv.includes("--") ? argv.indexOf("--") : argv.length;
-    const retryCommand = formatCommandLine({
-      ...context,
-      argv: argv.toSpliced(optionsEnd, 0, "--yes"),
-    });
+    const retryCommand = formatRetryCommand(context, cluster, "--yes");
     const problem = "confirmation is required, but standard input is not a terminal";
     throw new UsageError(
       `${problem}\n${advice("To proceed without a prompt:", retryCommand)}`,
@@ -44,9 +42,10 @@ export async function promptUser(
 export async function confirmAction(
   question: string,
   declinedMessage: string,
+  cluster: string,
   context: CommandContext,
 ): Promise<boolean> {
-  const answer = await promptUser(`${question} [y/N] `, context);
+  const answer = await promptUser(`${question} [y/N] `, cluster, context);
   if (/^y(es)?$/i.test(answer ?? "")) return true;
   context.terminal.printMessage(declinedMessage);
   return false;

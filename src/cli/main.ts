@@ -28,7 +28,13 @@ import { ArgumentReader } from "./args/argument-reader.ts";
 import { FLAG_VARIABLES } from "./args/options.ts";
 import { inspectOptions, runStrictly } from "./args/parser.ts";
 import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
-import { formatSudoAdvice, type CommandContext, type ListedCommand } from "./command.ts";
+import {
+  formatCommandLine,
+  formatRetryCommand,
+  formatSudoAdvice,
+  type CommandContext,
+  type ListedCommand,
+} from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
 import { findSections, formatGuide, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
 import {
@@ -42,7 +48,7 @@ import {
 } from "./help/usage.ts";
 import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
-import { formatExecutable, keyDirectoryOf } from "./host/paths.ts";
+import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "./host/paths.ts";
 import { openTerminal, type OutputFailure } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
@@ -62,6 +68,8 @@ const interruption = new AbortController();
 const outputLoss = new AbortController();
 /** True if the running command has side effects, and must finish even if its output is lost. */
 let hasSideEffects = false;
+/** The value of `--cluster` or its variable, if the running command has one. */
+let specifiedCluster: string | null = null;
 /** True if the running command is a server that was started without a terminal. */
 let ignoresHangUp = false;
 /** The handler that receives termination signals, if a command has called `interceptSignals`. */
@@ -173,10 +181,7 @@ async function runAsStoreService(rest: readonly string[]): Promise<number> {
   const { isChildService } = await import("./up/service-command.ts");
   if (!isChildService(context))
     throw new UsageError(
-      advice(
-        "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd:",
-        `${executable} up --id N --etcd`,
-      ),
+      "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd.",
       false,
     );
   const { serveCommand } = await import("./kv/serve.ts");
@@ -227,6 +232,7 @@ function runUntilAborted(
 ): Promise<number> {
   const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
   hasSideEffects = command.hasSideEffects === true && !isReadOnly;
+  specifiedCluster = args.text("cluster");
   ignoresHangUp = command.isServer === true && !hasControllingTerminal();
   const outcomes: Promise<number>[] = [];
   // After Ctrl-C, stop waiting for the command. Only a command with side effects gets a grace
@@ -284,6 +290,16 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
   return interruption.signal.aborted ? EXIT.interrupted : exitCode;
 }
 
+/**
+ * Returns the command line to run again as the owner of a file. The command may have failed before
+ * it chose a cluster. Returns null if it changes something and its cluster is uncertain.
+ */
+function retryCommandAfter({ path }: DiskFailure): string | null {
+  if (!hasSideEffects) return formatCommandLine(context);
+  const cluster = specifiedCluster ?? onlyServiceClusterAt(machine, path);
+  return cluster === null ? null : formatRetryCommand(context, cluster);
+}
+
 /** Converts an error that no command has handled. An unknown kind of error is a bug. */
 function toCommandError(error: unknown, argv: readonly string[]): CommandError {
   if (interruption.signal.aborted) return new CommandError("", EXIT.interrupted);
@@ -291,7 +307,7 @@ function toCommandError(error: unknown, argv: readonly string[]): CommandError {
   if (error instanceof ListenError) return new CommandError(error.message, EXIT.rejected);
   if (error instanceof DiskFailure) {
     const prefix = error.owner === null ? "cannot access " : "";
-    const message = `${prefix}${error.message}${formatSudoAdvice(error, context)}`;
+    const message = `${prefix}${error.message}${formatSudoAdvice(error, retryCommandAfter(error))}`;
     if (isDiskFull(error)) return new CommandError(message, EXIT.notApplied);
     return new CommandError(
       message,

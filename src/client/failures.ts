@@ -6,11 +6,10 @@
 import { formatNodes } from "../base/lists.ts";
 import { isError } from "../base/realm.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import { diagnoseDiscovery, formatResolvedNames } from "../diagnostics/discovery-problems.ts";
 import { formatLatency } from "../diagnostics/durations.ts";
 import { asParagraph, lines } from "../diagnostics/format.ts";
-import { commandMessageContext, type MessageContext } from "../diagnostics/message-context.ts";
+import { commandMessageContext } from "../diagnostics/message-context.ts";
 import { formatUnreachableSince } from "../diagnostics/messages/availability.ts";
 import { formatTrimBlocked, formatTrimmedRead } from "../diagnostics/request-failures.ts";
 import type { Request } from "../network/protocol/requests.ts";
@@ -126,7 +125,7 @@ export function unreachableError(
   return new RaftError("UNREACHABLE", [summary, ...formatResolvedNames(report)].join("\n"), {
     details,
     requestId: name,
-    hint: asParagraph(diagnoseUnreachable(details, programMessageContext(key.cluster)).message),
+    hint: asParagraph(diagnoseUnreachable(details, commandMessageContext(key.cluster)).message),
     advice: name === null ? advice : SAME_ID_ADVICE,
   });
 }
@@ -136,12 +135,8 @@ export function explainedBy(status: ClusterStatus | null): RaftErrorOptions & {
   readonly details: StatusDetails;
 } {
   const cause =
-    status && causeOfFailure(diagnoseStatus(status, programMessageContext(status.cluster)));
+    status && causeOfFailure(diagnoseStatus(status, commandMessageContext(status.cluster)));
   return { details: { status }, hint: cause && asParagraph(cause.message) };
-}
-
-function programMessageContext(cluster: string): MessageContext {
-  return commandMessageContext(cluster, new CommandSuggestions("raft", clusterFlag(cluster)));
 }
 
 /**

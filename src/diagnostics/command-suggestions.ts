@@ -7,6 +7,8 @@ import { advice } from "./format.ts";
 interface Access {
   /** The path of the key file that is in use. */
   readonly keyFile: string;
+  /** True if the user has named that file with --key-file, which other commands then need too. */
+  readonly isKeySpecified: boolean;
   /**
    * True if the reader may be on a machine from which the cluster refuses administrative commands.
    * A cluster without a key accepts them only from its members' machines, and a client key never
@@ -25,14 +27,6 @@ export function initialVotersFlag(initialVoters: readonly NodeId[]): string {
     : `--voters ${initialVoters.join(",")}`;
 }
 
-/**
- * Returns the flag that selects a cluster, with a leading space. Returns an empty string for the
- * default cluster name.
- */
-export function clusterFlag(cluster: string): string {
-  return cluster === "raft" ? "" : ` --cluster ${cluster}`;
-}
-
 /** Returns the name of a node's systemd service. */
 export function serviceName(cluster: string, id: NodeId): string {
   return `raft-${cluster}-${id}`;
@@ -46,14 +40,12 @@ export function formatKeyLocation(cluster: string): string {
 /**
  * Returns the advice for a machine without a key file. Copying comes first, because a new key would
  * keep this machine out of a cluster that already has one.
- *
- * @param createCommand - The command line of `raft key new`.
  */
-export function formatMissingKeyAdvice(cluster: string, createCommand: string): string {
+export function formatMissingKeyAdvice(suggestions: CommandSuggestions): string {
   return advice(
-    `If another node of the cluster has a key, copy its raft.key to this machine, or name a copy with --key-file FILE. ${formatKeyLocation(cluster)}\n` +
+    `If another node of the cluster has a key, copy its raft.key to this machine, or name a copy with --key-file FILE. ${formatKeyLocation(suggestions.cluster)}\n` +
       "Only if no node has a key, create one (if the cluster is running, use 'key rotate' instead):",
-    createCommand,
+    suggestions.command("key new"),
   );
 }
 
@@ -70,17 +62,17 @@ export function serviceNameOf(directory: string): string | null {
  * Builds suggested commands that use the user's own path to the executable and cluster name.
  * Instances are immutable.
  *
+ * Every command names its cluster, even a default one, because a variable, `raft.env` or a key file
+ * may select another cluster where the user pastes it.
+ *
  * It builds no command that starts an existing node, because only that node's machine knows where
  * its data is, and whether it is a service.
  */
 export class CommandSuggestions {
   /** The name with which the user runs the executable, such as "./raft". */
   readonly executable: string;
-  /**
-   * The flags that select the cluster, with a leading space, such as " --cluster g4". Empty if a
-   * command without flags selects the right cluster.
-   */
-  readonly clusterFlag: string;
+  /** The name of the cluster. */
+  readonly cluster: string;
   /** The path of the key file that is in use, or "raft.key" by default. */
   readonly keyFile: string;
   /**
@@ -88,11 +80,13 @@ export class CommandSuggestions {
    * command is certain to work on the reader's machine.
    */
   readonly adminPlace: string;
+  readonly #keyFlag: string;
 
-  constructor(executable: string, clusterFlag = "", access: Partial<Access> = {}) {
+  constructor(executable: string, cluster: string, access: Partial<Access> = {}) {
     this.executable = executable;
-    this.clusterFlag = clusterFlag;
+    this.cluster = cluster;
     this.keyFile = access.keyFile ?? "raft.key";
+    this.#keyFlag = access.isKeySpecified === true ? ` --key-file ${this.keyFile}` : "";
     this.adminPlace = access.isAdminRestricted === true ? " (on the machine of any member)" : "";
   }
 
@@ -103,7 +97,7 @@ export class CommandSuggestions {
    * @param extraFlags - Further flags, with a leading space.
    */
   command(subcommand: string, extraFlags = ""): string {
-    return `${this.executable} ${subcommand}${this.clusterFlag}${extraFlags}`;
+    return `${this.executable} ${subcommand} --cluster ${this.cluster}${this.#keyFlag}${extraFlags}`;
   }
 
   /**

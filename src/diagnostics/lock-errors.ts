@@ -4,7 +4,6 @@ import { formatHourAndMinute } from "../base/os/clock.ts";
 import { machineBootId } from "../base/os/host.ts";
 import { isSuspended } from "../base/os/process.ts";
 import type { LockHolder } from "../storage/directory/lock-holder.ts";
-import { clusterFlag } from "./command-suggestions.ts";
 import type { DirectoryRequest, NodeOfCluster } from "./directory-errors.ts";
 import { advice } from "./format.ts";
 
@@ -32,12 +31,11 @@ export function formatDirectoryLocked(
   const subject = isRequestedNode ? `${failed}${node}` : `${inUse} by ${node}, which`;
   const suspended = formatSuspended(holder);
   if (suspended !== null) return `${subject} is ${suspended}`;
-  const flag = clusterFlag(owner.cluster);
   const state = isRequestedNode && action === undefined ? "already running" : "running";
   const processText = pid === null ? "in another PID namespace, such as a container" : `PID ${pid}`;
   return [
     `${subject} is ${state} on this machine (${processText}, since ${formatHourAndMinute(sinceMs)})`,
-    advice("To stop it:", `${suggestions.executable} stop ${owner.id}${flag}`),
+    advice("To stop it:", `${suggestions.executable} stop ${owner.id} --cluster ${owner.cluster}`),
   ].join("\n");
 }
 

@@ -35,7 +35,7 @@ export type MessageTable<Union extends { readonly type: string }> = {
  */
 export function commandMessageContext(
   cluster: string,
-  suggestions = new CommandSuggestions("raft"),
+  suggestions = new CommandSuggestions("raft", cluster),
 ): MessageContext {
   return { self: 0, cluster, suggestions, machine: "this machine" };
 }

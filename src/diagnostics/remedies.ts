@@ -59,15 +59,15 @@ export function restartAdvice(peers: readonly PeerName[], stopped: boolean): str
 
 /**
  * Returns a clause that tells the user to restart nodes without their data. It gives `wipe` the
- * ID of a single node, but no options, because they depend on how each node was installed.
+ * cluster and the ID of a single node, but no paths, because they depend on each node's machine.
  */
 export function formatWipeClause(
   peers: readonly PeerName[],
-  { executable }: CommandSuggestions,
+  { executable, cluster }: CommandSuggestions,
 ): string {
   const { nodes, their, them } = wordsFor(peers);
   const id = peers.length === 1 ? ` ${peers[0]!.id}` : "";
-  return `stop ${nodes}${onHosts(peers)}, permanently delete ${their} data with '${executable} wipe${id}', and start ${them} again`;
+  return `stop ${nodes}${onHosts(peers)}, permanently delete ${their} data with '${executable} wipe${id} --cluster ${cluster}', and start ${them} again`;
 }
 
 /** Explains how to replace a member whose data cannot be repaired. */

@@ -27,22 +27,21 @@ export interface StoreRetention {
   readonly isIncomplete: boolean;
 }
 
-/** Says what ends the store's hold on the log. */
-function formatRetentionRemedy({ isIncomplete }: StoreRetention): string {
-  return isIncomplete
-    ? "The log lacks a part of the store, so no node can write a snapshot."
-    : "To release them with a newer snapshot, run 'raft kv defrag' on the machine of any member.";
+/** Says why the store's hold on the log cannot end by itself. Returns false if it can. */
+function formatIncomplete({ isIncomplete }: StoreRetention): string | false {
+  return isIncomplete && "The log lacks a part of the store, so no node can write a snapshot.";
 }
 
 /**
- * Suggests the command that empties an incomplete store. Returns false for a complete one, because
- * its next snapshot releases the log without any loss.
+ * Suggests the command that ends the store's hold on the log. A snapshot does that without any
+ * loss, but an incomplete store can only be emptied.
  */
-export function clearStoreAdvice(
+export function releaseStoreAdvice(
   { isIncomplete }: StoreRetention,
   suggestions: CommandSuggestions,
-): string | false {
-  if (!isIncomplete) return false;
+): string {
+  if (!isIncomplete)
+    return suggestions.adminAdvice("To release them with a newer snapshot:", "kv defrag");
   const text = "If the store is no longer needed, permanently delete all its keys and leases:";
   return suggestions.adminAdvice(text, "kv clear");
 }
@@ -51,13 +50,14 @@ export function clearStoreAdvice(
 export function formatTrimBlocked(firstEntry: LogIndex, store: StoreRetention): string {
   return lines(
     `cannot trim before index ${firstEntry} because the key-value store needs the entries from index ${store.firstIndex} on`,
-    formatRetentionRemedy(store),
+    formatIncomplete(store) || "They can be trimmed once the store has a newer snapshot.",
   );
 }
 
-/** Says how much log the store retains, and what ends that. */
+/** Says how much log the store retains. */
 export function formatStoreRetention(store: StoreRetention): string {
-  return `The key-value store needs the entries from index ${store.firstIndex} on, and so retains ${formatSize(store.retainedBytes)} of the log. ${formatRetentionRemedy(store)}`;
+  const retained = `The key-value store needs the entries from index ${store.firstIndex} on, and so retains ${formatSize(store.retainedBytes)} of the log.`;
+  return [retained, formatIncomplete(store)].filter(Boolean).join(" ");
 }
 
 /** Formats the message for a read that failed because the log now starts at `firstIndex`. */

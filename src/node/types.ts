@@ -3,7 +3,7 @@
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId, NodeIdentity } from "../base/types.ts";
-import { clusterFlag, CommandSuggestions } from "../diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { StoredNode } from "../diagnostics/messages/membership.ts";
 import type { RejectionCode } from "../network/protocol/responses.ts";
@@ -125,7 +125,7 @@ export function advertisedDataDir({ dataDir, hasCustomDataDir }: NodeOptions): s
 
 /** Returns a builder for the commands that messages about this node suggest to the user. */
 export function commandSuggestionsFor(options: NodeOptions): CommandSuggestions {
-  return new CommandSuggestions(options.executable, clusterFlag(options.key.cluster), {
+  return new CommandSuggestions(options.executable, options.key.cluster, {
     // `raft status` shows some of a node's messages on other machines.
     isAdminRestricted: options.key.auth === "none" && !options.loopbackOnly,
   });

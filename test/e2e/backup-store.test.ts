@@ -241,7 +241,7 @@ describe("raft recover --discard-corrupt", () => {
     await add(client, 5);
     const { stdout, stderr } = await corruptAndRecover(fixture, client);
     expect(stdout).toContain(COMPLETE);
-    expect(stderr).toContain("run 'raft kv defrag'");
+    expect(stderr).toContain(`kv defrag --cluster ${fixture.cluster}'`);
     await fixture.restart(1).ready();
     const successor = await connect(fixture);
     await successor.kv.defragment();

@@ -272,19 +272,19 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
     expect(await output(1, "defrag")).toContain("Finished defragmenting");
   });
 
-  it("rejects 'move-leader', and names 'raft transfer-leader'", async () => {
+  it("rejects 'move-leader', and names 'raft help transfer-leader'", async () => {
     // etcdctl sends the request only if one of its endpoints is the leader at that moment.
     const line = `--endpoints ${etcd.urls.join()} move-leader 1`;
     await until("the leader has rejected the request", async () =>
-      (await run(1, line)).stderr.includes("'raft transfer-leader'"),
+      (await run(1, line)).stderr.includes("'raft help transfer-leader'"),
     );
   });
 
   it.each([
     ["auth enable", "raft help etcd limited-certificates"],
     ["user list", "raft help etcd limited-certificates"],
-    ["member add other --peer-urls http://127.0.0.1:1", "raft members"],
-    ["member remove 1", "raft members"],
+    ["member add other --peer-urls http://127.0.0.1:1", "raft help members"],
+    ["member remove 1", "raft help members"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {
     const { code, stderr } = await run(1, line);
     expect(stderr).toContain(`'${advice}'`);

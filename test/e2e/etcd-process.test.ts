@@ -52,7 +52,7 @@ describe("the etcd port of a node", () => {
       ["kv", "serve"],
     ]) {
       const { code, stderr } = await fixture.run(args);
-      expect([code, stderr]).toEqual([2, expect.stringContaining("raft up --id N --etcd")]);
+      expect([code, stderr]).toEqual([2, expect.stringMatching(/(up --id N|node with) --etcd/)]);
     }
   });
 

@@ -144,7 +144,7 @@ describe("raft kv", () => {
     await put("piped", "kept");
     expect(await shell("raft kv get absent --raw | raft kv put piped -")).toMatchObject({
       code: 2,
-      stderr: expect.stringMatching(/standard input is empty[^]*kv put KEY ""/),
+      stderr: expect.stringMatching(/standard input is empty[^]*give "" in place of -/),
     });
     expect(await mustKv("get", "piped")).toBe("kept\n");
   });

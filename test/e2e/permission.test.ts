@@ -48,9 +48,10 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
       ["wipe", "--data-dir", path],
     ]) {
       const ownerMessage = /\S+: permission denied because \S+ belongs to user root\b/;
+      const option = args[0] === "wipe" ? ` --cluster ${fixture.cluster}` : "";
       expect(
         await expectFailure(fixture, args, 2, ownerMessage, { wrapper: AS_UNPRIVILEGED_USER }),
-      ).toContain(`sudo -E -u root ${executable} ${args.join(" ")}\n`);
+      ).toContain(`sudo -E -u root ${executable} ${args.join(" ")}${option}\n`);
     }
   });
 
@@ -68,7 +69,7 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
       ).trim();
     expect(await start(rootOwned)).toBe(
       `error: cannot use the data directory ${rootOwned}: permission denied because it belongs to user root\n  ` +
-        `To run the command as user root:\n      sudo -E -u root ${executable} up --id 5 --data-dir ${rootOwned}`,
+        `To run the command as user root:\n      sudo -E -u root ${executable} up --id 5 --data-dir ${rootOwned} --cluster ${fixture.cluster}`,
     );
     const fresh = join(rootOwned, "new");
     const install = `closed belongs to user root\n.*:\n +sudo install -d -o \\S+ ${fresh}$`;

@@ -63,7 +63,12 @@ describe("raft resume", () => {
     rmSync(trial, { recursive: true });
     const status = await fixture.mustRun(["status"]);
     expect(status).toMatch(/was replaced by another cluster \(3 of 3 voters[^]*^ +\S*raft resume/m);
-    await expectFailure(fixture, ["resume"], 2, /grant the same locks[^]*resume --yes/);
+    await expectFailure(
+      fixture,
+      ["resume"],
+      2,
+      /grant the same locks[^]*resume --cluster \S+ --yes/,
+    );
 
     // Node 3 is down during the command, so it must learn the decision from the others.
     await fixture.node(3).stop();

@@ -46,9 +46,10 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
     await host.mustRun("sudo systemctl restart raft-lab-1; sudo raft status --timeout 30s");
     for (const command of ["status", "wipe 1 --yes", "verify", "recover", "key show"]) {
       const { code, output } = await host.run(`raft ${command}`);
+      const option = ["status", "verify"].includes(command) ? "" : " --cluster lab";
       expect([code, output]).toEqual([
         2,
-        expect.stringContaining(`\n      sudo raft ${command}\n`),
+        expect.stringContaining(`\n      sudo raft ${command}${option}\n`),
       ]);
     }
 

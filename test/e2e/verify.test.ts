@@ -113,7 +113,7 @@ describe("an incomplete backup", () => {
     await connectProposer(client).propose(encodeCommand({ type: "import", request }));
     await fixture.mustRun(["backup", backup]);
     await fixture.node(1).stop();
-    const reason = /ends during a 'raft kv import'/;
+    const reason = /ends during an import/;
     const stdout = expect.stringMatching(reason);
     expect(await fixture.run(["verify", backup])).toMatchObject({ code: 7, stdout });
     await expectFailure(fixture, ["restore", backup, "--id", "2"], 8, reason);

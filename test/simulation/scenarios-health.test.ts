@@ -259,7 +259,9 @@ describe("a former leader whose uncommitted entries are corrupt", () => {
     const { fixture, client, runForSeconds, status } = await restartInNewTerm();
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
-    expect(statusText(degraded)).toMatch(/does not vote: .*\n.*\n +raft transfer-leader$/m);
+    expect(statusText(degraded)).toMatch(
+      /does not vote: .*\n.*\n +raft transfer-leader --cluster \S+$/m,
+    );
     await fixture.waitFor("a transfer", client.transferLeadership());
     await runForSeconds(1);
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });

@@ -74,6 +74,13 @@ export class ArgumentReader {
     return copy;
   }
 
+  /** Returns a copy that has found no problems yet. */
+  withoutProblems(): ArgumentReader {
+    const copy = new ArgumentReader(this.#arguments, this.#environment, this.#envFile);
+    copy.#overrides = this.#overrides;
+    return copy;
+  }
+
   /**
    * Reports whether the option is on the command line, as opposed to in the environment or unset.
    */

@@ -195,10 +195,7 @@ function formatUnknownOption(text: string, command: CommandSyntax, executable: s
     return `unknown option ${shellQuote(option)}\n${dashAdvice}`;
   if (suggestions.length > 0 || freeText === undefined)
     return `unknown option ${shellQuote(option)}${didYouMean(suggestions)}`;
-  const asEntry = advice(
-    'To append an entry that starts with a dash, put "--" before it:',
-    `${executable} ${command.name} -- ${shellQuote(text)}`,
-  );
+  const asEntry = `To append an entry that starts with a dash, put "--" before it: -- ${shellQuote(text)}`;
   return `unknown option ${shellQuote(text)}\n${asEntry}`;
 }
 

@@ -18,7 +18,7 @@ import {
 } from "../../network/protocol/revocations.ts";
 import { hasCheckDigits } from "../../network/service/tls/serials.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { type CommandContext, formatCommandLine } from "../command.ts";
+import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { diagnoseOpenPorts } from "../output/open-ports.ts";
 import { formatCertificate } from "../output/revocations.ts";
@@ -108,7 +108,7 @@ async function revoke(
   if (doubt !== null) {
     const next = advice(
       "Nothing was changed. To revoke it anyway:",
-      `${formatCommandLine(context)} --yes`,
+      formatRetryCommand(context, suggestions.cluster, "--yes"),
     );
     throw new CommandError(`${doubt}\n${next}`, EXIT.rejected);
   }

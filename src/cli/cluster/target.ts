@@ -13,12 +13,12 @@ import {
 import { findKey } from "../../client/lookup/key-file.ts";
 import { candidateClusters } from "../../client/lookup/own-nodes.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
+import { CommandError } from "../exit-codes.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
 
@@ -65,24 +65,30 @@ export function readTarget(
   const { cluster, key, found, reloadKey } = withLookupErrors(() =>
     chooseCluster(search, machine, context.parentKey),
   );
-  const keyFileCluster = found?.key.cluster ?? null;
-  // Suggested commands need no --cluster if they would choose this cluster by themselves. They find
-  // the nodes of `raft up --local` only in the default location.
-  const isDefaultName = cluster === DEFAULT_CLUSTER || cluster === LOCAL_CLUSTER;
-  const hasCustomDataDir = cluster === LOCAL_CLUSTER && args.text("data-dir") !== null;
-  const isImplied =
-    cluster === keyFileCluster || (specifiedCluster === null && isDefaultName && !hasCustomDataDir);
-  const keyFile = found === null ? "raft.key" : shellQuote(found.path);
-  const flags = [
-    isImplied ? "" : ` --cluster ${cluster}`,
-    args.isSpecified("key-file") ? ` --key-file ${keyFile}` : "",
-  ];
   const isOnOneMachine = cluster === LOCAL_CLUSTER || args.loopbackOnly();
-  const suggestions = new CommandSuggestions(executable, flags.join(""), {
-    keyFile,
+  const suggestions = new CommandSuggestions(executable, cluster, {
+    keyFile: found === null ? "raft.key" : shellQuote(found.path),
+    isKeySpecified: args.isSpecified("key-file"),
     isAdminRestricted: !isOnOneMachine && (key.auth === "none" || key.node === null),
   });
   return { cluster, key, keyPath: found?.path ?? null, reloadKey, suggestions };
+}
+
+/**
+ * Returns the suggestions for an error that precedes {@link readTarget}, such as a missing
+ * argument. If the cluster cannot be determined, their commands have the placeholder NAME.
+ */
+export function earlySuggestions(
+  args: ArgumentReader,
+  context: CommandContext,
+  candidates?: readonly string[],
+): CommandSuggestions {
+  try {
+    return readTarget(args.withoutProblems(), context, candidates, true).suggestions;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return new CommandSuggestions(context.executable, "NAME");
+  }
 }
 
 /**

@@ -7,7 +7,6 @@ import type { LogOptions } from "../../client/options.ts";
 import type { RetentionInfo } from "../../client/types.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
-import { formatErrorSummary } from "../output/client-errors.ts";
 import {
   type RetainedLog,
   type DatedEntry,
@@ -25,7 +24,7 @@ import {
  * @returns False if the user has declined.
  */
 export async function confirmTrim(
-  client: Pick<RaftClient, "log">,
+  { client, cluster }: { readonly client: Pick<RaftClient, "log">; readonly cluster: string },
   current: RetentionInfo,
   firstIndex: LogIndex,
   isConfirmed: boolean,
@@ -42,7 +41,7 @@ export async function confirmTrim(
     context.terminal.printMessage(
       "The entries that exceed the new limits but are needed by the key-value store will be permanently deleted as soon as it releases them, which can be within seconds.",
     );
-  return confirmAction("Continue?", "Nothing was changed.", context);
+  return confirmAction("Continue?", "Nothing was changed.", cluster, context);
 }
 
 /** Shows which user entries a trim before `firstIndex` deletes. */
@@ -95,6 +94,6 @@ export async function formatAfterChange(
     return formatRetained(log, await readFirstEntryFrom(client, log.firstIndex));
   } catch (error) {
     if (!(error instanceof RaftError)) throw error;
-    return `${formatTrimmed(log.firstIndex)}The command succeeded, but the oldest entry could not be read afterward: ${formatErrorSummary(error)}`;
+    return `${formatTrimmed(log.firstIndex)}The command succeeded, but the oldest entry could not be read afterward: ${error.summary}`;
   }
 }

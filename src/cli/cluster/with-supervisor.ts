@@ -22,6 +22,7 @@ import {
   reportOutcome,
 } from "../output/supervisor-messages.ts";
 import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
+import { earlySuggestions } from "./target.ts";
 import { type CommandClient, withClient } from "./with-client.ts";
 
 /** The user's program, and the name of the lock under which it runs. */
@@ -44,7 +45,7 @@ export async function withSupervisor(
 ): Promise<number> {
   const { machine, terminal, clock } = context;
   args.throwIfInvalid();
-  const file = checkProgram(program, context);
+  const file = checkProgram(program, args, context);
   // Look up the program first, so that a misspelled name fails before the lease is acquired.
   const runner = createRunner(program, file, context);
   // A stopped or unread terminal must not keep this process from renewing the lease.
@@ -81,7 +82,8 @@ export async function withSupervisor(
       },
       onEvent(event) {
         isQuiet &&= event.type === "lock acquired";
-        if (!isQuiet) terminal.printMessage(formatLeaseEvent(event, file));
+        if (!isQuiet)
+          terminal.printMessage(formatLeaseEvent(event, file, commandClient.suggestions));
       },
       onUnavailable: createAvailabilityReporter(commandClient, context),
     });
@@ -99,11 +101,13 @@ export async function withSupervisor(
 /** Checks that `program` can be supervised on this platform, and returns its file name. */
 function checkProgram(
   { name, argv: [file] }: SupervisedProgram,
-  { executable, argv, machine }: CommandContext,
+  args: ArgumentReader,
+  context: CommandContext,
 ): string {
+  const { argv, machine } = context;
   if (file === undefined)
     throw new UsageError(
-      `missing the command to run\n${advice('Add it after "--":', `${executable} ${argv[0]} ${shellQuote(name)} -- COMMAND`)}`,
+      `missing the command to run\n${advice('Add it after "--":', earlySuggestions(args, context).command(`lock ${shellQuote(name)}`, " -- COMMAND"))}`,
     );
   if (!isLockName(name)) throw new UsageError(`the name of a lock must have ${LOCK_NAME_RULE}`);
   if (machine.platform === "win32")

@@ -30,7 +30,7 @@ import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import {
   formatComplete,
   formatIncompleteSummary,
-  INCOMPLETE_BACKUP_ADVICE,
+  incompleteBackupAdvice,
   runningClusterAdvice,
 } from "../output/store-in-log.ts";
 import { formatRange } from "../output/retained-log.ts";
@@ -104,7 +104,7 @@ export const backupCommand: RaftCommand = {
       if (isIncomplete(result.stored)) {
         const message = lines(
           formatIncompleteSummary(result.stored, "this backup"),
-          INCOMPLETE_BACKUP_ADVICE,
+          incompleteBackupAdvice(commandClient.suggestions),
           runningClusterAdvice(commandClient.suggestions),
         );
         throw new CommandError(message, EXIT.corrupt, json);

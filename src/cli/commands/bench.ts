@@ -139,7 +139,12 @@ async function runBenchmark(
       `Cluster "${cluster}" already has entries (up to index ${lastIndex}). The entries that the benchmark appends will remain in its log until the log is trimmed.`,
     );
     if (
-      !(await confirmAction("Run the benchmark?", "Canceled. No entries were appended.", context))
+      !(await confirmAction(
+        "Run the benchmark?",
+        "Canceled. No entries were appended.",
+        cluster,
+        context,
+      ))
     )
       return 4;
   }

@@ -131,9 +131,7 @@ async function findConflicts(
     const name = target.cluster;
     const nodes = await client.survey((survey) => survey.nodes(), target);
     const suggestions =
-      name === ownName
-        ? ownSuggestions
-        : new CommandSuggestions(ownSuggestions.executable, ` --cluster ${name}`);
+      name === ownName ? ownSuggestions : new CommandSuggestions(ownSuggestions.executable, name);
     return { name, clusters: summarizeClusters(nodes), suggestions };
   });
   return (await Promise.all(pending)).filter(({ clusters }) => clusters.length > 1);

@@ -1,7 +1,10 @@
 /** `raft key`: manages the cluster key, and the client keys and certificates derived from it. */
 
 import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
-import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
+import {
+  type CommandSuggestions,
+  formatMissingKeyAdvice,
+} from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import {
   defaultCluster,
@@ -39,6 +42,7 @@ import {
 } from "../../network/transport/key.ts";
 import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../args/options.ts";
 import { parseClusterName } from "../args/values.ts";
+import { earlySuggestions } from "../cluster/target.ts";
 import { CHANGE_FLAGS } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
@@ -165,9 +169,6 @@ export const keyCommand: RaftCommand = {
     const specifiedPath = args.text("key-file");
     const findActiveKey = (): FoundKey | null =>
       findClusterKey({ specifiedCluster, specifiedPath, listCandidates: () => [] }, machine).found;
-    if (action === "show") return showKey(findActiveKey(), context);
-    if (certificate !== null) return createClientCertificate(findActiveKey(), certificate, context);
-    if (action === "client") return createClientKey(findActiveKey(), context);
     const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
     // Find the cluster names that this machine's nodes use, even if they are stopped. Commands
     // prefer the name in a key file, so a key for another name would direct them away from these
@@ -177,6 +178,11 @@ export const keyCommand: RaftCommand = {
       running.length > 0
         ? running.map((node) => node.cluster)
         : candidateClusters(established, onlyInstalledCluster(machine));
+    const suggest = (): CommandSuggestions => earlySuggestions(args, context, clusters);
+    if (action === "show") return showKey(findActiveKey(), suggest(), context);
+    if (certificate !== null)
+      return createClientCertificate(findActiveKey(), certificate, suggest(), context);
+    if (action === "client") return createClientKey(findActiveKey(), suggest(), context);
     if (action === "rotate")
       return rotateKey(
         { specifiedCluster, specifiedPath, listCandidates: () => clusters },
@@ -194,10 +200,17 @@ export const keyCommand: RaftCommand = {
       );
       const warning = advice(
         `${nodes} ${running.length === 1 ? "is" : "are"} running on this machine without a cluster key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a cluster key while they keep running:`,
-        `${executable} key rotate${specifiedCluster === null ? "" : ` --cluster ${specifiedCluster}`}`,
+        `${executable} key rotate --cluster ${cluster}`,
       );
       terminal.printMessage(labeled("warning", warning));
-      if (!(await confirmAction("Create the cluster key anyway?", "No key was created.", context)))
+      if (
+        !(await confirmAction(
+          "Create the cluster key anyway?",
+          "No key was created.",
+          cluster,
+          context,
+        ))
+      )
         return 4;
     }
     const path = chooseNewKeyPath(specifiedPath, cluster, machine);
@@ -205,7 +218,6 @@ export const keyCommand: RaftCommand = {
     createKeyFile(path, key, CHOOSE_ANOTHER_PATH);
     const isService = path === serviceKeyPath(machine, cluster);
     if (isService) allowGroupToRead(path);
-    const clusterOption = specifiedCluster === null ? "" : ` --cluster ${cluster}`;
     const keyOption = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
     await terminal.writeOutput(`${path}\n`);
     terminal.printMessage(
@@ -218,7 +230,7 @@ export const keyCommand: RaftCommand = {
         `If any nodes are already running without a cluster key, ${isService ? "restart their services" : "stop them with Ctrl-C and start them again"}, so that they load the new key. Until then, commands that use the key cannot reach those nodes.`,
         advice(
           `To give running nodes a key without a restart instead, delete ${path}, and then run:`,
-          `${executable} key rotate${clusterOption}${keyOption}`,
+          `${executable} key rotate --cluster ${cluster}${keyOption}`,
         ),
       ].join("\n"),
     );
@@ -264,7 +276,8 @@ async function rotateKey(
   const previousKey = found?.key ?? unauthenticatedKey(cluster);
   const path = found?.path ?? chooseNewKeyPath(specifiedPath, cluster, machine);
   const flags = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
-  const command = (subcommand: string): string => `${executable} ${subcommand}${flags}`;
+  const command = (subcommand: string): string =>
+    `${executable} ${subcommand} --cluster ${cluster}${flags}`;
   if (previousKey.node === null)
     throw new CommandError(
       `cannot rotate the cluster key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
@@ -295,11 +308,12 @@ async function rotateKey(
  */
 async function createClientKey(
   found: FoundKey | null,
-  { machine, terminal, executable }: CommandContext,
+  suggestions: CommandSuggestions,
+  { machine, terminal }: CommandContext,
 ): Promise<ExitCode> {
   if (found === null)
     throw new UsageError(
-      `cannot create a client key because no cluster key was found\n${formatMissingKeyAdvice("CLUSTER", `${executable} key new`)}`,
+      `cannot create a client key because no cluster key was found\n${formatMissingKeyAdvice(suggestions)}`,
     );
   if (found.key.node === null)
     throw new CommandError(
@@ -366,7 +380,8 @@ function createKeyFile(
 
 async function showKey(
   found: FoundKey | null,
-  { machine, terminal, executable }: CommandContext,
+  suggestions: CommandSuggestions,
+  { machine, terminal }: CommandContext,
 ): Promise<ExitCode> {
   if (found === null) {
     const servicePaths = installedClusters(machine).flatMap(
@@ -377,7 +392,7 @@ async function showKey(
       `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
     );
     terminal.printMessage(
-      `Without a cluster key, a cluster has no authentication: anyone on this network can read, write and falsify its data.\n${formatMissingKeyAdvice("CLUSTER", `${executable} key new`)}`,
+      `Without a cluster key, a cluster has no authentication: anyone on this network can read, write and falsify its data.\n${formatMissingKeyAdvice(suggestions)}`,
     );
     return 0;
   }

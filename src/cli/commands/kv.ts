@@ -194,8 +194,9 @@ export const kvCommand: RaftCommand = {
           if (action === "quota") return await showOrSetQuota(request, opened, context);
           if (action === "put" || action === "delete") {
             const lock = inheritedFence(opened.cluster, context.machine.environment);
-            const write = action === "put" ? putKey : deleteKeys;
-            return await write(request, opened.client.kv, context, lock);
+            return await (action === "put"
+              ? putKey(request, opened.client.kv, context, lock)
+              : deleteKeys(request, opened, context, lock));
           }
           return await ACTIONS[action](request, opened.client.kv, context, opened.timeoutMs);
         } catch (error) {

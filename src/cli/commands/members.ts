@@ -14,6 +14,7 @@ import { memberOf } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
+import { earlySuggestions } from "../cluster/target.ts";
 import {
   CHANGE_TIMEOUT_TEXT,
   CLIENT_FLAGS,
@@ -98,7 +99,7 @@ export const membersCommand: RaftCommand = {
       args.problems.push(
         advice(
           "missing node ID\nSpecify the node like this:",
-          `${context.executable} members ${action} ID`,
+          earlySuggestions(args, context).command(`members ${action} ID`),
         ),
       );
     if (args.isEnabled("learner") && action !== "add")

@@ -42,7 +42,7 @@ import { LOG_LIMITS } from "../../storage/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
+import { type CommandContext, type RaftCommand, formatRetryCommand } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
@@ -67,7 +67,7 @@ import {
   withClearAdvice,
   formatComplete,
   formatIncompleteSummary,
-  SNAPSHOT_STEP,
+  formatSnapshotStep,
   successorAdvice,
 } from "../output/store-in-log.ts";
 
@@ -131,7 +131,7 @@ export async function recoverCluster(
   context: CommandContext,
   options: RecoveryOptions = {},
 ): Promise<ExitCode> {
-  const { client, cluster } = commandClient;
+  const { client, cluster, suggestions } = commandClient;
   const { terminal } = context;
   const host = createHost(commandClient, dataDir, isConfirmed, context);
   const outcome = await runRecovery(client, cluster, host, options);
@@ -144,7 +144,7 @@ export async function recoverCluster(
   const lines = [
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
-    ...formatLostRevocations(outcome.identity.requiresKey, "this node's log"),
+    ...formatLostRevocations(outcome.identity.requiresKey, "this node's log", suggestions),
     ...formatSuccessorSteps(outcome.node, outcome.node.directory, context.executable),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
@@ -195,7 +195,7 @@ function createHost(
       if (missingCopiesBefore !== null)
         terminal.printMessage(labeled("warning", formatLostCopies(missingCopiesBefore)));
       const prompt = `To recover, type the cluster name (${cluster}): `;
-      return isConfirmed || (await promptUser(prompt, context)) === cluster;
+      return isConfirmed || (await promptUser(prompt, cluster, context)) === cluster;
     },
     async withStoppedNode(node, status, change) {
       context.signal.throwIfAborted();
@@ -298,7 +298,7 @@ function refusalError(
       return new CommandError(lines.join("\n"), 2);
     }
     case "off network":
-      return offNetworkError(refusal.hosts, refusal.addresses, context);
+      return offNetworkError(refusal.hosts, refusal.addresses, cluster, context);
     case "has quorum": {
       const { reachableVoters, voters } = refusal.status;
       const lines = [
@@ -320,7 +320,7 @@ function refusalError(
       return new CommandError(lines.join("\n"), 8);
     }
     case "wrong clock":
-      return wrongClockError("recover", refusal.problem, context);
+      return wrongClockError("recover", refusal.problem, cluster, context);
     case "corrupt":
       return corruptLogError(refusal.node, refusal.corruption, context);
     case "cannot open": {
@@ -337,6 +337,7 @@ function refusalError(
 function offNetworkError(
   hosts: readonly string[],
   addresses: readonly string[],
+  cluster: string,
   context: CommandContext,
 ): CommandError {
   const others = `the other members (${hosts.join(", ")})`;
@@ -350,7 +351,7 @@ function offNetworkError(
     "Check this machine's cable or Wi-Fi. When it is connected again, its node rejoins the cluster by itself.",
     advice(
       "If you have confirmed that the other members are permanently lost:",
-      `${formatCommandLine(context)} --ignore-network`,
+      formatRetryCommand(context, cluster, "--ignore-network"),
     ),
   ];
   return new CommandError(lines.join("\n"), 8);
@@ -399,7 +400,9 @@ function formatDiscardAdvice(
         "Without the corrupt entries, the log is incomplete for the key-value store, so no node can load the store. The trim is refused until you empty the store.",
         suggestions,
       ),
-    !isLost && isIncompleteFrom(nextFileFrom) && `The trim is refused until you ${SNAPSHOT_STEP}.`,
+    !isLost &&
+      isIncompleteFrom(nextFileFrom) &&
+      `The trim is refused until you ${formatSnapshotStep(suggestions)}.`,
   );
 }
 

@@ -4,7 +4,10 @@ import { formatList } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
-import { CommandSuggestions, formatKeyLocation } from "../../diagnostics/command-suggestions.ts";
+import {
+  type CommandSuggestions,
+  formatKeyLocation,
+} from "../../diagnostics/command-suggestions.ts";
 import { formatWipeCommand, type NodeData } from "../../diagnostics/directory-errors.ts";
 import {
   advice,
@@ -42,8 +45,9 @@ import { type FileReport, verifyDisk } from "../../storage/offline/verify.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
+import { earlySuggestions } from "../cluster/target.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import { type CommandContext, formatCommandLine, type RaftCommand } from "../command.ts";
+import { type CommandContext, formatRetryCommand, type RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 import {
   checkDataFormat,
@@ -132,7 +136,7 @@ export const restoreCommand: RaftCommand = {
     const [source = ""] = args.positionals;
     if (isRegularFile(absolutePath(machine, source)))
       throw new CommandError(
-        `cannot restore ${source}: it is a file, but a backup of raft is a directory\n${advice("If it is a snapshot of etcd, start a cluster, and import it:", `${context.executable} kv import ${shellQuote(source)}`)}`,
+        `cannot restore ${source}: it is a file, but a backup of raft is a directory\n${advice("If it is a snapshot of etcd, start a cluster, and import it:", earlySuggestions(args, context).command(`kv import ${shellQuote(source)}`))}`,
         EXIT.usage,
       );
     checkDataFormat(absolutePath(machine, source), `restore ${source}`, context.executable);
@@ -147,15 +151,12 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   { id, to }: { readonly id: NodeId; readonly to: LogIndex | null },
   args: ArgumentReader,
-  { client, cluster, keyPath, target, suggestions: { executable, clusterFlag } }: CommandClient,
+  { client, cluster, keyPath, target, suggestions }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
   const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
-  // Always name the cluster, so that the commands keep their meaning if a key file is added later.
-  const nameFlag = clusterFlag.startsWith(" --cluster ") ? "" : ` --cluster ${cluster}`;
-  const suggestions = new CommandSuggestions(executable, `${nameFlag}${clusterFlag}`);
   const discovered = await client.clusters();
   const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
   if (sameNameClusters.length > 0) {
@@ -184,7 +185,8 @@ async function restoreCluster(
     if (saveOld === null ? !isEmpty : !isReplaceable)
       throw notEmptyError(directory, isReplaceable, node, context);
     const source = openOfflineLog(from, context);
-    if (!args.isEnabled("ignore-clock")) checkSuccessorClock("restore", source.directory, context);
+    if (!args.isEnabled("ignore-clock"))
+      checkSuccessorClock("restore", source.directory, cluster, context);
     const end = withCorruptionReport(source.directory, () => chooseLastIndex(source, to));
     sourceLastIndex = source.log.lastIndex;
     const isIgnored = args.isEnabled("ignore-incomplete");
@@ -208,7 +210,7 @@ async function restoreCluster(
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${formatAccess(identity, { keyPath, target })}`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
     ...formatComplete(inspectStore(directory)),
-    ...formatLostRevocations(identity.requiresKey, from),
+    ...formatLostRevocations(identity.requiresKey, from, suggestions),
     ...formatEtcdUrls(etcdUrls),
     ...formatSuccessorSteps(node, absolutePath(machine, from), context.executable),
   ];
@@ -414,7 +416,7 @@ async function checkSource(
   }
   const nextStep = advice(
     "Nothing was restored. If you have moved files out of the backup, put them back. Otherwise, use another backup or another node's data. To restore this log as it is:",
-    `${formatCommandLine(context)} --ignore-incomplete`,
+    formatRetryCommand(context, suggestions.cluster, "--ignore-incomplete"),
   );
   const reasons = messages.map(asParagraph);
   throw new CommandError(
@@ -505,7 +507,7 @@ function notEmptyError(
       : isReplaceable
         ? advice(
             "Choose another directory with --data-dir DIR, or save a copy of the old data and replace it:",
-            `${formatCommandLine(context)} --save-old old-node-${node.id}`,
+            formatRetryCommand(context, cluster, "--save-old", `old-node-${node.id}`),
           )
         : "Move the directory elsewhere first, or choose another directory with --data-dir DIR.";
   return new CommandError(

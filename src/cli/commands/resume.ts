@@ -93,7 +93,8 @@ async function resume(
   for (const risk of RISKS) terminal.printMessage(`  ${risk}`);
   if (
     !isConfirmed &&
-    (await promptUser(`To resume, type the cluster name (${cluster}): `, context)) !== cluster
+    (await promptUser(`To resume, type the cluster name (${cluster}): `, cluster, context)) !==
+      cluster
   ) {
     terminal.printMessage("Nothing was changed.");
     return 4;

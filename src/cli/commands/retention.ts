@@ -10,7 +10,11 @@ import { ignoreRaftError } from "../../client/errors.ts";
 import type { RetentionInfo } from "../../client/types.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { formatRetentionAge, labeled, formatSize } from "../../diagnostics/format.ts";
-import { formatStoreRetention, type StoreRetention } from "../../diagnostics/request-failures.ts";
+import {
+  formatStoreRetention,
+  releaseStoreAdvice,
+  type StoreRetention,
+} from "../../diagnostics/request-failures.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
@@ -57,7 +61,7 @@ export const retentionCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const policy = readPolicy(args);
-    return withClient(args, context, async ({ client, cluster }) => {
+    return withClient(args, context, async ({ client, cluster, suggestions }) => {
       const before = await client.retention();
       let after: RetainedLog = before;
       if (policy !== null) {
@@ -75,12 +79,12 @@ export const retentionCommand: RaftCommand = {
           context.terminal.printMessage(
             labeled(
               "note",
-              `the log cannot be trimmed to the new limits yet\n${formatStoreRetention(postponed.store)}`,
+              `the log cannot be trimmed to the new limits yet\n${formatStoreRetention(postponed.store)}\n${releaseStoreAdvice(postponed.store, suggestions)}`,
             ),
           );
         const deletesMoreLater = postponed?.hasUserEntries ?? false;
         const mayProceed = await confirmTrim(
-          client,
+          { client, cluster },
           before,
           planned,
           args.isEnabled("yes"),

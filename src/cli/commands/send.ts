@@ -11,9 +11,11 @@ import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { AppendResult } from "../../client/types.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { type SenderClient, StdinSender } from "../cluster/stdin-sender.ts";
+import { earlySuggestions } from "../cluster/target.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
@@ -82,7 +84,8 @@ export const sendCommand: RaftCommand = {
     const readsStdin = positionals.length === 1 && positionals[0] === "-";
     if (requestId === "") args.problems.push("--request-id must not be empty");
     if (file === "") args.problems.push("--file requires a file name");
-    if (!readsStdin) args.problems.push(...findEntryProblems(positionals, context.executable));
+    if (!readsStdin)
+      args.problems.push(...findEntryProblems(positionals, () => earlySuggestions(args, context)));
     else if (ifLast !== undefined)
       args.problems.push("--if-last cannot be used when entries are read from standard input (-)");
     args.throwIfInvalid();
@@ -99,13 +102,16 @@ export const sendCommand: RaftCommand = {
 };
 
 /** Returns one message for each problem with the entries on the command line. */
-function findEntryProblems(entries: readonly string[], executable: string): readonly string[] {
+function findEntryProblems(
+  entries: readonly string[],
+  suggest: () => CommandSuggestions,
+): readonly string[] {
   // The user almost certainly meant standard input here, not an entry with the text "-".
   if (entries[0] === "-")
     return [
       advice(
         "- cannot be combined with other entries\nTo append each line of standard input:",
-        `${executable} send - < FILE`,
+        suggest().command("send -", " < FILE"),
       ),
     ];
   return entries.flatMap((entry, position) => {
@@ -114,7 +120,7 @@ function findEntryProblems(entries: readonly string[], executable: string): read
       return [
         advice(
           `${subject} is empty\nAn entry on the command line must have at least one byte. To append an empty entry, send an empty line on standard input:`,
-          `echo | ${executable} send -`,
+          `echo | ${suggest().command("send -")}`,
         ),
       ];
     const bytes = Buffer.byteLength(entry);
@@ -124,7 +130,7 @@ function findEntryProblems(entries: readonly string[], executable: string): read
       return [
         advice(
           `${subject} is not valid UTF-8\nTo append binary data, put it in a file and run:`,
-          `${executable} send --file FILE`,
+          suggest().command("send --file FILE"),
         ),
       ];
     return [];

@@ -44,7 +44,13 @@ export const trimCommand: RaftCommand = {
       // Refuse before the prompt, which would announce a deletion that cannot happen.
       const blocked = trimBlockedError(index, before);
       if (blocked !== null) throw blocked;
-      const mayProceed = await confirmTrim(client, before, index, args.isEnabled("yes"), context);
+      const mayProceed = await confirmTrim(
+        { client, cluster },
+        before,
+        index,
+        args.isEnabled("yes"),
+        context,
+      );
       if (!mayProceed) return 4;
       const firstIndex = await client.trim(index);
       const bytes = firstIndex > before.firstIndex ? null : before.bytes;

@@ -34,7 +34,7 @@ import {
   formatSudoAdvice,
   type CommandContext,
   type RaftCommand,
-  formatCommandLine,
+  formatRetryCommand,
 } from "../command.ts";
 import { CommandError, type ExitCode, exitCodeOf, UsageError } from "../exit-codes.ts";
 import {
@@ -218,7 +218,7 @@ function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void
       advice(
         `cannot start node ${id} of cluster "${cluster}" with sudo, because its data belongs to user ${userData.user}\n` +
           `The data is in ${userData.directory}. With sudo, the node would start with an empty data directory. Run it as ${userData.user}, without sudo:`,
-        formatCommandLine(context),
+        formatRetryCommand(context, cluster),
       ),
       8,
     );
@@ -312,7 +312,7 @@ async function startNodeOrThrow(
   } catch (error) {
     if (!(error instanceof StartError)) throw error;
     throw new CommandError(
-      `${error.message}${formatSudoAdvice(error.cause, context)}`,
+      `${error.message}${formatSudoAdvice(error.cause, formatRetryCommand(context, options.key.cluster))}`,
       exitCodeOf(error),
     );
   }
@@ -411,7 +411,11 @@ async function detach(
       throw directoryInUseError(localNode, context.executable, requested);
     await checkNoRemoteHolder([directory]);
   }
-  const { file, before } = openLogFile(logFile, directory, context);
+  const { file, before } = openLogFile(
+    logFile,
+    directory,
+    formatRetryCommand(context, key.cluster),
+  );
   const [command = "", ...selfArgs] = context.selfCommand;
   // The background process reads `raft.env` itself, so that it can say what comes from there.
   const unset = Object.fromEntries((machine.envFile?.names ?? []).map((name) => [name, ""]));
@@ -473,6 +477,7 @@ function formatDetached(
 /**
  * Creates the data directory and opens the log file of a background node for appending.
  *
+ * @param retryCommand - The command line to suggest if a file belongs to another user.
  * @returns The file descriptor, and the size of the file in bytes before this start.
  * @throws {CommandError} If the file or directory is unusable. A problem with the directory gets
  *   the same message as in a foreground start.
@@ -480,7 +485,7 @@ function formatDetached(
 function openLogFile(
   log: string,
   directory: string,
-  context: CommandContext,
+  retryCommand: string,
 ): { readonly file: number; readonly before: number } {
   try {
     makeDirectory(directory);
@@ -490,7 +495,7 @@ function openLogFile(
     if (readLocalIdentity(directory)?.member !== true) checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
-      `${explainUnusable(directory, error)}${formatSudoAdvice(error, context)}`,
+      `${explainUnusable(directory, error)}${formatSudoAdvice(error, retryCommand)}`,
       8,
     );
   }
@@ -499,7 +504,7 @@ function openLogFile(
   } catch (error) {
     const text = `cannot write the log file ${log}`;
     throw new CommandError(
-      `${text}: ${errorReason(log, error)}${formatSudoAdvice(error, context)}`,
+      `${text}: ${errorReason(log, error)}${formatSudoAdvice(error, retryCommand)}`,
       8,
     );
   }

@@ -5,7 +5,7 @@
 
 import { printableJson } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCorruption, rejoinAdvice } from "../../diagnostics/directory-errors.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
 import { CorruptionError, type Disk } from "../../base/os/disk.ts";
@@ -139,7 +139,7 @@ async function verifyNode(node: LocalNode, context: CommandContext): Promise<Ver
   if (!hasEntries && !report.isBackup) return result;
   try {
     const contents = await checkLog(disk, context);
-    const suggestions = new CommandSuggestions(context.executable, clusterFlag(cluster));
+    const suggestions = new CommandSuggestions(context.executable, cluster);
     const problems = (contents?.defects ?? []).map((defect) =>
       formatVerifyDefect(defect, report.isBackup, suggestions),
     );
@@ -252,7 +252,7 @@ export function formatDirectoryReport(
     lock === null
       ? "No corruption found."
       : "No corruption found. Files that are in use were not checked.";
-  const suggestions = new CommandSuggestions(executable, clusterFlag(cluster));
+  const suggestions = new CommandSuggestions(executable, cluster);
   const corruptText =
     lock === null
       ? formatStoppedNodeAdvice(report, suggestions)

@@ -5,7 +5,6 @@
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
@@ -65,6 +64,7 @@ export const wipeCommand: RaftCommand = {
     ["wipe all", "Delete the data of every node of the cluster on this machine"],
   ],
   exitCodes: [4, 7, 8, 130],
+  hasSideEffects: true,
   async run(args, context) {
     const target = args.readPositional(args.positionals[0], parseNodeIdOr("all"));
     const cluster = readSpecifiedCluster(args, context);
@@ -88,7 +88,7 @@ export const wipeCommand: RaftCommand = {
     if (running !== undefined) {
       const ids = filterRunningNodes(nodes, running.cluster).map(({ id }) => id);
       if (ids.length < 2) throw nodeRunningError("wipe the data", running, context.executable);
-      const stop = `${context.executable} stop all${clusterFlag(running.cluster)}`;
+      const stop = `${context.executable} stop all --cluster ${running.cluster}`;
       throw new CommandError(
         `cannot wipe: ${formatNodes(ids)} are running on this machine\n${advice("Stop them first:", stop)}`,
         8,
@@ -103,7 +103,9 @@ export const wipeCommand: RaftCommand = {
           : [`The data is first copied to ${absolutePath(context.machine, saveOld)}.`];
       for (const line of [...nodes.flatMap(describeNode), ...describeEffect(nodes), ...saving])
         context.terminal.printMessage(line);
-      if (!(await confirmAction("Delete this data?", "Nothing was deleted.", context))) return 4;
+      const { cluster: name } = nodes[0]!;
+      if (!(await confirmAction("Delete this data?", "Nothing was deleted.", name, context)))
+        return 4;
       // A node may have started while the prompt was waiting.
       await checkNoRemoteHolder(directories, "wipe the data");
     }
@@ -174,7 +176,7 @@ export function chooseNodes(
   if (matching.length === 1 || target === "all") return matching;
   const choices = [...matching.map((node) => node.id), "all"];
   const commands = choices.map(
-    (choice) => `${executable} wipe ${choice}${clusterFlag(chosenCluster)}`,
+    (choice) => `${executable} wipe ${choice} --cluster ${chosenCluster}`,
   );
   throw new UsageError(
     `several nodes have data on this machine\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,

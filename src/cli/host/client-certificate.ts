@@ -5,7 +5,10 @@ import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseFailure } from "../../base/parse.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
-import { formatMissingKeyAdvice } from "../../diagnostics/command-suggestions.ts";
+import {
+  type CommandSuggestions,
+  formatMissingKeyAdvice,
+} from "../../diagnostics/command-suggestions.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { FoundKey } from "../../client/lookup/key-file.ts";
@@ -52,8 +55,6 @@ export interface CertificateRequest {
   readonly lifetimeMs: number;
   readonly directory: string;
   readonly isJson: boolean;
-  /** True if an option has selected the cluster key, so that other commands need one too. */
-  readonly isKeySpecified: boolean;
 }
 
 /** Returns the request if the action of `raft key` is `cert`, and adds any mistakes to `args`. */
@@ -81,7 +82,6 @@ export function readCertificateRequest(args: ArgumentReader): CertificateRequest
     lifetimeMs: args.read("lifetime", parseLifetime, CLIENT_CERTIFICATE_LIFETIME_MS),
     directory: args.text("out") ?? ".",
     isJson: args.isEnabled("json"),
-    isKeySpecified: args.isSpecified("key-file") || args.isSpecified("cluster"),
   };
 }
 
@@ -122,7 +122,8 @@ function parseCertificateName(text: string): Parsed<string> {
 export async function createClientCertificate(
   found: FoundKey | null,
   request: CertificateRequest,
-  { machine, terminal, executable, clock }: CommandContext,
+  suggestions: CommandSuggestions,
+  { machine, terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
   const { name, prefixes, isReadOnly, lifetimeMs, directory, isJson } = request;
   const [secret] = found === null ? [] : authoritySecrets(found.key);
@@ -130,7 +131,7 @@ export async function createClientCertificate(
     const reason =
       found?.key.node === null
         ? `${found.path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`
-        : `no cluster key was found\n${formatMissingKeyAdvice("CLUSTER", `${executable} key new`)}`;
+        : `no cluster key was found\n${formatMissingKeyAdvice(suggestions)}`;
     throw new CommandError(`cannot issue a certificate, because ${reason}`, EXIT.rejected);
   }
   const { Authority } = await import("../../network/service/tls/authority.ts");
@@ -156,9 +157,6 @@ export async function createClientCertificate(
   const [ca, cert, key] = Object.values(paths).map((path) => shellQuote(path, machine.platform));
   const flags = `--cacert ${ca} --cert ${cert} --key ${key}`;
   const url = `https://HOST:${DEFAULT_ETCD_PORT}`;
-  const keyFlag = request.isKeySpecified
-    ? ` --key-file ${shellQuote(found.path, machine.platform)}`
-    : "";
   const lines = [
     `Created a client certificate for "${name}" in cluster "${found.key.cluster}" (CA fingerprint ${caFingerprint}).`,
     ...describeAccess(request),
@@ -168,7 +166,7 @@ export async function createClientCertificate(
       `etcdctl --endpoints ${url} ${flags} endpoint status`,
       `curl ${flags} ${url}/health`,
     ),
-    advice("To revoke the certificate later:", `${executable} key revoke ${serial}${keyFlag}`),
+    advice("To revoke the certificate later:", suggestions.command(`key revoke ${serial}`)),
   ];
   if (nowMs < EARLIEST_ISSUE_MS)
     lines.push("This machine's clock is in the past, so the lifetime is counted from 2026.");

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { splitUserHost } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
-import { clusterFlag, CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import {
   formatUnsupportedData,
   type NodeData,
@@ -367,7 +367,7 @@ export function directoryInUseError(
   { cluster, id }: NodeOfCluster = node,
 ): CommandError {
   const { directory: path, lock } = node;
-  const suggestions = new CommandSuggestions(executable, clusterFlag(cluster));
+  const suggestions = new CommandSuggestions(executable, cluster);
   return new CommandError(
     formatDirectoryLocked(lock?.holder ?? null, { path, cluster, id, suggestions }, node),
     EXIT.rejected,
@@ -386,7 +386,7 @@ export function nodeRunningError(
     path,
     cluster,
     id,
-    suggestions: new CommandSuggestions(executable, clusterFlag(cluster)),
+    suggestions: new CommandSuggestions(executable, cluster),
   };
   return new CommandError(
     formatDirectoryLocked(lock?.holder ?? null, subject, node, action),

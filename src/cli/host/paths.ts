@@ -8,8 +8,10 @@ import {
   findStateDirectory,
   type HostEnvironment,
   platformPath,
+  serviceConfigDirectory,
+  serviceDataDirectory,
 } from "../../client/lookup/paths.ts";
-import { realPath } from "../../base/os/file-system.ts";
+import { listDirectories, realPath } from "../../base/os/file-system.ts";
 import { NPX_COMMAND } from "../../base/os/npm.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 
@@ -76,6 +78,20 @@ export function isUserDataDirectory(
 ): boolean {
   if (findStateDirectory(machine) === null) return false;
   return userDataDirectory(machine, cluster, id) === directory;
+}
+
+/**
+ * Returns the only cluster that has a service on this machine, if `path` is in its directories for
+ * keys or data. Otherwise returns null.
+ */
+export function onlyServiceClusterAt(machine: HostEnvironment, path: string): string | null {
+  const [cluster, other] = listDirectories(serviceConfigDirectory(machine));
+  if (cluster === undefined || other !== undefined) return null;
+  const parents = [
+    serviceConfigDirectory(machine, cluster),
+    serviceDataDirectory(machine, cluster),
+  ];
+  return parents.some((parent) => `${path}/`.startsWith(`${parent}/`)) ? cluster : null;
 }
 
 /** Returns the name of a node's service if the Debian package has installed it, or else null. */

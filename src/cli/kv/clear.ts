@@ -22,7 +22,7 @@ export async function clearStore(
         "Its watches will end with an error, its locks will be lost, and its quota will be the default again.",
       ),
     );
-    if (!(await confirmAction("Continue?", "Nothing was changed.", context)))
+    if (!(await confirmAction("Continue?", "Nothing was changed.", cluster, context)))
       return EXIT.notApplied;
   }
   const revision = await client.kv.clear({ signal: context.signal });

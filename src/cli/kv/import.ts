@@ -48,7 +48,7 @@ export async function importSnapshot(
   const { SnapshotFile } = await import("../../kv/etcd/snapshot-file/reader.ts");
   const { clock, signal, terminal } = context;
   const path = request.key;
-  const file = openFile(path, context);
+  const file = openFile(path, commandClient.suggestions, context);
   const progress = new Progress(context);
   let summary: SnapshotSummary | null = null;
   let revisions: RevisionRange;
@@ -69,8 +69,9 @@ export async function importSnapshot(
       throw explainInterruption(error, progress.phase, commandClient, signal);
     const { code } = error;
     const remedy =
-      (code === "NOT_A_SNAPSHOT" ? formatRestoreAdvice(dirname(path), context) : null) ??
-      formatRemedy(code, summary, suggestions);
+      (code === "NOT_A_SNAPSHOT"
+        ? formatRestoreAdvice(dirname(path), suggestions, context)
+        : null) ?? formatRemedy(code, summary, suggestions);
     const exitCode =
       code === "SNAPSHOT_CORRUPT"
         ? EXIT.corrupt
@@ -116,7 +117,11 @@ class Progress {
   }
 }
 
-function openFile(path: string, context: CommandContext): DiskFile {
+function openFile(
+  path: string,
+  suggestions: CommandSuggestions,
+  context: CommandContext,
+): DiskFile {
   const absolute = absolutePath(context.machine, path);
   checkAccess(absolute, false);
   if (isRegularFile(absolute)) return openInputFile(absolute);
@@ -127,7 +132,8 @@ function openFile(path: string, context: CommandContext): DiskFile {
       ? "the file does not exist"
       : "the snapshot must be a regular file, because it is read more than once";
   const remedy =
-    formatRestoreAdvice(path, context) ?? advice("To save a snapshot of etcd:", SAVE_COMMAND);
+    formatRestoreAdvice(path, suggestions, context) ??
+    advice("To save a snapshot of etcd:", SAVE_COMMAND);
   throw new CommandError(`cannot import ${path}: ${reason}\n${remedy}`, EXIT.usage, {
     code: "NOT_A_SNAPSHOT",
   });
@@ -136,12 +142,13 @@ function openFile(path: string, context: CommandContext): DiskFile {
 /** Returns advice if `directory` is a backup of raft, and otherwise null. */
 function formatRestoreAdvice(
   directory: string,
-  { machine, executable }: CommandContext,
+  suggestions: CommandSuggestions,
+  { machine }: CommandContext,
 ): string | null {
   if (tryInspect(absolutePath(machine, directory))?.isBackup !== true) return null;
   return advice(
     "This is a backup of raft. To create a cluster from it:",
-    `${executable} restore ${shellQuote(directory)} --id 1`,
+    suggestions.command(`restore ${shellQuote(directory)} --id 1`),
   );
 }
 
@@ -162,7 +169,7 @@ function formatRemedy(
       return advice("Start etcd on its data directory, and save a snapshot:", SAVE_COMMAND);
     case "AUTH_ENABLED":
       return advice(
-        "Give each of its users a certificate from 'raft key cert NAME --prefix PREFIX' instead. Then disable authentication in etcd, and save a new snapshot:",
+        `Give each of its users a certificate from '${suggestions.command("key cert NAME --prefix PREFIX")}' instead. Then disable authentication in etcd, and save a new snapshot:`,
         "etcdctl --user root auth disable",
         SAVE_COMMAND,
       );

@@ -3,8 +3,9 @@
 import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock-keys.ts";
-import { advice, formatCount } from "../../diagnostics/format.ts";
+import { formatCount } from "../../diagnostics/format.ts";
 import { MAX_REQUEST_BYTES } from "../../network/protocol/kv/limits.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
@@ -84,7 +85,7 @@ export async function printValue(
 /** Deletes a key if the request's condition holds, or all keys with a prefix, under `lock`. */
 export async function deleteKeys(
   request: KvRequest,
-  kv: KvClient,
+  { client: { kv }, cluster }: CommandClient,
   context: CommandContext,
   lock: HeldLock | undefined,
 ): Promise<ExitCode> {
@@ -95,7 +96,7 @@ export async function deleteKeys(
     context.terminal.printMessage(
       `This will permanently delete every key ${scope} (${formatCount(count, "key")}).`,
     );
-    if (!(await confirmAction("Continue?", "Nothing was changed.", context)))
+    if (!(await confirmAction("Continue?", "Nothing was changed.", cluster, context)))
       return EXIT.notApplied;
   }
   const options = { ...condition, lock, signal: context.signal };
@@ -137,7 +138,7 @@ export function keyNotFoundError(request: KvRequest): CommandError {
  *
  * @throws {UsageError} If the input is empty, as it is if the command before a pipe has failed.
  */
-async function readInput({ terminal, executable }: CommandContext): Promise<Uint8Array> {
+async function readInput({ terminal }: CommandContext): Promise<Uint8Array> {
   if (terminal.stdinIsTerminal) terminal.printMessage("Enter the value, then press Ctrl-D.");
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -152,10 +153,7 @@ async function readInput({ terminal, executable }: CommandContext): Promise<Uint
     chunks.push(chunk);
   }
   if (bytes === 0) {
-    const nextStep = advice(
-      "Nothing was changed. To store an empty value:",
-      `${executable} kv put KEY ""`,
-    );
+    const nextStep = 'Nothing was changed. To store an empty value, give "" in place of -.';
     throw new UsageError(`standard input is empty\n${nextStep}`, false);
   }
   return Buffer.concat(chunks);

@@ -168,7 +168,6 @@ function checkPositionals(
   if (action === "quota" && given.length <= 1) return;
   const [key, value] = given;
   const usage = advice("Usage:", [executable, "kv", action, ...names].join(" "));
-  const fromInput = `${executable} kv put KEY - < FILE`;
   const extra = given[names.length];
   if (extra !== undefined) {
     const isLateOption = /^--?[a-z]/.test(extra) && literals.includes(extra);
@@ -185,7 +184,7 @@ function checkPositionals(
     args.problems.push(`missing key\n${usage}${isReadOnly ? `\n${all}` : ""}`);
   } else if (given.length < names.length)
     args.problems.push(
-      `missing value\n${usage}\n${advice("To read the value from standard input:", fromInput)}`,
+      `missing value\n${usage}\nTo read the value from standard input, give - as the value.`,
     );
   else if (key === "" && action !== "list" && !args.isEnabled("prefix"))
     args.problems.push("the key is empty");
@@ -195,10 +194,7 @@ function checkPositionals(
     );
   if (value?.includes(REPLACEMENT_CHARACTER) === true)
     args.problems.push(
-      advice(
-        "the value is not valid UTF-8\nTo store binary data, put it in a file and run:",
-        fromInput,
-      ),
+      "the value is not valid UTF-8\nTo store binary data, put it in a file, and give - < FILE as the value.",
     );
 }
 

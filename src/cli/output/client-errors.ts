@@ -2,17 +2,14 @@
  *  that fit each error's code and details. */
 
 import { RaftError, type RaftErrorCode } from "../../client/errors.ts";
-import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { lines } from "../../diagnostics/format.ts";
 import {
-  clearStoreAdvice,
+  releaseStoreAdvice,
   memberExistsAdvice,
   trimmedReadAdvice,
   twoClustersAdvice,
 } from "../../diagnostics/request-failures.ts";
-
-/** Suggests commands with the default executable name and no options. */
-const DEFAULT_SUGGESTIONS = new CommandSuggestions("raft");
 
 /** Advice for users of the command line, which replaces the library's advice for programmers. */
 const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
@@ -23,7 +20,7 @@ const COMMAND_LINE_ADVICE: Readonly<Partial<Record<RaftErrorCode, string>>> = {
 };
 
 /** Formats what failed, the commands that can fix the cause, and whether a retry is safe. */
-export function formatClientError(error: RaftError, suggestions = DEFAULT_SUGGESTIONS): string {
+export function formatClientError(error: RaftError, suggestions: CommandSuggestions): string {
   // Keep the library's advice if the error wraps another `RaftError`, because that advice describes
   // a partly completed operation.
   const replacement = error.cause instanceof RaftError ? null : COMMAND_LINE_ADVICE[error.code];
@@ -31,7 +28,7 @@ export function formatClientError(error: RaftError, suggestions = DEFAULT_SUGGES
 }
 
 /** Formats what failed and the commands that can fix the cause, without advice about a retry. */
-export function formatErrorSummary(error: RaftError, suggestions = DEFAULT_SUGGESTIONS): string {
+export function formatErrorSummary(error: RaftError, suggestions: CommandSuggestions): string {
   return lines(error.summary, suggestedCommands(error, suggestions) ?? false);
 }
 
@@ -39,7 +36,6 @@ function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): s
   if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, suggestions);
   if (error.code === "MEMBER_EXISTS") return memberExistsAdvice([error.details.id], suggestions);
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
-  if (error.code === "TRIM_BLOCKED")
-    return clearStoreAdvice(error.details.store, suggestions) || null;
+  if (error.code === "TRIM_BLOCKED") return releaseStoreAdvice(error.details.store, suggestions);
   return null;
 }

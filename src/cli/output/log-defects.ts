@@ -7,7 +7,7 @@ import type { LogDefect, StoreSummary, UnfinishedRun } from "../../tools/recover
 import { MANIFEST_FILE } from "../../storage/recovery/manifest.ts";
 import {
   formatIncompleteSummary,
-  INCOMPLETE_BACKUP_ADVICE,
+  incompleteBackupAdvice,
   runningClusterAdvice,
   successorAdvice,
 } from "./store-in-log.ts";
@@ -29,16 +29,16 @@ export function formatVerifyDefect(
     case "ends early":
       return `${summary}\nIf this directory is a copy, copy the remaining files. Otherwise, run the backup again.`;
     case "interrupted":
-      return `${summary}\nRun the backup again. Until then, 'raft restore' with --to ${defect.restoreIndex} brings back the state of the previous run.`;
+      return `${summary}\nRun the backup again. Until then, a restore with --to ${defect.restoreIndex} brings back the state of the previous run.`;
     case "incomplete":
-      if (isBackup) return lines(summary, INCOMPLETE_BACKUP_ADVICE);
+      if (isBackup) return lines(summary, incompleteBackupAdvice(suggestions));
       return lines(
         summary,
         "If the node was still catching up when it stopped, start it, and it receives the rest from the leader. Until then, use another node for a recovery.",
         runningClusterAdvice(suggestions),
       );
     case "unusable store":
-      return `${summary}\nIf a running node still serves the store, run 'raft kv defrag' on its machine${isBackup ? ", and then run the backup again" : ""}. Otherwise, 'raft restore' with --to ${defect.error.restoreIndex} stops before that entry.`;
+      return `${summary}\nIf a running node still serves the store, run '${suggestions.command("kv defrag")}' on its machine${isBackup ? ", and then run the backup again" : ""}. Otherwise, a restore with --to ${defect.error.restoreIndex} stops before that entry.`;
     case "unfinished import":
       return `${summary}\nWait for the import, or repeat it if it was interrupted. Then run the backup again.`;
   }
@@ -70,7 +70,7 @@ function formatSummary(defect: LogDefect, place: string): string {
     case "unusable store":
       return defect.error.message;
     case "unfinished import":
-      return "the backup ends during a 'raft kv import', so its store has none of the imported keys";
+      return "the backup ends during an import, so its store has none of the imported keys";
   }
 }
 

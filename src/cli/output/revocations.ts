@@ -1,5 +1,6 @@
 /** Formats revoked certificates for the logs and for the commands. Performs no I/O. */
 
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount } from "../../diagnostics/format.ts";
 import type { CertificateSummary, RevocationChange } from "../../network/protocol/revocations.ts";
 import type { RevocationEvent } from "../../network/service/tls/revocation-filter.ts";
@@ -51,9 +52,13 @@ export function formatRevocationEvent(
  *
  * @param source - The origin of the new cluster's log, such as "the backup".
  */
-export function formatLostRevocations(hadKey: boolean, source: string): readonly string[] {
+export function formatLostRevocations(
+  hadKey: boolean,
+  source: string,
+  suggestions: CommandSuggestions,
+): readonly string[] {
   if (!hadKey) return [];
   return [
-    `The revoked certificates are those at the end of ${source}. Any that you revoked later work again, so check the list with 'raft key revoke' once the node runs.`,
+    `The revoked certificates are those at the end of ${source}. Any that you revoked later work again, so check the list with '${suggestions.command("key revoke")}' once the node runs.`,
   ];
 }

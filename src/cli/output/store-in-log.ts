@@ -7,11 +7,15 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { incompleteReasonOf, isStoreUsed } from "../../network/protocol/store-log.ts";
 import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 
-/** The step that writes a snapshot of the store, to follow "you". */
-export const SNAPSHOT_STEP = "run 'raft kv defrag' on the machine of any member";
+/** Returns the step that writes a snapshot of the store, to follow "you". */
+export function formatSnapshotStep(suggestions: CommandSuggestions): string {
+  return `run '${suggestions.command("kv defrag")}' on the machine of any member`;
+}
 
 /** Explains what an incomplete store means for a backup, and how to complete the backup. */
-export const INCOMPLETE_BACKUP_ADVICE = `In a cluster that is restored from this backup, no node can load the store. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${SNAPSHOT_STEP}, and then run the backup again.`;
+export function incompleteBackupAdvice(suggestions: CommandSuggestions): string {
+  return `In a cluster that is restored from this backup, no node can load the store. If the last backup was interrupted, run it again. If you deleted the oldest backup files, put them back. Otherwise, ${formatSnapshotStep(suggestions)}, and then run the backup again.`;
+}
 
 /** Returns a line that says that the store is complete, or none if it is incomplete or unused. */
 export function formatComplete(stored: StoreInLog | null): readonly string[] {

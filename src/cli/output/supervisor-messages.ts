@@ -7,12 +7,17 @@ import { formatHolder, type HeldLock } from "../../client/lock-keys.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { ExecutableLookupError } from "../../base/os/posix/launch.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../tools/lock-runner/types.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatClientError } from "./client-errors.ts";
 
 /** Returns the message for a progress report about a lease. */
-export function formatLeaseEvent(event: LeaseEvent, file: string): string {
+export function formatLeaseEvent(
+  event: LeaseEvent,
+  file: string,
+  suggestions: CommandSuggestions,
+): string {
   switch (event.type) {
     case "waiting":
       return `Waiting for ${formatLock(event.lock)}, which is held by ${formatHolder(event.lock)}.`;
@@ -24,7 +29,7 @@ export function formatLeaseEvent(event: LeaseEvent, file: string): string {
         `stopping the command "${file}", because ${formatLock(event.lock)} could not be renewed for ${formatLatency(event.unrenewedMs)} and may expire\nThe command has been sent SIGTERM, and will be sent SIGKILL if it is still running in ${formatLatency(event.killInMs)}.`,
       );
     case "cluster replaced":
-      return labeled("warning", formatClientError(event.error));
+      return labeled("warning", formatClientError(event.error, suggestions));
     case "lock lost":
       return labeled(
         event.isRestartEnabled ? "warning" : "error",

@@ -4,7 +4,7 @@ import { advice } from "../../diagnostics/format.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { findClockProblem } from "../../tools/recovery/successor-clock.ts";
-import { type CommandContext, formatCommandLine } from "../command.ts";
+import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 
 /**
@@ -15,17 +15,19 @@ import { CommandError, EXIT } from "../exit-codes.ts";
 export function checkSuccessorClock(
   verb: "restore" | "recover",
   directory: string,
+  cluster: string,
   context: CommandContext,
 ): void {
   const disk = orNull(() => openOfflineDisk(directory));
   const problem = disk && findClockProblem(disk, context.clock.wallMs());
-  if (problem !== null) throw wrongClockError(verb, problem, context);
+  if (problem !== null) throw wrongClockError(verb, problem, cluster, context);
 }
 
 /** Returns the error for a result of `findClockProblem`. */
 export function wrongClockError(
   verb: "restore" | "recover",
   problem: string,
+  cluster: string,
   context: CommandContext,
 ): CommandError {
   const lines = [
@@ -33,7 +35,7 @@ export function wrongClockError(
     "The first new index and revision come from the clock, so that revisions and fencing tokens do not repeat. Nothing was changed. Set the clock, and run the command again.",
     advice(
       "If this clock is right or cannot be set, you can continue. The revisions and fencing tokens of an earlier restore or recovery may then repeat:",
-      `${formatCommandLine(context)} --ignore-clock`,
+      formatRetryCommand(context, cluster, "--ignore-clock"),
     ),
   ];
   return new CommandError(lines.join("\n"), EXIT.rejected);

@@ -103,7 +103,7 @@ export function checkCredentials(
   const lines = [
     key.node === null
       ? `${failure}, because ${suggestions.keyFile} is a client key\nOnly the key file of the nodes can issue certificates. Give it with --key-file FILE.\nTo use your own certificates, add --tls-cert FILE --tls-key FILE --tls-ca FILE.`
-      : `${failure}, because this machine has no key from which to issue certificates\n${formatMissingKeyAdvice(key.cluster, suggestions.command("key new"))}`,
+      : `${failure}, because this machine has no key from which to issue certificates\n${formatMissingKeyAdvice(suggestions)}`,
   ];
   if (port.name === "etcd")
     lines.push("To let anyone on the network read and write all keys, add --etcd-insecure.");

@@ -235,7 +235,7 @@ function formatReplaced(
   { cluster, suggestions }: MessageContext,
 ): string {
   const isCertain = replacement === "certain";
-  const wipe = `permanently delete this node's data with '${suggestions.executable} wipe ${peer.id}'`;
+  const wipe = `permanently delete this node's data with '${suggestions.executable} wipe ${peer.id} --cluster ${cluster}'`;
   return lines(
     `node ${peer.id} of cluster "${cluster}" ${isCertain ? "was" : "may have been"} replaced, and now runs ${onHost(peer)}`,
     isCertain

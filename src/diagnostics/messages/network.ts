@@ -168,7 +168,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       case "client key rejected":
         return lines(
           `${node} does not accept the client key in ${suggestions.keyFile}`,
-          `Replace that file with a new one from '${suggestions.executable} key client' on ${host}.`,
+          `Replace that file with a new one from '${suggestions.executable} key client --cluster ${cluster}' on ${host}.`,
         );
       case "no local key":
         return lines(

@@ -163,5 +163,5 @@ export function formatStoreSize(usage: Pick<StoreUsage, "dataBytes" | "quotaByte
 }
 
 function deleteKeysAdvice(suggestions: CommandSuggestions): string {
-  return `Permanently delete the keys that you no longer need, with '${suggestions.executable} kv delete'. If you need them all, see ${guide(suggestions, "the-quota", "etcd")}.`;
+  return `Permanently delete the keys that you no longer need, with '${suggestions.command("kv delete KEY")}'. If you need them all, see ${guide(suggestions, "the-quota", "etcd")}.`;
 }

@@ -16,7 +16,7 @@ import {
 import type { MessageTable } from "../message-context.ts";
 import { formatWipeClause, guide, onHosts, rebuildAdvice, wordsFor } from "../remedies.ts";
 import {
-  clearStoreAdvice,
+  releaseStoreAdvice,
   formatStoreRetention,
   type StoreRetention,
 } from "../request-failures.ts";
@@ -154,7 +154,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
     lines(
       `the key-value store keeps the log from being trimmed to its limits`,
       formatStoreRetention(store),
-      clearStoreAdvice(store, suggestions),
+      releaseStoreAdvice(store, suggestions),
     ),
 
   "corrupt entries": ({ repaired, remaining, intactFrom }, { suggestions, machine }) => {
@@ -203,7 +203,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       "The node may be unable to start again after it stops.",
       isReplaceable
         ? rebuildAdvice(peer, suggestions)
-        : `Keep it running until the other voters are healthy, and back up the log now with '${suggestions.executable} backup'.`,
+        : `Keep it running until the other voters are healthy, and back up the log now with '${suggestions.command("backup DIR")}'.`,
     ),
 
   "headers repaired": ({ count }, { machine }) =>

@@ -84,7 +84,7 @@ export function addMonitoringRoutes(
     if (state === null)
       throw new Problem(
         404,
-        "GET /status describes a single node, so it is available only on a node that was started with 'raft up --id ID --http PORT', or with '--http 0.0.0.0:PORT' for other machines. For the status of all nodes, use GET /cluster.",
+        "GET /status describes a single node, so it is available only on a node that was started with '--id ID --http PORT', or with '--http 0.0.0.0:PORT' for other machines. For the status of all nodes, use GET /cluster.",
       );
     return jsonResponse(nodeStatusJson(state));
   });

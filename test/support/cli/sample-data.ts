@@ -14,7 +14,7 @@ export function localTime(hours: number, minutes: number, seconds = 0): number {
 }
 
 /** Suggested commands for an executable named `./raft`, with no extra options. */
-export const suggestions = new CommandSuggestions("./raft");
+export const suggestions = new CommandSuggestions("./raft", "raft");
 
 /** Returns the description of node `id`. If `host` is given, the node's port is 7400 + `id`. */
 export function peer(

@@ -171,7 +171,7 @@ describe("diagnoseStatus", () => {
     const local = { diagnoses: [], removed: 4 };
     expect(diagnoseStatus(status, commandMessageContext("raft"), local)).toMatchObject([
       { message: expect.stringMatching(/^node 4 was removed/) },
-      { message: expect.stringMatching(/members add 5$/) },
+      { message: expect.stringMatching(/members add 5 --cluster raft$/) },
     ]);
   });
 });

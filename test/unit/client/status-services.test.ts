@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import { diagnoseStatus } from "../../../src/client/diagnosis.ts";
 import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
-import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/tools/http/readiness.ts";
 import type {
@@ -140,7 +139,7 @@ describe("the status of a cluster with services", () => {
     const reports = reportsOf(fields, fields)
       .slice(0, count)
       .map((report) => ({ ...report, peers: report.peers.filter(({ id }) => id <= count) }));
-    const context = commandMessageContext("raft", new CommandSuggestions("raft", ""));
+    const context = commandMessageContext("raft");
     expect(diagnoseStatus(merge(reports), context)[0]?.type).toBe(type);
   });
 

@@ -395,7 +395,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
   });
 
   it("fits every message into 7 rows of 80 columns", () => {
-    const commands = new CommandSuggestions("raft", " --cluster ana");
+    const commands = new CommandSuggestions("raft", "ana");
     const tooLong = EXAMPLES.flatMap((diagnostic) =>
       [0, 1].map((self) => {
         const context = { ...commandMessageContext("ana", commands), self };
@@ -417,7 +417,9 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
     // That diagnostic comes from the machine that has the data, which knows how to select it.
     const examples = EXAMPLES.filter(({ type }) => type !== "wrong id");
     const text = examples.map((diagnostic) => format(diagnostic)).join("\n");
-    expect(text).not.toMatch(/raft (up|wipe(?! \d+')|recover|restore) |systemctl/);
+    expect(text).not.toMatch(
+      /raft (up|wipe(?!( \d+)? --cluster raft')|recover|restore) |systemctl/,
+    );
   });
 
   it("avoids 'here' and 'this machine' in a message if other machines also show that message", () => {
@@ -440,7 +442,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
   });
 
   it("names a machine for each administrative command if other machines may not run it", () => {
-    const restricted = new CommandSuggestions("./raft", "", { isAdminRestricted: true });
+    const restricted = new CommandSuggestions("./raft", "raft", { isAdminRestricted: true });
     const text = EXAMPLES.map((diagnostic) => format(diagnostic, restricted)).join("\n");
     const command =
       /.*:\n(?: {4}.*\n)*? {4}\.\/raft (members \w|transfer-leader|retention \w|trim|resume|stop [2-9]|kv (clear|defrag|quota \w))/g;

@@ -39,7 +39,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     clock: systemClock,
     userHost: "ana@lab-07",
     hasKey: false,
-    suggestions: new CommandSuggestions("./raft"),
+    suggestions: new CommandSuggestions("./raft", "raft"),
     storage: {
       unsupportedReasonOf: () => null,
       lock: () => ({
@@ -125,7 +125,7 @@ describe("DataDirectory", () => {
             "The node has stopped, because it can no longer store entries safely. Start it again as you did before. " +
             'Then, to add it to cluster "raft" again, ' +
             "run this on the machine of any other member:\n" +
-            "    ./raft members replace 1",
+            "    ./raft members replace 1 --cluster raft",
         });
         directory.abandon();
       }

@@ -170,16 +170,16 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
     /^\/etcdserverpb\.Auth\/|^auth\//,
     unsupportedError(
       "users and roles",
-      "To limit a client to some keys, give it a certificate from 'raft key cert NAME --prefix PREFIX'. See 'raft help etcd limited-certificates'.",
+      "To limit a client to some keys, give it a limited certificate. See 'raft help etcd limited-certificates'.",
     ),
   ],
   [
     /^\/etcdserverpb\.Cluster\/Member|^cluster\/member\//,
-    unsupportedError("membership changes", "Use 'raft members' instead."),
+    unsupportedError("membership changes", "See 'raft help members' instead."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/MoveLeader$|^maintenance\/transfer-leadership$/,
-    unsupportedError("MoveLeader", "Use 'raft transfer-leader' instead."),
+    unsupportedError("MoveLeader", "See 'raft help transfer-leader' instead."),
   ],
   [
     /^\/etcdserverpb\.Maintenance\/Downgrade$|^maintenance\/downgrade$/,

@@ -28,7 +28,7 @@ async function parseArguments(command: CommandSyntax, ...argv: string[]): Promis
 }
 
 function unknownOptionMessage(text: string): string {
-  return `unknown option ${text}\nTo append an entry that starts with a dash, put "--" before it:\n    ./raft send -- ${text}`;
+  return `unknown option ${text}\nTo append an entry that starts with a dash, put "--" before it: -- ${text}`;
 }
 
 describe("command-line parser", () => {

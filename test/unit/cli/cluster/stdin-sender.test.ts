@@ -168,13 +168,13 @@ describe("StdinSender (`raft send -`) after Ctrl-C", () => {
 
   it("warns that unacknowledged lines may be in the log", async () => {
     expect(await interrupt(1, 1)).toEqual([
-      "Interrupted. No input line was acknowledged, but some may be in the log. Check before you send them again:\n    ./raft log -n 20",
+      "Interrupted. No input line was acknowledged, but some may be in the log. Check before you send them again:\n    ./raft log -n 20 --cluster raft",
     ]);
   });
 
   it("warns that an earlier run with the same --request-id may have appended the remaining lines", async () => {
     const retryAdvice =
-      "may or may not be in the log. To append only the missing lines, run this with the same input:\n    ./raft send - --request-id abc";
+      "may or may not be in the log. To append only the missing lines, run this with the same input:\n    ./raft send - --request-id abc --cluster raft";
     expect(await interrupt(1, Infinity, "abc")).toEqual([
       `Interrupted. The first 2048 input lines were appended at indexes 1 to 2048. Line 2049 and later lines ${retryAdvice}`,
     ]);
@@ -201,7 +201,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
   it("suggests a retry with the same request ID only if that ID has not expired", async () => {
     const retryAdvice =
       "No input line was acknowledged, but some may be in the log. " +
-      `To append only the missing lines, run this with the same input:\n    ./raft send - --request-id "a b"`;
+      `To append only the missing lines, run this with the same input:\n    ./raft send - --request-id "a b" --cluster raft`;
     const busy = new RaftError("BUSY", "not added by this call: busy", { requestId: "a b/1" });
     for (const error of [outcomeUnknown, busy]) {
       expect(await failureOf(fakeSession(1, error).session, "a b")).toMatchObject({
@@ -212,7 +212,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
     // The cluster would reject an expired request ID again, so the message must not suggest reusing
     // the ID.
     expect((await failureOf(fakeSession(1, idExpired).session, "a b")).message).toMatch(
-      /send them again:\n    \.\/raft log -n 20$/,
+      /send them again:\n    \.\/raft log -n 20 --cluster raft$/,
     );
   });
 
@@ -234,7 +234,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
     expect(error.exitCode).toBe(5);
     expect(error.message).toContain("The first input line was appended at index 1.");
     expect(error.message).toMatch(
-      /Line 2 and later lines may or may not be in the log. Check before you send them again:\n    \.\/raft log --from 2$/,
+      /Line 2 and later lines may or may not be in the log. Check before you send them again:\n    \.\/raft log --from 2 --cluster raft$/,
     );
   });
 
@@ -275,7 +275,7 @@ describe("StdinSender (`raft send -`) after a failure", () => {
       const error = await failFirstBatch(laterError);
       expect(error.exitCode).toBe(5);
       expect(error.message).toBe(
-        "not added: busy.\nNo input line was acknowledged, but some may be in the log. Check before you send them again:\n    ./raft log -n 20",
+        "not added: busy.\nNo input line was acknowledged, but some may be in the log. Check before you send them again:\n    ./raft log -n 20 --cluster raft",
       );
     });
   });

@@ -46,11 +46,14 @@ async function runKeyNew(answer: string | null, flags: Record<string, unknown> =
 describe("raft key new", () => {
   it("creates no key without confirmation if nodes are already running without a key", async () => {
     const { error, messages, key } = await runKeyNew(null);
-    expect([key, error]).toEqual([null, expect.stringContaining("./raft key new --yes")]);
+    expect([key, error]).toEqual([
+      null,
+      expect.stringContaining("./raft key new --cluster g4 --yes"),
+    ]);
     expect(messages).toBe(
       'warning: node 1 of cluster "g4" is running on this machine without a cluster key\n' +
         "  Once the key exists, raft commands will use it and can no longer reach nodes that run without it. " +
-        "Stop those nodes first, or add a cluster key while they keep running:\n      ./raft key rotate",
+        "Stop those nodes first, or add a cluster key while they keep running:\n      ./raft key rotate --cluster g4",
     );
     expect(await runKeyNew("no")).toMatchObject({ code: 4, key: null });
   });
@@ -60,7 +63,7 @@ describe("raft key new", () => {
       expect(result).toMatchObject({ code: 0, key: { cluster: "g4" } });
       expect(result.messages).toContain("running without a cluster key, stop them with Ctrl-C");
       expect(result.messages).toMatch(
-        /without a restart instead, delete \S+raft\.key.*\n.* key rotate$/,
+        /without a restart instead, delete \S+raft\.key.*\n.* key rotate --cluster g4$/,
       );
     }
   });

@@ -256,7 +256,7 @@ describe("raft recover", () => {
       [],
       {},
       null,
-      /\.\/raft recover --yes/,
+      /\.\/raft recover --cluster raft --yes/,
     ],
   ])("%s", async (_title, answer, leaders, scenario, code, text) => {
     const outcome = await recover(answer, leaders, scenario);

@@ -76,7 +76,7 @@ describe("raft wipe", () => {
     expect(choice("lab")).toThrow(labCommands);
     expect(choice("lab", [...labNodes, node("raft", 1)])).toThrow(labCommands);
     expect(choice(null, [node("raft", 1), node("raft", 2)])).toThrow(
-      "one of these commands:\n    ./raft wipe 1\n    ./raft wipe 2\n    ./raft wipe all",
+      "one of these commands:\n    ./raft wipe 1 --cluster raft\n    ./raft wipe 2 --cluster raft\n    ./raft wipe all --cluster raft",
     );
     const twoClusters = [node("raft", 1), node("g4", 1)];
     for (const selection of [1, "all"] as const)

@@ -34,7 +34,7 @@ describe("readKvRequest", () => {
     ["put k", "missing value"],
     ["put k two words", "Put quotes around"],
     ["put  v", "the key is empty"],
-    ["put k \ufffd", "raft kv put KEY - < FILE"],
+    ["put k \ufffd", "give - < FILE as the value"],
     ["delete --prefix", "missing key"],
     ["list a b", 'unexpected argument "b"'],
     ["get k backups/raft", "use --offline DIR"],

@@ -7,7 +7,7 @@ import { RaftError } from "../../../../src/client/errors.ts";
 import { progressUnknownError } from "../../../../src/client/failures.ts";
 import { CommandSuggestions } from "../../../../src/diagnostics/command-suggestions.ts";
 
-const suggestions = new CommandSuggestions("./raft", " --cluster g4");
+const suggestions = new CommandSuggestions("./raft", "g4");
 
 describe("formatClientError", () => {
   it("suggests reading from the oldest available index if the requested entries were trimmed", () => {
@@ -19,7 +19,9 @@ describe("formatClientError", () => {
 
   it("replaces advice for library users with advice for command-line users", () => {
     const error = new RaftError("CORRUPT_RESPONSE", "corrupt", { advice: "Verify the data." });
-    expect(formatClientError(error)).toMatch(/^corrupt\nNothing was changed.*'raft verify'\.$/);
+    expect(formatClientError(error, suggestions)).toMatch(
+      /^corrupt\nNothing was changed.*'raft verify'\.$/,
+    );
   });
 
   it('omits "Nothing was changed" from the message if the operation had already started', () => {
@@ -28,7 +30,7 @@ describe("formatClientError", () => {
       new RaftError("CLUSTER_REPLACED", "gone"),
       "Check.",
     );
-    expect(formatClientError(error)).toBe("started: gone\nCheck.");
+    expect(formatClientError(error, suggestions)).toBe("started: gone\nCheck.");
   });
 });
 

@@ -85,7 +85,7 @@ describe("raft status summary", () => {
     const reports = [1, 2].map((id) => ({ ...REPORT, id, warnings, services: [] }));
     const degraded = clusterStatus(rows, { healthy: false, leader: 1, reports });
     expect(render(degraded)).toMatch(
-      /\n\nNode 1 \(like node 2\) reports: the keys differ\.\nTo see \d more problems, run '.* status --verbose'\.$/,
+      /\n\nNode 1 \(like node 2\) reports: the keys differ\.\nTo see \d more problems, run '.* status --verbose --cluster raft'\.$/,
     );
     expect(render(degraded, { isVerbose: true })).toMatch(
       /keys differ[^]*Node 3 [^]*something new/,

@@ -59,8 +59,8 @@ describe("raft up --local output", () => {
       "Nodes and clients authenticate with a cluster key.",
       "ready: the cluster accepts requests (press Ctrl-C to stop it)",
       "Try it in another terminal:",
-      '    ./raft send "hello"',
-      "    ./raft status",
+      '    ./raft send --cluster raft "hello"',
+      "    ./raft status --cluster raft",
     ].join("\n");
     expect(outputs).toEqual([text, text]);
   });

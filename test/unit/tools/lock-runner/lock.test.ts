@@ -15,6 +15,7 @@ import type {
   RunResult,
   SupervisorOutcome,
 } from "../../../../src/tools/lock-runner/types.ts";
+import { suggestions } from "../../../support/cli/sample-data.ts";
 import { FakeTime } from "../../../support/client/fake-time.ts";
 
 /** The TTL of the leases in the supervisor tests. */
@@ -90,7 +91,7 @@ function createSupervisorFixture(acquire: Contender["acquire"] = async () => ACQ
       };
     },
     catchSignals: (handler) => void (signalHandler = handler),
-    onEvent: (event) => void messages.push(formatLeaseEvent(event, "./hold.sh")),
+    onEvent: (event) => void messages.push(formatLeaseEvent(event, "./hold.sh", suggestions)),
     onUnavailable: () => {},
   });
   const signal = (name: NodeJS.Signals = "SIGTERM"): void =>

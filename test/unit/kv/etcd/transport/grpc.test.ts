@@ -135,8 +135,8 @@ describe("a unary gRPC call", () => {
   it.each([
     ["Auth/Authenticate", 9, "etcdserver: authentication is not enabled"],
     ["Auth/UserAdd", 12, "raft help etcd limited-certificates"],
-    ["Cluster/MemberAdd", 12, "raft members"],
-    ["Maintenance/MoveLeader", 12, "raft transfer-leader"],
+    ["Cluster/MemberAdd", 12, "raft help members"],
+    ["Maintenance/MoveLeader", 12, "raft help transfer-leader"],
     ["Maintenance/Downgrade", 12, "raft help operations upgrade"],
     ["KV/Other", 12, "unknown method"],
   ])("rejects %s with the status %i", async (method, status, text) => {

@@ -74,7 +74,7 @@ describe("a unary JSON call", () => {
     ["/v3//etcdserverpb.KV/Put", "{}", 404, "Not Found"],
     ["/v2/keys/a", "", 404, "does not support the v2 API"],
     ["/v3/auth/authenticate", "{}", 400, "etcdserver: authentication is not enabled"],
-    ["/v3/cluster/member/add", "{}", 501, "raft members"],
+    ["/v3/cluster/member/add", "{}", 501, "raft help members"],
   ])("rejects %s with the body '%s'", async (path, body, status, text) => {
     const fixture = await TransportFixture.start();
     expect(await fixture.post(path, body)).toEqual({ status, text: expect.stringContaining(text) });
