@@ -14,6 +14,7 @@ import {
   rankDiagnostics,
 } from "../diagnostics/ranking.ts";
 import { majorityOf } from "../raft/membership.ts";
+import { DEFAULT_CLUSTER } from "./lookup/variables.ts";
 import { diagnoseCluster } from "./status-diagnostics.ts";
 import { isDependable } from "./status-quorum.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "./timeouts.ts";
@@ -112,17 +113,20 @@ export function diagnoseUnreachable(
     diagnoses.push({ type: "unrelated cluster", message });
   }
   const { suggestions } = context;
+  // A name or a key is chosen for a particular cluster, which may span several machines. `--local`
+  // would take that name, and tie this machine's node to loopback.
+  const mayMeanDemo =
+    cluster === DEFAULT_CLUSTER && !suggestions.isClusterNamed && details.auth !== "key";
   const message = lines(
     "the cluster is not running, or this machine cannot discover it",
     formatOtherClusters(details, option("--cluster NAME", "cluster")),
     `If it runs on other machines, ${option("--peers HOST", "peers")} to name one of them.`,
-    // A key is made for a particular cluster, which a second one on this machine would rival.
-    details.auth === "key"
-      ? `If you have no cluster yet, see '${suggestions.executable} help getting-started'.`
-      : advice(
+    mayMeanDemo
+      ? advice(
           "If you have no cluster yet, start one in another terminal:",
-          suggestions.command("up --local 3"),
-        ),
+          `${suggestions.executable} up --local 3 --cluster local`,
+        )
+      : `If you have no cluster yet, see '${suggestions.executable} help getting-started'.`,
   );
   return rankDiagnostics<Diagnosis>([...diagnoses, { type: "cluster not found", message }])[0]!;
 }

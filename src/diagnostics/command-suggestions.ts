@@ -5,6 +5,8 @@ import { advice } from "./format.ts";
 
 /** What the process that prints a message knows about its access to the cluster. */
 interface Access {
+  /** True if an option, a variable or a key file has named the cluster. */
+  readonly isClusterNamed: boolean;
   /** The path of the key file that is in use. */
   readonly keyFile: string;
   /** True if the user has named that file with --key-file, which other commands then need too. */
@@ -73,6 +75,8 @@ export class CommandSuggestions {
   readonly executable: string;
   /** The name of the cluster. */
   readonly cluster: string;
+  /** True if an option, a variable or a key file has named the cluster. */
+  readonly isClusterNamed: boolean;
   /** The path of the key file that is in use, or "raft.key" by default. */
   readonly keyFile: string;
   /**
@@ -85,6 +89,7 @@ export class CommandSuggestions {
   constructor(executable: string, cluster: string, access: Partial<Access> = {}) {
     this.executable = executable;
     this.cluster = cluster;
+    this.isClusterNamed = access.isClusterNamed === true;
     this.keyFile = access.keyFile ?? "raft.key";
     this.#keyFlag = access.isKeySpecified === true ? ` --key-file ${this.keyFile}` : "";
     this.adminPlace = access.isAdminRestricted === true ? " (on the machine of any member)" : "";

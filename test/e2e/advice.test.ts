@@ -46,7 +46,14 @@ async function createKeyFile(fixture: ProcessFixture, name: string): Promise<str
 
 describe("the advice that client commands print", () => {
   it("explains how to start a cluster if none is running and the machine has no data", () =>
-    expectAdvice(createFixture(), /start one in another terminal:\n +\S+ up --local 3 /));
+    expectAdvice(
+      createFixture({ env: { RAFT_CLUSTER: "" } }),
+      /start one in another terminal:\n +\S+ up --local 3 --cluster local$/m,
+    ));
+
+  it.each(["group4", "raft"])("suggests no --local if the user has named cluster %s", (cluster) =>
+    expectAdvice(createFixture({ cluster }), /no cluster yet, see '\S+ help getting-started'/),
+  );
 
   it("names the stopped nodes of this machine", async () => {
     const fixture = await startCluster(3);

@@ -247,7 +247,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
 
   it("copies a suggested command", async () => {
     const permissions = ["clipboard-read", "clipboard-write"];
-    const { page } = await openPage(createFixture(), ["--timeout", "1s"], { permissions });
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const { page } = await openPage(fixture, ["--timeout", "1s"], { permissions });
     await page.getByRole("button", { name: /^Copy: .* up --local 3/ }).click();
     await page.getByRole("button", { name: /^Copied/ }).waitFor();
     expect(await page.evaluate("navigator.clipboard.readText()")).toContain("up --local 3");

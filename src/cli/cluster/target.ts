@@ -68,6 +68,7 @@ export function readTarget(
   const isOnOneMachine = cluster === LOCAL_CLUSTER || args.loopbackOnly();
   const suggestions = new CommandSuggestions(executable, cluster, {
     keyFile: found === null ? "raft.key" : shellQuote(found.path),
+    isClusterNamed: specifiedCluster !== null || found !== null,
     isKeySpecified: args.isSpecified("key-file"),
     isAdminRestricted: !isOnOneMachine && (key.auth === "none" || key.node === null),
   });

@@ -47,7 +47,7 @@ describe("raft status with an unreachable cluster", () => {
     expect(text).not.toMatch(/node 4/i);
     const alone = await statusError(homeWith([{ id: 4 }]));
     expect(alone).not.toContain("but not running");
-    expect(alone).toContain("start one in another terminal:\n    ./raft up --local 3 --cluster g4");
+    expect(alone).toContain("no cluster yet, see './raft help getting-started'");
   });
 });
 
@@ -92,8 +92,11 @@ describe('"cluster unreachable" message', () => {
       local,
     ).message;
 
-  it("says how to start a cluster, but not a second one with an existing key", () => {
-    expect(format({}, null)).toMatch(/start one in another terminal:\n +\.\/raft up --local 3$/);
+  it("says how to start a cluster, but not with a chosen name or key", () => {
+    expect(format({}, null)).toMatch(
+      /start one in another terminal:\n +\.\/raft up --local 3 --cluster local$/,
+    );
+    expect(format({ cluster: "g4" }, null)).not.toContain("raft up");
     expect(format({ auth: "key" })).not.toContain("raft up");
   });
 
