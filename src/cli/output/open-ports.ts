@@ -25,7 +25,7 @@ export function diagnoseUnevenPorts(members: readonly NodeReport[]): readonly Di
   });
 }
 
-/** Reports each kind of access that the cluster key or a port does not prevent. */
+/** Reports each kind of access to the data that the cluster key or a port does not prevent. */
 export function diagnoseOpenPorts(reports: readonly NodeReport[]): readonly Diagnosis[] {
   const services = listServices(reports);
   // During the rotation to a first key, one node that accepts clients without a key is enough.
@@ -52,11 +52,19 @@ export function diagnoseOpenPorts(reports: readonly NodeReport[]): readonly Diag
     ({ access }) => access === "local",
     (ports) => `every user of the same machine can use ${ports} without the cluster key`,
   );
-  add(
-    isPlainHttpOnNetwork,
-    (ports) => `anyone who can reach ${ports} can read /status and /metrics`,
-  );
   return diagnoses;
+}
+
+/**
+ * Notes the HTTP ports of a cluster with a key that show /status and /metrics to the network. That
+ * is how Prometheus is meant to reach them, and they contain no data, so it counts as no problem.
+ */
+export function notePublicMetrics(reports: readonly NodeReport[]): readonly Diagnosis[] {
+  const ports = formatPorts(listServices(reports).filter(isPlainHttpOnNetwork));
+  if (ports === "" || reports.some(({ auth }) => auth === "none")) return [];
+  return [
+    { type: "open port", message: `anyone who can reach ${ports} can read /status and /metrics` },
+  ];
 }
 
 function isPlainHttpOnNetwork({ kind, access, address }: ServiceRow): boolean {

@@ -25,7 +25,7 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import { diagnoseOpenPorts, diagnoseUnevenPorts } from "./open-ports.ts";
+import { diagnoseOpenPorts, diagnoseUnevenPorts, notePublicMetrics } from "./open-ports.ts";
 import { formatStatus, isElecting } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 
@@ -54,7 +54,10 @@ export function formatStatusReport(
   format: StatusFormat,
   removed: NodeId | null = null,
 ): string {
-  const problems = diagnoseFromThisMachine(status, commandClient, machine, removed);
+  const problems = [
+    ...diagnoseFromThisMachine(status, commandClient, machine, removed),
+    ...(format === "brief" ? [] : notePublicMetrics(status.reports)),
+  ];
   if (format === "json") return JSON.stringify({ ...statusJson(status), problems });
   const columns = terminalColumns();
   const options = { isVerbose: format === "verbose", columns };

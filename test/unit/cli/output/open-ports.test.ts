@@ -1,16 +1,20 @@
 /** Tests what `raft status` says about ports that are more open than they seem. */
 
 import { describe, expect, it } from "vitest";
-import { diagnoseOpenPorts } from "../../../../src/cli/output/open-ports.ts";
+import { diagnoseOpenPorts, notePublicMetrics } from "../../../../src/cli/output/open-ports.ts";
 import type { NodeReport, ServiceReport } from "../../../../src/network/protocol/status-report.ts";
 
 type Port = readonly [ServiceReport["kind"], ServiceReport["access"], host?: string];
 
 /** Formats a cluster in which each node has the same port. */
-function format(auths: readonly NodeReport["auth"][], [kind, access, host]: Port): string {
+function format(
+  auths: readonly NodeReport["auth"][],
+  [kind, access, host]: Port,
+  diagnose = diagnoseOpenPorts,
+): string {
   const services = [{ kind, access, address: `http://${host ?? "127.0.0.1"}:80` }];
   const reports = auths.map((auth, index) => ({ id: index + 1, auth, services }));
-  return diagnoseOpenPorts(reports as unknown as NodeReport[])
+  return diagnose(reports as unknown as NodeReport[])
     .map(({ message }) => message)
     .join("\n");
 }
@@ -21,7 +25,8 @@ describe("diagnoseOpenPorts", () => {
     [["none"], ["store", "insecure"], /etcd port of node 1 .* --etcd-insecure/],
     [["key"], ["store", "local"], /^every user .* etcd port .* without the cluster key$/],
     [["key"], ["http", "local"], /^every user .* HTTP port .* without the cluster key$/],
-    [["key"], ["http", "token", "0.0.0.0"], /^anyone .* \/status and \/metrics$/],
+    [["key"], ["http", "local", "0.0.0.0"], /^every user .* HTTP port .* without the cluster key$/],
+    [["key"], ["http", "token", "0.0.0.0"], /^$/],
     [["none"], ["http", "token"], /bypass the authentication of the HTTP port/],
     [["key", "none"], ["store", "certificate"], /bypass .* etcd port of nodes 1, 2 /],
     [["key"], ["http", "certificate", "0.0.0.0"], /^$/],
@@ -29,5 +34,15 @@ describe("diagnoseOpenPorts", () => {
     [["none"], ["store", "local"], /^$/],
   ])("describes nodes with %j and the port %j", (auths, port, expected) => {
     expect(format(auths, port)).toMatch(expected);
+  });
+});
+
+describe("notePublicMetrics", () => {
+  it.each<[Port, RegExp]>([
+    [["http", "token", "0.0.0.0"], /^anyone .* \/status and \/metrics$/],
+    [["http", "certificate", "0.0.0.0"], /^$/],
+    [["http", "token"], /^$/],
+  ])("describes the port %j", (port, expected) => {
+    expect(format(["key"], port, notePublicMetrics)).toMatch(expected);
   });
 });
