@@ -22,6 +22,8 @@ describe("raft members", () => {
     expect(await change("add", "2", "--learner")).toBe("Added node 2 as a learner.\n");
     expect((await list("list"))[1]).toMatchObject({ id: 2, member: "learner" });
     expect(await change("promote", "2")).toBe("Promoted node 2 to a voter.\n");
+    for (const action of ["add", "promote"])
+      expect(await change(action, "2")).toBe("Node 2 is already a voter. Nothing was changed.\n");
     expect(await change("remove", "2")).toBe("Removed node 2 from the cluster.\n");
   });
 });

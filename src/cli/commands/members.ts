@@ -11,7 +11,7 @@ import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatEntryCount } from "../../diagnostics/format.ts";
 import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { memberOf } from "../../raft/membership.ts";
-import type { Configuration } from "../../raft/types.ts";
+import type { Configuration, Member } from "../../raft/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import { earlySuggestions } from "../cluster/target.ts";
@@ -106,6 +106,7 @@ export const membersCommand: RaftCommand = {
       args.problems.push("--learner can be used only with 'members add'");
     return withClient(args, context, async (commandClient) => {
       for (const id of ids) {
+        const before = await findMember(commandClient, action as MemberAction, id);
         const configuration = await changeMembership(
           commandClient,
           action as MemberAction,
@@ -115,7 +116,7 @@ export const membersCommand: RaftCommand = {
         );
         if (!args.isEnabled("json"))
           context.terminal.printMessage(
-            formatConfirmation(action as MemberAction, id, configuration),
+            formatConfirmation(action as MemberAction, id, before, configuration),
           );
       }
       const status = await commandClient.client.status();
@@ -130,6 +131,20 @@ export const membersCommand: RaftCommand = {
     });
   },
 };
+
+/**
+ * Returns the member with this ID before a change that lets a node join. The leader also confirms
+ * such a change if it has no effect, because the request may be a retry.
+ */
+async function findMember(
+  { client, timeoutMs, isTimeoutSpecified }: CommandClient,
+  action: MemberAction,
+  id: NodeId,
+): Promise<Member | undefined> {
+  if (action === "remove") return undefined;
+  const options = { timeoutMs: isTimeoutSpecified ? timeoutMs : ADD_MEMBER_TIMEOUT_MS };
+  return memberOf(await client.members(options), id);
+}
 
 /**
  * Requests a membership change, shows the progress of a joining node, and returns the resulting
@@ -169,9 +184,17 @@ async function changeMembership(
 function formatConfirmation(
   action: MemberAction,
   id: NodeId,
+  before: Member | undefined,
   configuration: Configuration,
 ): string {
-  const role = memberOf(configuration, id)?.role === "learner" ? "learner" : "voter";
+  const member = memberOf(configuration, id);
+  const role = member?.role === "learner" ? "learner" : "voter";
+  if (
+    before !== undefined &&
+    before.role === member?.role &&
+    before.incarnation === member.incarnation
+  )
+    return `Node ${id} is already a ${role}. Nothing was changed.`;
   return {
     add: `Added node ${id} as a ${role}.`,
     promote: `Promoted node ${id} to a voter.`,
