@@ -208,6 +208,7 @@ async function restoreCluster(
   const name = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
   const lines = [
     `Restored the log up to index ${lastIndex}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${name}). ${formatAccess(identity, { keyPath, target })}`,
+    `The data is in ${directory}.`,
     ...formatOmitted(lastIndex + 1, sourceLastIndex),
     ...formatComplete(inspectStore(directory)),
     ...formatLostRevocations(identity.requiresKey, from, suggestions),

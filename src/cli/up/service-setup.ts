@@ -33,6 +33,7 @@ import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
 import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
 import { sudoUserDataDirectory } from "../host/paths.ts";
+import { checkNoHiddenMember } from "./hidden-members.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
 import { TLS_FILE_FLAGS } from "./port-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
@@ -60,18 +61,24 @@ const MIN_UNPRIVILEGED_PORT = 1_024;
 /**
  * Prints the systemd unit for the node, and the commands that install it. Changes no files.
  *
- * @throws {CommandError} If the service cannot use the data directory.
+ * @throws {CommandError} If the service cannot use the data directory, or would start empty beside
+ *   the data of its cluster.
  */
 export async function printUnit(
   args: ArgumentReader,
   { nodes: [node], suggestions, keyPath }: UpSettings,
-  { terminal, machine, selfCommand }: CommandContext,
+  context: CommandContext,
 ): Promise<ExitCode> {
+  const { terminal, machine, selfCommand, argv } = context;
   const { id } = node;
   const { cluster } = node.key;
   const stateDirectory = serviceDataDirectory(machine, cluster, id);
   const configDirectory = serviceConfigDirectory(machine, cluster);
   const dataDirectory = chooseDataDirectory(node, args.text("data-dir") !== null, machine);
+  const isInstalled = fileIdentity(stateDirectory) !== null;
+  // The command that installs a unit always names a directory, so the standard one is no choice.
+  const insists = args.isSpecified("data-dir") && dataDirectory !== stateDirectory;
+  if (!isInstalled && !insists) await checkNoHiddenMember(node, dataDirectory, context);
 
   const [self = "", ...script] = selfCommand;
   const isUsable = !UNAVAILABLE_PATH.test(self) && isPublicExecutable(self);
@@ -122,7 +129,6 @@ export async function printUnit(
     ].some((port) => (port || Infinity) < MIN_UNPRIVILEGED_PORT),
   };
   const copies = specifiedSecrets.filter(({ from, to }) => !isSameFile(from, to));
-  const isInstalled = fileIdentity(stateDirectory) !== null;
   const mustStop = !isInstalled && readLockState(dataDirectory) !== null;
   const commands = formatInstallCommands(service, {
     stopCommand: mustStop ? suggestions.command(`stop ${id}`) : null,
@@ -130,6 +136,8 @@ export async function printUnit(
     secrets: copies,
   });
   await terminal.writeOutput(`${formatSystemdUnit(service)}\n`);
+  // One of the commands below has started this process, and its user should see only errors.
+  if (Bun.deepEquals([...selfCommand, ...argv], [...command, "--print-systemd-unit"])) return 0;
   terminal.printMessage("Nothing has been changed. To install and start this service, run:");
   for (const line of commands) terminal.printMessage(`    ${line}`);
   terminal.printMessage(`The service keeps its data in ${dataDirectory}.`);

@@ -157,7 +157,7 @@ export function formatInstallCommands(
     sudo("install", "-d", ...owner, configDirectory),
     ...secrets.map(({ from, to }) => sudo("install", ...owner, "-m", "640", from, to)),
     ...(dataDirectory === stateDirectory ? [] : linkData),
-    `${printUnit} 2>/dev/null | ${sudo("tee", `/etc/systemd/system/${name}.service`)} >/dev/null`,
+    `${printUnit} | ${sudo("tee", `/etc/systemd/system/${name}.service`)} >/dev/null`,
     sudo("systemctl", "daemon-reload"),
     sudo("systemctl", "enable", name),
     sudo("systemctl", "restart", name),

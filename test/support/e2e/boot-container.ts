@@ -11,6 +11,8 @@ import { until } from "./wait.ts";
 export const NAMESPACES = ["--pid", "--mount", "--net", "--ipc", "--uts", "--cgroup"];
 const SEARCH_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+let containerCount = 0;
+
 /** The mount point of the unified cgroup hierarchy, if there is one. */
 const cgroupRoot = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].find((path) =>
   existsSync(join(path, "cgroup.controllers")),
@@ -39,7 +41,7 @@ export function bootContainer(
 ): Promise<string> {
   const [, currentCgroup = "/"] =
     /^0::(.*)$/m.exec(readFileSync("/proc/self/cgroup", "utf8")) ?? [];
-  const cgroup = join(cgroupRoot ?? "", currentCgroup, `raft-test-${runId}`);
+  const cgroup = join(cgroupRoot ?? "", currentCgroup, `raft-test-${runId}-${++containerCount}`);
   mkdirSync(cgroup);
   const unshare = ["unshare", ...NAMESPACES, "--fork", "--kill-child", "sh", ...script];
   const enterCgroup = ["-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', cgroup];

@@ -5,7 +5,7 @@
  * systems wherever a service is installed. It loads no units of the host, so it starts nothing but
  * what a test installs.
  */
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -29,6 +29,8 @@ function checkSystemdSupport(): string | null {
 
 /** Runs shell scripts in the container as the user "ana", whose home directory contains ./raft. */
 export interface SystemdFixture {
+  /** The ID that the container's first process has on the host. */
+  readonly initPid: string;
   /** Runs a script with `sh -e`. Returns its exit code, and stdout followed by stderr. */
   readonly run: (script: string) => Promise<{ readonly code: number; readonly output: string }>;
   /** Runs a script that must succeed, and returns its output. */
@@ -56,7 +58,21 @@ export async function bootSystemd(...files: readonly string[]): Promise<SystemdF
     const log = await run("sudo cat /run/services.log; sudo systemctl status 'raft-*'");
     throw new Error(`${script}\nexited with ${code}:\n${output}\n${log.output}`);
   };
-  return { run, mustRun };
+  return { initPid, run, mustRun };
+}
+
+/** Connects containers to one network. Its bridge is in the first of them, and ends with it. */
+export function connectContainers(containers: readonly SystemdFixture[]): void {
+  const ip = ({ initPid }: SystemdFixture, command: string): void =>
+    void execFileSync("nsenter", ["--target", initPid, "--net", "ip", ...command.split(" ")]);
+  const first = containers[0]!;
+  ip(first, "link add br0 up type bridge mcast_snooping 0");
+  for (const [index, container] of containers.entries()) {
+    ip(first, `link add p${index} type veth peer name eth0 netns ${container.initPid}`);
+    ip(first, `link set p${index} master br0 up`);
+    ip(container, `addr add 10.0.0.${index + 1}/24 brd + dev eth0`);
+    ip(container, "link set eth0 up");
+  }
 }
 
 function isSystemd(pid: string): boolean {

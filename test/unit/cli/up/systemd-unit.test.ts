@@ -11,6 +11,7 @@ import { generateKey } from "../../../../src/network/transport/key.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { runCommand } from "../../../support/cli/run-command.ts";
+import { BOOTSTRAPPED_FIELDS } from "../../../support/storage/log-fixture.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 /**
@@ -82,6 +83,34 @@ describe("raft up --print-systemd-unit", () => {
     const { unit, steps } = await print();
     expect(unit).toContain(` --key-file ${installed}\n`);
     expect(steps).not.toContain("-m 640");
+  });
+});
+
+describe("raft up --print-systemd-unit beside a stopped member", () => {
+  /** Creates a home directory with node 1 of `cluster`, and returns a function that prints a
+   *  unit. */
+  function homeWith(cluster: string, fields: object = { ...BOOTSTRAPPED_FIELDS, member: true }) {
+    const home = temporaryDirectory("unit");
+    const directory = join(home, ".local/state/raft", cluster, "1");
+    createNodeDirectory(directory, { cluster, id: 1, ...fields });
+    const print = (flags: ParsedArguments = {}, environment = {}) =>
+      printUnit(flags, { XDG_STATE_HOME: join(home, ".local/state"), ...environment }, home);
+    return { home, directory, print };
+  }
+
+  it("refuses an empty service, unless the command line chooses its directory", async () => {
+    const { home, directory, print } = homeWith("raft");
+    const remedy = ` --id 1 --cluster raft --data-dir ${directory}\n`;
+    await expect(print()).rejects.toThrow(remedy);
+    await expect(print({}, { RAFT_DATA_DIR: join(home, "new") })).rejects.toThrow(remedy);
+    await expect(print({ "data-dir": join(home, "var/lib/raft/raft/2") })).rejects.toThrow(remedy);
+    expect((await print({ "data-dir": join(home, "new") })).unit).toContain(`${home}/new`);
+    expect((await print({ id: "1" })).unit).toContain(`--data-dir ${directory}\n`);
+  });
+
+  it("ignores another cluster, and a node that has never been a member", async () => {
+    for (const { print } of [homeWith("g4"), homeWith("raft", {})])
+      expect((await print()).unit).toContain("StateDirectory=raft/raft/2");
   });
 });
 

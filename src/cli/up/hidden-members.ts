@@ -1,0 +1,71 @@
+/**
+ * Keeps a new service from starting empty beside the data of its cluster. A running node makes that
+ * check itself, but the sandbox of a service hides the users' directories from it.
+ */
+
+import { dirname } from "node:path/posix";
+import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
+import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
+import { realPath } from "../../base/os/file-system.ts";
+import { findRemoteHolder } from "../../node/remote-holder.ts";
+import { type CommandContext, formatCommandLine } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { findNodesUnder } from "../host/data-search.ts";
+import { findLocalNodes, type LocalNode, readLocalIdentity } from "../host/local-nodes.ts";
+import { sudoUserDataDirectory } from "../host/paths.ts";
+import type { NodeSettings } from "./node-options.ts";
+
+/** Matches an option that selects a node's data. The second group is empty if its value follows. */
+const NODE_OPTION = /^--(id|cluster|data-dir)(=|$)/;
+
+/**
+ * Refuses to create a service in `dataDirectory` if that has no member's data, while this user or
+ * the user of sudo has a stopped member of the same cluster that the service cannot see.
+ *
+ * @throws {CommandError} With exit code 8.
+ */
+export async function checkNoHiddenMember(
+  { id, key: { cluster } }: NodeSettings,
+  dataDirectory: string,
+  context: CommandContext,
+): Promise<void> {
+  if ((readLocalIdentity(dataDirectory)?.bootstrapRecord ?? null) !== null) return;
+  const { machine } = context;
+  const sudoUser = sudoUserDataDirectory(machine, cluster, id);
+  const candidates = [
+    ...findLocalNodes(machine),
+    ...(sudoUser === null ? [] : findNodesUnder(dirname(sudoUser.directory), cluster, 1)),
+  ]
+    .filter((node) => node.cluster === cluster && node.lock === null)
+    .filter(({ directory }) => readLocalIdentity(directory)?.member === true)
+    // A service sees the standard directory of another service, but not the target of a link.
+    .filter(({ directory }) => serviceNameOf(realPath(directory) ?? directory) === null)
+    .toSorted((a, b) => Number(b.id === id) - Number(a.id === id));
+  const holders = await Promise.all(candidates.map(({ directory }) => findRemoteHolder(directory)));
+  const member = candidates.find((_, at) => holders[at] === null);
+  if (member === undefined) return;
+  const message = lines(
+    `cannot create an empty service for node ${id} of cluster "${cluster}", because this machine has the data of node ${member.id}, which is not running`,
+    `The service would not see ${member.directory}, and could bootstrap a second, empty cluster.`,
+    formatRemedy(member, sudoUser !== null, context),
+    "To create an empty service anyway, choose a directory for it with --data-dir DIR.",
+  );
+  throw new CommandError(message, EXIT.rejected);
+}
+
+/** Returns the advice that puts the member's data to use, with the user's other options. */
+function formatRemedy(member: LocalNode, isSudo: boolean, context: CommandContext): string {
+  const service = serviceNameOf(member.directory);
+  if (service !== null)
+    return advice("Start the service of that node first:", `sudo systemctl start ${service}`);
+  const argv = context.argv.filter(
+    (argument, at, all) =>
+      !NODE_OPTION.test(argument) && NODE_OPTION.exec(all[at - 1] ?? "")?.[2] !== "",
+  );
+  const node = { ...member, dataDir: member.directory };
+  return advice(
+    "To run that node as the service:",
+    `${isSudo ? "sudo " : ""}${formatCommandLine({ ...context, argv })} ${formatNodeFlags(node)}`,
+  );
+}
