@@ -160,7 +160,7 @@ describe("three machines that return in every assignment of their IDs", () => {
 
     for (const assignment of ASSIGNMENTS) {
       await Promise.all(nodes.map((node) => node.stop()));
-      const ids = [...assignment].map(Number);
+      const ids = Array.from(assignment, Number);
       const started = start(ids);
       const isWrong = (at: number): boolean => !isShared && ids[at] !== at + 1;
       const remedies = await Promise.all(
