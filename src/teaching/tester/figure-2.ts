@@ -111,7 +111,7 @@ function checkLaterTerm(step: RunStep): Mistake | null {
         : message.type !== "AppendEntries" &&
           before.role !== "candidate" &&
           approvalOf(step) !== true;
-    if (after.disk.term < message.term && !mayIgnore) {
+    if (after.disk.term < message.term && !mayIgnore && !isUnawaitedReply(step)) {
       const text = `It sees term ${message.term}, but still reports term ${after.disk.term}. Every request or reply with a later term updates currentTerm (§5.1).`;
       return approvalOf(step) === true ? text : { delay: text };
     }
@@ -196,7 +196,7 @@ function checkVictory(step: RunStep, history: History): Mistake | null {
   // A candidate that sends itself a request may wait for its own reply.
   const asksItself = election.some(({ sent }) => sent.some(({ message }) => message.to === node));
   const voters = new Set(asksItself ? [] : [node]);
-  for (const { envelope } of election) {
+  for (const { envelope } of election.filter((each) => !isUnawaitedReply(each))) {
     const reply = envelope?.standard;
     if (reply?.type === "RequestVoteReply" && reply.voteGranted && reply.term === term)
       voters.add(envelope!.sentIn.node);
@@ -395,6 +395,16 @@ function isFromLeader({ node, envelope, after }: RunStep): boolean {
   const message = envelope?.standard;
   if (message?.type !== "AppendEntries" || envelope?.sentIn.node === node) return false;
   return message.term === after.disk.term;
+}
+
+/**
+ * Checks whether the input is a reply that a node may never see. An RPC library gives its caller
+ * one reply for each request, and the caller may give up its calls when its term changes.
+ */
+function isUnawaitedReply({ envelope, before }: RunStep): boolean {
+  if (envelope?.standard?.type.endsWith("Reply") !== true) return false;
+  const { isDuplicate, envelope: request } = envelope.sentIn;
+  return isDuplicate || (request?.standard?.term ?? Infinity) < before.disk.term;
 }
 
 /** Checks whether the node already had this step's message, or one that was sent after it. */

@@ -49,12 +49,17 @@ export function replyOf({ envelope, sent }: RunStep): Envelope | undefined {
   return replies.find(({ message }) => message.type.endsWith("Reply")) ?? replies[0];
 }
 
-/** Returns whether a step grants the vote or accepts the entries of its input, or null if
- *  neither. */
+/**
+ * Returns whether a step grants the vote or accepts the entries of its input, or null if neither. A
+ * reply with a later term than its request accepts nothing, whatever it says. etcd sends such a
+ * reply only to tell an old leader of the new term.
+ */
 export function approvalOf(step: RunStep): boolean | null {
-  const reply = replyOf(step)?.standard;
-  if (reply?.type !== `${step.envelope?.standard?.type}Reply`) return null;
-  return (reply.type === "RequestVoteReply" ? reply.voteGranted : reply["success"]) === true;
+  const [request, reply] = [step.envelope?.standard, replyOf(step)?.standard];
+  if (!request || reply?.type !== `${request.type}Reply`) return null;
+  const isPositive = reply.type === "RequestVoteReply" ? reply.voteGranted : reply["success"];
+  if (isPositive !== true) return false;
+  return reply.term > request.term ? null : true;
 }
 
 /** Checks whether the node of a step wins an election in it. */

@@ -73,6 +73,9 @@ export const VARIATIONS = [
   "records the leader as its vote",
   "commits what all nodes store",
   "sends its vote to itself",
+  "takes one reply for each request",
+  "acknowledges nothing to an old leader",
+  "ignores replies to an earlier term",
 ] as const;
 
 /** The name of a switch. */
@@ -92,6 +95,8 @@ interface Fields {
   readonly leaderCommit: number;
   readonly success: boolean;
   readonly matchIndex: number;
+  /** The term and the number of a request, which its reply repeats. */
+  readonly call?: readonly [term: number, number: number];
 }
 
 /** One node, from one start to the next. */
@@ -110,6 +115,11 @@ export class SwitchableRaft {
   #unansweredHeartbeats = 0;
   readonly #nextIndex: number[] = [];
   readonly #matchIndex: number[] = [];
+  /** The calls that have had no reply yet, as text. */
+  readonly #openCalls = new Set<string>();
+  #callCount = 0;
+  /** The call of the message that is being handled. */
+  #call: Fields["call"];
   #send: Message[] = [];
   #resetTimer = false;
 
@@ -187,7 +197,13 @@ export class SwitchableRaft {
   }
 
   #handleMessage(from: NodeId, message: Fields): void {
-    const { type, term } = message;
+    const { type, term, call } = message;
+    this.#call = call;
+    if (type.endsWith("Reply") && call !== undefined) {
+      const isFirst = this.#openCalls.delete(call.join());
+      if (!isFirst && this.#is("takes one reply for each request")) return;
+      if (call[0] < this.#term && this.#is("ignores replies to an earlier term")) return;
+    }
     if (type === "RequestVote" && this.#is("ignores vote requests")) return;
     const hasLeader = this.#hasLeader || this.#role === "leader";
     if (type === "RequestVote" && hasLeader && this.#is("leader stickiness")) return;
@@ -253,6 +269,8 @@ export class SwitchableRaft {
   #handleAppendEntries(from: NodeId, message: Fields): void {
     const { term, prevLogIndex, prevLogTerm, entries, leaderCommit } = message;
     const reject = () => this.#post(from, "AppendEntriesReply", { success: false });
+    if (term < this.#term && this.#is("acknowledges nothing to an old leader"))
+      return this.#post(from, "AppendEntriesReply", { success: true, matchIndex: 0 });
     if (term < this.#term && !this.#is("accepts an old leader")) return reject();
     if (!this.#is("remains a candidate beside a leader")) this.#role = "follower";
     if (this.#is("clears its vote for a leader")) this.#votedFor = null;
@@ -334,7 +352,14 @@ export class SwitchableRaft {
   }
 
   #post(to: NodeId, type: string, fields: object): void {
-    this.#send.push({ to, type, term: this.#term, ...fields });
+    const message = { to, type, term: this.#term, ...fields };
+    const hasCalls =
+      this.#is("takes one reply for each request") ||
+      this.#is("ignores replies to an earlier term");
+    if (!hasCalls) return void this.#send.push(message);
+    const call = type.endsWith("Reply") ? this.#call : [this.#term, ++this.#callCount];
+    if (!type.endsWith("Reply")) this.#openCalls.add(String(call));
+    this.#send.push({ ...message, call });
   }
 
   #termAt(index: number): number {
