@@ -60,7 +60,7 @@ describe.skipIf(missingPython !== null)("raft test", () => {
   it("says what it has tried if it finds nothing, and never calls a program correct", async () => {
     const { code, stdout } = await testPlain([], "--seconds", "3");
     expect(stdout).toMatch(
-      /^Found nothing in \d+ runs? of three and five nodes \(3 s, from seed 2\)\.\nThey had [\d,]+ steps, /,
+      /^Found nothing in \d+ runs? of three to five nodes \(3 s, from seed 2\)\.\nThey had [\d,]+ steps, /,
     );
     expect(stdout).not.toMatch(/correct|pass/i);
     expect(code).toBe(0);

@@ -46,6 +46,15 @@ describe("the search of raft test", () => {
     );
   });
 
+  it.each<Switch>(["no-op", "one entry for each heartbeat"])(
+    "finds a late acknowledgment that is the only reply to its request, with the variation: %s",
+    async (variation) => {
+      const rpc = "takes one reply for each request";
+      const story = await storyOf(withSwitches("counts late acknowledgments", rpc, variation), 100);
+      expect(story).toMatch(/\^ .* late acknowledgment does not count/);
+    },
+  );
+
   it("repeats a story from the seed of its finding", async () => {
     const program = withSwitches("compares only the lengths of logs");
     const { found } = await searchInProcess(program, 600, 500);

@@ -75,7 +75,7 @@ export const testCommand: RaftCommand = {
     ],
   },
   overview: [
-    "Runs your own implementation of Raft, in any language, as three and as five nodes, with timeouts, lost messages and crashes. If a run goes wrong, it tells the story of that run and marks the guilty step. Your program reads and writes lines of JSON. Start with `raft help own-raft`.",
+    "Runs your own implementation of Raft, in any language, as three, four and five nodes, with timeouts, lost messages and crashes. If a run goes wrong, it tells the story of that run and marks the guilty step. Your program reads and writes lines of JSON. Start with `raft help own-raft`.",
   ],
   commonOptions: ["skeleton", "seconds", "seed", "ui", "html", "verbose"],
   examples: [
@@ -242,7 +242,7 @@ function formatNothingFound(
     tried.commits,
   ].map(formatNumber);
   return [
-    `Found nothing in ${formatRuns(tried.runs)} of three and five nodes (${seconds} s, from seed ${seed}).`,
+    `Found nothing in ${formatRuns(tried.runs)} of three to five nodes (${seconds} s, from seed ${seed}).`,
     `They had ${steps} steps, ${elections} elections, ${crashes} crashes and ${commits} committed entries.`,
     advice(
       "A search cannot prove that there is no bug. To see what it does not check:",

@@ -19,6 +19,8 @@ const MAX_STEPS = 400;
 const MAX_ROUNDS = 7;
 /** The number of deliveries after which the script moves on, even if messages keep coming. */
 const MAX_DELIVERIES = 40;
+/** The share of the runs of five nodes that open with an acknowledgment that is held back. */
+const HELD_ACKNOWLEDGMENT_RATE = 0.2;
 
 /** Takes a run through elections, commands and faults. The same `random` repeats the same
  *  events. */
@@ -34,11 +36,13 @@ class FaultScript {
   readonly #run: TestRun;
   readonly #random: Random;
   /** The probability of each fault after a step. A low rate lets the cluster get further. */
-  readonly #rates: Readonly<Record<"crash" | "timeout" | "repeat" | "loss" | "reorder", number>>;
+  #rates: Readonly<Record<"crash" | "timeout" | "repeat" | "loss" | "reorder", number>>;
   /** The probability that a leader reaches a majority. If it is low, the logs diverge. */
   readonly #reach: number;
   /** The nodes that can exchange messages at present. */
   #group: readonly NodeId[] = [];
+  /** True while the network holds back every acknowledgment of a leader's last entry. */
+  #isHolding = false;
 
   constructor(run: TestRun, random: Random) {
     this.#run = run;
@@ -58,6 +62,8 @@ class FaultScript {
     // Only a run that has begun earlier has messages in flight.
     this.#group = this.#run.nodes;
     await this.#deliver(this.#below(4));
+    const mayOpen = this.#run.nodes.length === 5 && this.#run.history.leaders.size === 0;
+    if (mayOpen && this.#chance(HELD_ACKNOWLEDGMENT_RATE)) await this.#outliveAcknowledgment();
     const rounds = 2 + this.#below(maxRounds - 1);
     for (let round = 0; !this.#isOver; round++) {
       const unsafe = this.#findUnsafeCandidate();
@@ -67,6 +73,41 @@ class FaultScript {
       for (let turns = this.#pick([0, 1, 1, 1, 2, 3]); turns > 0; turns--)
         if (this.#run.isLeader(node)) await this.#replicate(node);
     }
+  }
+
+  /**
+   * Holds back an acknowledgment until its receiver leads again, with other entries at the same
+   * indexes. It is the first reply to its request, so even the caller of an RPC takes it. Random
+   * rounds almost never get this far, because that leader must not crash in between.
+   */
+  async #outliveAcknowledgment(): Promise<void> {
+    const run = this.#run;
+    const [leader = 0, follower = 0, rival = 0, ...voters] = this.#shuffle(run.nodes);
+    const lead = async (node: NodeId, followers: readonly NodeId[], commands: number) => {
+      run.inFlight = [];
+      this.#group = [node, ...voters];
+      await this.#campaign(node);
+      this.#group = [node, ...followers];
+      for (; commands > 0; commands--) await this.#command(node);
+      for (let beats = 0; beats < 5; beats++) {
+        await this.#trigger(node, "heartbeat");
+        await this.#deliver(MAX_DELIVERIES);
+      }
+    };
+    await this.#withoutRandomFaults(async () => {
+      this.#isHolding = true;
+      await lead(leader, [follower], 4);
+      this.#isHolding = false;
+      await lead(rival, [leader], 1);
+      await lead(leader, voters.slice(0, 1), 1);
+    });
+  }
+
+  async #withoutRandomFaults(work: () => Promise<void>): Promise<void> {
+    const rates = this.#rates;
+    this.#rates = { crash: 0, timeout: 0, repeat: 0, loss: 0, reorder: 0 };
+    await work();
+    this.#rates = rates;
   }
 
   get #isOver(): boolean {
@@ -114,12 +155,19 @@ class FaultScript {
       await this.#trigger(node, this.#chance(0.3) ? "start" : "heartbeat");
       await this.#deliver(MAX_DELIVERIES);
     }
+    await this.#campaign(node, () => (this.#chance(0.2) ? this.#pick(others) : null));
+  }
+
+  /** Lets a node time out until it leads. `pickRival` may name a node that times out with it. */
+  async #campaign(node: NodeId, pickRival = (): NodeId | null => null): Promise<void> {
+    const run = this.#run;
     for (let attempt = 1; attempt <= 3 && !run.isLeader(node); attempt++) {
       // With a pre-vote, a node refuses all candidates until it has lost its leader too.
       if (attempt === 2 && !run.steps.slice(-8).some(({ sent }) => sent.some(isVoteReply)))
         await this.#silenceLeader(node);
       await this.#trigger(node, "timeout");
-      if (this.#chance(0.2)) await this.#trigger(this.#pick(others), "timeout");
+      const rival = pickRival();
+      if (rival !== null) await this.#trigger(rival, "timeout");
       await this.#deliver(MAX_DELIVERIES, () => run.isLeader(node));
     }
   }
@@ -160,8 +208,7 @@ class FaultScript {
     // Without a command of its own, a leader replicates only entries of earlier terms (Figure 8).
     const hasOnlyOld = isReaching && log.length > history.committed.length && this.#chance(0.6);
     for (let commands = hasOnlyOld ? 0 : this.#pick([0, 1, 1, 1, 2, 3]); commands > 0; commands--) {
-      await this.#trigger(leader, "command");
-      await this.#repeatOldAcknowledgments(leader);
+      await this.#command(leader);
       if (this.#chance(0.3)) await this.#deliver(this.#below(6));
     }
     for (let beats = this.#pick([0, 1, 1, 2, 3]); beats >= 0; beats--) {
@@ -190,7 +237,7 @@ class FaultScript {
       );
       if (ready.length === 0) return;
       const envelope = this.#chance(this.#rates.reorder) ? this.#pick(ready) : ready[0]!;
-      if (this.#chance(this.#rates.loss))
+      if (this.#chance(this.#rates.loss) || this.#isHeld(envelope))
         run.inFlight = run.inFlight.filter((other) => other !== envelope);
       else await this.#disturb(await run.deliver(envelope));
     }
@@ -223,8 +270,14 @@ class FaultScript {
       await run.deliver(envelope);
   }
 
-  /** Delivers the replies of earlier terms that would seem to acknowledge a leader's last entry. */
-  async #repeatOldAcknowledgments(leader: NodeId): Promise<void> {
+  #isHeld({ standard: reply }: Envelope): boolean {
+    if (!this.#isHolding || reply?.type !== "AppendEntriesReply" || !reply.success) return false;
+    return reply.matchIndex === this.#run.stateOf(reply.to).disk.log.length;
+  }
+
+  /** Gives a leader a command, and the replies of earlier terms that seem to acknowledge it. */
+  async #command(leader: NodeId): Promise<void> {
+    await this.#trigger(leader, "command");
     const { term, log } = this.#run.stateOf(leader).disk;
     const misleading = this.#sentTo(leader).filter(
       ({ standard: reply }) =>

@@ -17,6 +17,12 @@ import { isVictory, type RunStep } from "./step.ts";
 /** The highest seed. The one after it is 0. */
 export const MAX_SEED = 2 ** 32 - 1;
 
+/**
+ * The number of nodes in the run of each seed, in turn. Four nodes show a majority that is right
+ * only for an odd number, and most bugs in the replication need five.
+ */
+const CLUSTER_SIZES = [3, 5, 4, 3, 5];
+
 /** The number of steps that the search for the damage of a departure may take. */
 const DAMAGE_STEPS = 25_000;
 /** The number of steps that shrinking one run may take. */
@@ -105,10 +111,10 @@ async function warmUp(program: TestedProgram, seed: number): Promise<TestRun> {
   return findingOf(run) === null ? explore(program, seed) : run;
 }
 
-/** Performs the run of a seed. Even seeds have three nodes, and odd seeds have five. */
+/** Performs the run of a seed. */
 async function explore(program: TestedProgram, seed: number): Promise<TestRun> {
   const random = seededRandom(seed);
-  const run = await TestRun.start(program, seed % 2 === 0 ? 3 : 5);
+  const run = await TestRun.start(program, CLUSTER_SIZES[seed % CLUSTER_SIZES.length]!);
   await injectFaults(run, random);
   await endFaults(run, random);
   return run;

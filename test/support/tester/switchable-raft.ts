@@ -27,6 +27,7 @@ export const MISTAKES = [
   "counts late votes",
   "keeps the votes of its last election",
   "needs every vote",
+  "takes half for a majority",
   "stays in its term as a candidate",
   "wins again as a follower",
   "ignores the term of a reply",
@@ -367,7 +368,7 @@ export class SwitchableRaft {
   }
 
   #isMajority(count: number): boolean {
-    return 2 * count > this.#peers.length + 1;
+    return 2 * count > this.#peers.length + (this.#is("takes half for a majority") ? 0 : 1);
   }
 
   #is(name: Switch): boolean {
