@@ -46,6 +46,19 @@ describe("the search of raft test", () => {
     );
   });
 
+  it("tells only the first of two mistakes if the second one stalls the cluster", async () => {
+    const program = withSwitches("does not reset the timer for a vote", "ignores commands");
+    expect(await storyOf(program, 1)).toMatch(/\^ It grants its vote, .*\nStep 2 departs [^\n]*$/);
+  });
+
+  it("reports an unsaved election of a node whose requests have further fields", async () => {
+    const program = withSwitches(
+      "does not save a new election",
+      "takes one reply for each request",
+    );
+    expect(await storyOf(program, 1)).toMatch(/candidate in term 1\.\n.* It has not saved/);
+  });
+
   it.each<Switch>(["no-op", "one entry for each heartbeat"])(
     "finds a late acknowledgment that is the only reply to its request, with the variation: %s",
     async (variation) => {

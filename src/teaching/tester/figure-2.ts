@@ -11,7 +11,7 @@ import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { History } from "./history.ts";
 import { commonIndexOf, compareLogs, formatEntry, isSameEntry, lastTermOf } from "./logs.ts";
-import type { Answer, Log, StandardMessage } from "./protocol.ts";
+import type { Answer, Log, ReportedEntry, StandardMessage } from "./protocol.ts";
 import { type Blame, isVictory, replyOf, type RunStep, approvalOf } from "./step.ts";
 
 /** A step that breaks a rule of Figure 2. */
@@ -29,9 +29,16 @@ type Mistake = string | { readonly delay: string };
 /** Returns what the node of a step does wrong, or null if the step follows the rule. */
 type Rule = (step: RunStep, history: History) => Mistake | null;
 
+/**
+ * The name of the rule that a node saves its state before it sends. All other checks read that
+ * state from the disk, so nothing that they report after this departure is reliable.
+ */
+export const UNSAVED_RULE = "unsaved state";
+
 /** The rules. If a step breaks several, the first one is the closest to the cause. */
 const RULES: Readonly<Record<string, Rule>> = {
   restart: checkRestart,
+  [UNSAVED_RULE]: checkSaved,
   "earlier term": checkEarlierTerm,
   "later term": checkLaterTerm,
   "stored vote": checkStoredVote,
@@ -76,6 +83,36 @@ function checkRestart({ input, before, after }: RunStep, { nodes }: History): Mi
   return `It no longer has ${formatEntry(disk.log[common])} at index ${common + 1} (Figure 2, persistent state).`;
 }
 
+/** The messages of a node are never ahead of its disk. */
+function checkSaved(step: RunStep, history: History): Mistake | null {
+  const unsaved = findUnsaved(step, history);
+  if (unsaved === null) return null;
+  return `${unsaved} It has not saved its state before sending (Figure 2, persistent state).`;
+}
+
+function findUnsaved(step: RunStep, history: History): string | null {
+  const { term, log } = step.after.disk;
+  const hasEntry = (entry: ReportedEntry) => log.some((own) => isSameEntry(own, entry));
+  for (const { standard: message } of step.sent) {
+    if (message === null) continue;
+    if (message.term > term)
+      return `It sends ${message.type} with term ${message.term}, but its disk has term ${term}.`;
+    const entry = message.type === "AppendEntries" ? message.entries.at(-1) : undefined;
+    if (entry?.[0] === term && step.after.role === "leader" && !hasEntry(entry))
+      return `It sends ${formatEntry(entry)}, which its disk does not have.`;
+  }
+  const request = step.envelope?.standard;
+  if (request?.term !== term || approvalOf(step) !== true) return null;
+  if (request.type === "RequestVote" && voteOf(step.after, history.nodes) === null)
+    return "It grants its vote, but its disk has no vote.";
+  if (request.type !== "AppendEntries" || changedIndexOf(step) !== null) return null;
+  const matchIndex = Number(replyOf(step)!.message["matchIndex"]);
+  const entry = request.entries[log.length - request.prevLogIndex];
+  const isMatch = matchingIndexOf(request, log) === log.length;
+  if (entry === undefined || !isMatch || matchIndex <= log.length) return null;
+  return `It acknowledges ${formatEntry(entry)}, which its disk does not have.`;
+}
+
 /** A message from an earlier term changes nothing, and a term never decreases. */
 function checkEarlierTerm(step: RunStep): Mistake | null {
   const { before, after } = step;
@@ -112,7 +149,7 @@ function checkLaterTerm(step: RunStep): Mistake | null {
           before.role !== "candidate" &&
           approvalOf(step) !== true;
     if (after.disk.term < message.term && !mayIgnore && !isUnawaitedReply(step)) {
-      const text = `It sees term ${message.term}, but still reports term ${after.disk.term}. Every request or reply with a later term updates currentTerm (§5.1).`;
+      const text = `It sees term ${message.term}, but its disk still has term ${after.disk.term}. For every request or reply with a later term, a node updates currentTerm and saves it (§5.1).`;
       return approvalOf(step) === true ? text : { delay: text };
     }
     if (after.disk.term === message.term && after.role !== "follower")
@@ -366,6 +403,11 @@ function checkTimer(step: RunStep): Mistake | null {
   if (before.role === "leader" || after.role === "leader") return null;
   const isNewTerm = after.disk.term > before.disk.term;
   const type = step.envelope?.standard?.type;
+  if (input.type === "timeout" && before.role === "candidate" && step.sent.length === 0)
+    return {
+      delay:
+        "It asks no node for a vote. A candidate that times out must start another election, in a new term (§5.2).",
+    };
   if (after.resetTimer) {
     // Many correct programs restart the timer whenever they move to a later term.
     if (type !== "RequestVote" || approvalOf(step) !== false || isNewTerm) return null;

@@ -166,10 +166,13 @@ function standardOf(message: Message, step: RunStep): StandardMessage | null {
   if (message.type === "RequestVoteReply")
     return step.envelope?.standard?.type === "RequestVote" ? message : null;
   if (message.type !== "RequestVote") return message;
-  const startsTerm =
-    step.after.disk.term > step.before.disk.term && step.after.disk.term === message.term;
-  const isPlain = Object.keys(message).every(
-    (name) => name in MESSAGE_FIELDS.RequestVote || NEUTRAL_FIELDS.includes(name),
+  const { before, after } = step;
+  const startsTerm = after.disk.term > before.disk.term && after.disk.term === message.term;
+  const extras = Object.keys(message).filter(
+    (name) => !(name in MESSAGE_FIELDS.RequestVote) && !NEUTRAL_FIELDS.includes(name),
   );
-  return startsTerm || isPlain ? message : null;
+  // The disk of a new candidate shows no new term if the node has forgotten to save it.
+  const hasFlag = extras.some((name) => message[name] === true);
+  const startsElection = before.role === "follower" && after.role === "candidate" && !hasFlag;
+  return startsTerm || startsElection || extras.length === 0 ? message : null;
 }

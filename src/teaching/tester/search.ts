@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import { type Random, seededRandom } from "../../base/random.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { injectFaults } from "./faults.ts";
+import { UNSAVED_RULE } from "./figure-2.ts";
 import type { TestedProgram } from "./processes.ts";
 import { checkProgress } from "./progress.ts";
 import { TestRun } from "./run.ts";
@@ -88,7 +89,7 @@ export async function search(
     const hasFinding = findingOf(run) !== null;
     onProgress?.(tried, hasFinding);
     if (hasFinding) {
-      const told = await explain(program, clock, seed, run);
+      const told = await explain(program, clock, seed, run, !isWarmUp(run));
       // State that survives from one run to the next depends on all runs of the search.
       const isCumulative = told.failure?.name === "nondeterminism" || told.failure?.name === "leak";
       return { tried, found: { seed: isCumulative ? firstSeed : seed, run: told } };
@@ -108,6 +109,8 @@ export async function search(
 async function warmUp(program: TestedProgram, seed: number): Promise<TestRun> {
   const run = await TestRun.start(program, 3);
   await checkProgress(run, { connected: run.nodes, isThorough: true });
+  // A mistake that needs no fault is in every run, so any later damage may have another cause.
+  if (run.departure !== null && run.failure?.blame === undefined) run.failure = null;
   return findingOf(run) === null ? explore(program, seed) : run;
 }
 
@@ -128,19 +131,28 @@ async function endFaults(run: TestRun, random: Random): Promise<void> {
   await checkProgress(run, { connected, isThorough: random() < 0.15 });
 }
 
-/** Confirms a finding in new processes, and returns the run that tells it best. */
+/** Reports whether a run has had no faults. */
+function isWarmUp({ calm, nodes }: TestRun): boolean {
+  return calm?.start === nodes.length;
+}
+
+/**
+ * Confirms a finding in new processes, and returns the run that tells it best.
+ *
+ * @param seeksDamage - False to tell a departure as it is, without a search for its damage.
+ */
 async function explain(
   program: TestedProgram,
   clock: Pick<Clock, "monotonicMs">,
   seed: number,
   first: TestRun,
+  seeksDamage: boolean,
 ): Promise<TestRun> {
   program.reset();
+  const { name } = findingOf(first)!;
   // A step that is exact can show stray output at an earlier step than the search did.
-  const confirmed = await runScript(program, scriptOf(first), {
-    isExact: first.failure?.kind === "error",
-  });
-  if (first.failure?.name === "memory" && confirmed.failure === null) {
+  const confirmed = await repeat(program, first, findingOf(first)!.kind === "error");
+  if (name === "memory" && confirmed.failure === null) {
     const text = `A process has grown to more than 1 GB over many runs.\nLook for data that the input "start" does not discard.`;
     return Object.assign(first, { failure: { kind: "error", name: "leak", text } as const });
   }
@@ -163,7 +175,8 @@ async function explain(
     return best;
   };
   let best = await shrunk(confirmed);
-  if (best.failure === null) {
+  const { failure, departure } = best;
+  if (seeksDamage && failure === null && departure?.isUnsafe && departure.name !== UNSAVED_RULE) {
     const damaged = await unlessTimeIsOver(findDamage(metered, seed, best));
     const damage = damaged && (await shrunk(damaged));
     const isShort = damage !== null && scriptOf(damage).steps.length <= MAX_DAMAGE_STEPS;
@@ -171,13 +184,18 @@ async function explain(
   }
 
   program.reset();
-  const endsAt = best.failure === null ? best.departure : null;
-  const told = await runScript(program, scriptOf(best), { endsAt, isExact: true });
+  const told = await repeat(program, best, true);
   return findingOf(told) === null ? (findNondeterminism(best, told) ?? best) : told;
 }
 
+/** Repeats a run up to its finding. For `isExact`, see `TestedProgram.ask`. */
+function repeat(program: TestedProgram, run: TestRun, isExact: boolean): Promise<TestRun> {
+  const endsAt = findingOf(run) === run.departure ? run.departure : null;
+  return runScript(program, scriptOf(run), { endsAt, isExact });
+}
+
 /**
- * Returns a run in which a property is violated after a departure like that of `departed`, or null.
+ * Returns a run in which safety is lost after a departure like that of `departed`, or null.
  * Some attempts continue that run, and the others start with empty disks.
  */
 async function findDamage(
@@ -199,10 +217,10 @@ async function findDamage(
   return null;
 }
 
-/** Checks whether `run` has a violation that a departure like that of `departed` can explain. */
+/** Checks whether `run` loses safety after a departure like that of `departed`. */
 function isDamageOf({ departure }: TestRun, run: TestRun): boolean {
-  if (run.failure?.kind !== "violation" || run.departure?.name !== departure?.name) return false;
-  return run.departure?.isUnsafe === true || run.failure.name === "Progress";
+  if (findingOf(run)?.kind !== "violation") return false;
+  return run.departure?.isUnsafe === true && run.departure.name === departure?.name;
 }
 
 /** Returns `first`, cut off at its first answer that `second` did not repeat, or else null. */

@@ -81,7 +81,9 @@ function describeInput(step: RunStep, previous: RunStep | undefined): string {
 function describeEffects(step: RunStep): string[] {
   const { input, before, after } = step;
   if (step.hasFailed) return ["fails"];
-  const { term, log } = after.disk;
+  const { log } = after.disk;
+  // The messages are ahead of the disk if the node has not saved its term.
+  const term = Math.max(after.disk.term, ...step.sent.map(({ standard }) => standard?.term ?? 0));
   const effects: string[] = [];
   const isNewTerm = term !== before.disk.term;
   if (isVictory(step)) effects.push(`leads term ${term}`);

@@ -1,11 +1,11 @@
 /** Repeats a run with fewer steps or nodes, to find a short one that goes wrong in the same way. */
 
 import type { NodeId } from "../../base/types.ts";
-import type { Departure } from "./figure-2.ts";
+import { type Departure, UNSAVED_RULE } from "./figure-2.ts";
 import type { TestedProgram } from "./processes.ts";
 import { checkProgress } from "./progress.ts";
 import { type CalmPeriod, TestRun } from "./run.ts";
-import type { Envelope, RunStep } from "./step.ts";
+import { type Envelope, isIgnoredRequest, type RunStep } from "./step.ts";
 
 /** The events of a run that is to be repeated. They are steps of an earlier run. */
 export interface RunScript {
@@ -16,14 +16,26 @@ export interface RunScript {
   readonly calm: CalmPeriod | null;
 }
 
-/** Returns what is wrong with a run: the failure that has ended it, or else its departure. */
-export function findingOf(run: TestRun): TestRun["failure"] | TestRun["departure"] {
-  return run.failure ?? run.departure;
+/**
+ * Returns what is wrong with a run. That is its departure, unless a loss of safety can be told as
+ * its damage. A stall or an error after a departure may have another cause, and a story must be
+ * about one mistake.
+ */
+export function findingOf({
+  departure,
+  failure,
+}: TestRun): TestRun["failure"] | TestRun["departure"] {
+  if (departure === null) return failure;
+  // Both then show a missing handler, which the stall explains better.
+  if (failure?.blame && [failure.blame.step, departure.step].every(isIgnoredRequest))
+    return failure;
+  const isSafetyLost = failure?.kind === "violation" && failure.blame === undefined;
+  return isSafetyLost && departure.name !== UNSAVED_RULE ? failure : departure;
 }
 
-/** Returns the calm period of a run if that period as a whole has failed, as in a stall. */
-export function failedCalmOf({ calm, failure }: TestRun): TestRun["calm"] {
-  return failure?.blame === undefined ? null : calm;
+/** Returns the calm period of a run if the finding concerns that period as a whole. */
+export function failedCalmOf(run: TestRun): TestRun["calm"] {
+  return run.failure?.blame !== undefined && findingOf(run) === run.failure ? run.calm : null;
 }
 
 /** Returns the script that repeats a run. A calm period is ordinary steps, unless it has failed. */

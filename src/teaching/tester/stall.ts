@@ -70,11 +70,13 @@ function blameElection(
     const text = "It keeps resetting its election timer, so it never starts an election (§5.2).";
     return { step: reset ?? steps.at(-1)!, text };
   }
-  if (best.sent.length === 0)
+  if (best.sent.length === 0) {
+    const hasHandler = run.steps.some((step) => isTimeout(step) && step.sent.length > 0);
     return {
       step: best,
-      text: "It asks no node for a vote. Write this handler first: a node that times out starts a new term as a candidate, votes for itself, and sends RequestVote to all others (§5.2).",
+      text: `It asks no node for a vote. ${hasHandler ? "Whatever its role or vote," : "Write this handler first:"} a node that times out starts a new term as a candidate, votes for itself, and sends RequestVote to all others (§5.2).`,
     };
+  }
   const chain = [best];
   for (const step of steps)
     if (step.envelope && chain.includes(step.envelope.sentIn)) chain.push(step);

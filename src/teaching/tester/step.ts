@@ -67,3 +67,19 @@ export function isVictory({ before, after }: RunStep): boolean {
   if (after.role !== "leader") return false;
   return before.role !== "leader" || before.disk.term !== after.disk.term;
 }
+
+/** Checks whether a step changes the role, the commitIndex or the disk of its node. */
+export function hasChanged({ before, after }: RunStep): boolean {
+  return formatState(before) !== formatState(after);
+}
+
+/** Returns the state in an answer as text, which is equal for equal states. */
+export function formatState({ role, commitIndex, disk }: Answer): string {
+  return JSON.stringify([role, commitIndex, disk]);
+}
+
+/** Checks whether a node does nothing at all with a request, as if its handler were empty. */
+export function isIgnoredRequest(step: RunStep): boolean {
+  const isRequest = step.envelope?.standard?.type.endsWith("Reply") === false;
+  return isRequest && step.sent.length === 0 && !step.after.resetTimer && !hasChanged(step);
+}

@@ -8,7 +8,7 @@ import type { Answer } from "./protocol.ts";
 import type { TestRun } from "./run.ts";
 import { describeStep } from "./sentences.ts";
 import { causesOf, failedCalmOf, findingOf } from "./shrink.ts";
-import type { Blame, RunStep } from "./step.ts";
+import { type Blame, formatState, hasChanged, isIgnoredRequest, type RunStep } from "./step.ts";
 
 /** The number of steps that a story shows from a calm period without progress. */
 const MAX_CALM_STEPS = 14;
@@ -48,10 +48,9 @@ export function tellStory(run: TestRun): Story {
   const { kind, name, text } = findingOf(run)!;
   const calm = failedCalmOf(run);
   const calmSteps = calm === null ? [] : run.steps.slice(calm.start);
-  const loop = run.failure?.blame && firstRoundOf(run.failure.blame, calmSteps);
-  const isSafetyLost = kind === "violation" && loop === undefined;
-  const blame =
-    isSafetyLost && run.departure?.isUnsafe === false ? undefined : (run.departure ?? loop);
+  // A departure that can only delay the cluster does not explain a loss of safety.
+  const departure = kind === "departure" || run.departure?.isUnsafe ? run.departure : null;
+  const blame = calm === null ? departure : firstRoundOf(run.failure!.blame!, calmSteps);
   // After a departure without damage, only further nodes can have started.
   const last = kind === "departure" ? run.departure!.step : run.steps.at(-1)!;
 
@@ -62,10 +61,7 @@ export function tellStory(run: TestRun): Story {
     const isSilentStart = position < run.nodes.length && step.sent.length === 0;
     return !isSilentStart || step === blame?.step || step === last;
   });
-  const summary = summarize(
-    calmSteps,
-    blame && calmSteps.includes(blame.step) ? blame.step : loop?.step,
-  );
+  const summary = summarize(calmSteps, calm === null ? undefined : blame?.step);
   const excess = Math.max(0, summary.length - MAX_CALM_STEPS);
   const shown = [
     ...(isLocal ? faults.slice(-MAX_CALM_STEPS) : faults),
@@ -99,9 +95,7 @@ function firstRoundOf({ step: guilty, text }: Blame, steps: readonly RunStep[]):
 }
 
 function formatBlame({ step, text }: Blame): string {
-  const isRequest = step.envelope?.standard?.type.endsWith("Reply") === false;
-  const isIgnored = step.sent.length === 0 && !step.after.resetTimer && !hasChanged(step);
-  return isRequest && isIgnored
+  return isIgnoredRequest(step)
     ? `It does nothing at all with this request, as if its handler were empty. ${text}`
     : text;
 }
@@ -118,14 +112,6 @@ function summarize(steps: readonly RunStep[], guilty: RunStep | undefined): RunS
     (step) =>
       step === guilty || step === guilty.envelope?.sentIn || hasChanged(step) || isVote(step),
   );
-}
-
-function hasChanged({ before, after }: RunStep): boolean {
-  return formatState(before) !== formatState(after);
-}
-
-function formatState({ role, commitIndex, disk }: Answer): string {
-  return JSON.stringify([role, commitIndex, disk]);
 }
 
 function formatCalm(down: readonly NodeId[]): string {

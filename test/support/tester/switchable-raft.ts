@@ -16,6 +16,9 @@ export const MISTAKES = [
   "forgets its term",
   "forgets its vote",
   "forgets its log",
+  "does not save a new election",
+  "does not save a command",
+  "does not save the entries of its leader",
   "does not record its vote",
   "keeps its vote in a new term",
   "clears its vote for a leader",
@@ -29,6 +32,7 @@ export const MISTAKES = [
   "needs every vote",
   "takes half for a majority",
   "stays in its term as a candidate",
+  "never campaigns a second time",
   "wins again as a follower",
   "ignores the term of a reply",
   "remains leader in a later term",
@@ -109,6 +113,7 @@ export class SwitchableRaft {
   #term = 0;
   #votedFor: NodeId | null = null;
   #log: ReportedEntry[] = [];
+  #disk: Answer["disk"] | null = null;
   #commitIndex = 0;
   #votes: NodeId[] = [];
   #preVotes: Set<NodeId> | null = null;
@@ -142,16 +147,24 @@ export class SwitchableRaft {
     else if (input.type === "command") this.#handleCommand(input.command);
     else if (input.type === "message")
       this.#handleMessage(input.from, input.message as unknown as Fields);
+    const type = input.type === "message" ? input.message.type : input.type;
+    const isUnsaved =
+      (type === "timeout" && this.#is("does not save a new election")) ||
+      (type === "command" && this.#is("does not save a command")) ||
+      (type === "AppendEntries" && this.#is("does not save the entries of its leader"));
+    if (!isUnsaved || this.#disk === null)
+      this.#disk = { term: this.#term, votedFor: this.#votedFor, log: [...this.#log] };
     return {
       send: this.#send,
       resetTimer: this.#resetTimer,
       role: this.#role,
       commitIndex: this.#commitIndex,
-      disk: { term: this.#term, votedFor: this.#votedFor, log: this.#log },
+      disk: this.#disk,
     };
   }
 
   #handleTimeout(): void {
+    if (this.#role === "candidate" && this.#is("never campaigns a second time")) return;
     this.#hasLeader = false;
     this.#resetTimer = true;
     if (!this.#is("pre-vote as RequestVote")) return this.#campaign();
