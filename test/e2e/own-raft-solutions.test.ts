@@ -38,7 +38,7 @@ describe("the search of raft test", () => {
       const program = startProgram(writeProgram(temporaryDirectory("solution"), solution));
       const options = { seed: 1, durationMs: 1, maxRuns: 2_000 };
       const { tried, found } = await search(program, { monotonicMs: () => 0 }, options);
-      expect(found && formatStory(tellStory(found.run), false)).toBeNull();
+      expect(found && formatStory(tellStory(found), false)).toBeNull();
       expect(tried.runs).toBe(2_000);
     },
   );

@@ -9,6 +9,7 @@ import { CoreAdapter } from "../support/tester/core-adapter.ts";
 import { type NodeFactory, searchInProcess } from "../support/tester/in-process.ts";
 import {
   MISTAKES,
+  STAGES,
   type Switch,
   SwitchableRaft,
   VARIATIONS,
@@ -22,7 +23,7 @@ const withSwitches =
 /** Returns the story of a search, or "" if it has found nothing. */
 async function storyOf(createNode: NodeFactory, maxRuns: number, seed?: number): Promise<string> {
   const { found } = await searchInProcess(createNode, maxRuns, seed);
-  return found === null ? "" : formatStory(tellStory(found.run), false).join("\n");
+  return found === null ? "" : formatStory(tellStory(found), false).join("\n");
 }
 
 describe("the search of raft test", () => {
@@ -67,6 +68,28 @@ describe("the search of raft test", () => {
       expect(story).toMatch(/\^ .* late acknowledgment does not count/);
     },
   );
+
+  describe.each(STAGES)("for a node that %s", (stage) => {
+    it.each<[Switch, RegExp]>([
+      ["votes for every candidate", /has already voted/],
+      ["counts a vote twice", /It has only/],
+      ["counts late votes", /acts on a reply from term/],
+      ["takes half for a majority", /only 2 of 4 votes/],
+      ["remains leader in a later term", /remains a leader/],
+      ["stays in its term as a candidate", /It stays in term/],
+    ])("first reports that it %s", async (mistake, blame) => {
+      expect(await storyOf(withSwitches(stage, mistake), 1)).toMatch(blame);
+    });
+
+    it.each<Switch[]>([[], ["pre-vote as RequestVote", "leader stickiness"]])(
+      "reports the missing handler if its elections are right: %s",
+      async (...variations) => {
+        expect(await storyOf(withSwitches(stage, ...variations), 1)).toMatch(
+          /\^ It (sends nothing|does not append)[^]*Progress is[^]*elections alone has found nothing/,
+        );
+      },
+    );
+  });
 
   it("repeats a story from the seed of its finding", async () => {
     const program = withSwitches("compares only the lengths of logs");

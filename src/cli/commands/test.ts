@@ -100,7 +100,7 @@ export const testCommand: RaftCommand = {
     const output = readPageOutput(args, "the story");
 
     const { tried, found } = await runSearch(command, seed, seconds, context);
-    const story = found && tellStory(found.run);
+    const story = found && tellStory(found);
     const commandLine = command.map(shellQuote).join(" ");
     let text: string;
     if (args.isEnabled("json")) text = printableJson(toJson(story, found?.seed ?? seed, tried));
@@ -190,6 +190,7 @@ async function runSearch(
     const result = await search(processes, clock, {
       seed,
       durationMs: seconds * 1_000,
+      maxRuns: Infinity,
       onProgress,
     });
     if (result.tried.runs > 0) return result;

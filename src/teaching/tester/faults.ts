@@ -22,19 +22,27 @@ const MAX_DELIVERIES = 40;
 /** The share of the runs of five nodes that open with an acknowledgment that is held back. */
 const HELD_ACKNOWLEDGMENT_RATE = 0.2;
 
+/**
+ * The part of a program that a run uses: only timeouts and votes, those and heartbeats, or
+ * everything. The first two have no commands and no crashes.
+ */
+export type Scope = "votes" | "heartbeats" | "all";
+
 /** Takes a run through elections, commands and faults. The same `random` repeats the same
  *  events. */
 export async function injectFaults(
   run: TestRun,
   random: Random,
+  scope: Scope,
   maxRounds = MAX_ROUNDS,
 ): Promise<void> {
-  await new FaultScript(run, random).play(maxRounds);
+  await new FaultScript(run, random, scope).play(maxRounds);
 }
 
 class FaultScript {
   readonly #run: TestRun;
   readonly #random: Random;
+  readonly #scope: Scope;
   /** The probability of each fault after a step. A low rate lets the cluster get further. */
   #rates: Readonly<Record<"crash" | "timeout" | "repeat" | "loss" | "reorder", number>>;
   /** The probability that a leader reaches a majority. If it is low, the logs diverge. */
@@ -44,8 +52,9 @@ class FaultScript {
   /** True while the network holds back every acknowledgment of a leader's last entry. */
   #isHolding = false;
 
-  constructor(run: TestRun, random: Random) {
+  constructor(run: TestRun, random: Random, scope: Scope) {
     this.#run = run;
+    this.#scope = scope;
     this.#random = random;
     const rate = (highest: number) => (random() < 0.4 ? 0 : random() * highest);
     this.#rates = {
@@ -62,7 +71,8 @@ class FaultScript {
     // Only a run that has begun earlier has messages in flight.
     this.#group = this.#run.nodes;
     await this.#deliver(this.#below(4));
-    const mayOpen = this.#run.nodes.length === 5 && this.#run.history.leaders.size === 0;
+    const { nodes, history } = this.#run;
+    const mayOpen = this.#scope === "all" && nodes.length === 5 && history.leaders.size === 0;
     if (mayOpen && this.#chance(HELD_ACKNOWLEDGMENT_RATE)) await this.#outliveAcknowledgment();
     const rounds = 2 + this.#below(maxRounds - 1);
     for (let round = 0; !this.#isOver; round++) {
@@ -233,7 +243,10 @@ class FaultScript {
     const group = this.#group;
     for (; count > 0 && !this.#isOver && !isDone(); count--) {
       const ready = run.inFlight.filter(
-        ({ message, sentIn }) => group.includes(message.to) && group.includes(sentIn.node),
+        ({ message, sentIn }) =>
+          group.includes(message.to) &&
+          group.includes(sentIn.node) &&
+          this.#isInScope(message.type),
       );
       if (ready.length === 0) return;
       const envelope = this.#chance(this.#rates.reorder) ? this.#pick(ready) : ready[0]!;
@@ -244,7 +257,14 @@ class FaultScript {
   }
 
   async #trigger(node: NodeId, type: Parameters<TestRun["trigger"]>[1]): Promise<void> {
-    if (!this.#isOver) await this.#disturb(await this.#run.trigger(node, type));
+    if (this.#isOver || !this.#isInScope(type)) return;
+    await this.#disturb(await this.#run.trigger(node, type));
+  }
+
+  /** Checks whether the scope allows an input or a message of this type. */
+  #isInScope(type: string): boolean {
+    if (type === "start" || type === "command") return this.#scope === "all";
+    return this.#scope !== "votes" || (type !== "heartbeat" && !type.startsWith("AppendEntries"));
   }
 
   /** Injects faults after a step. They hit the node that has just changed, where they hurt most. */
@@ -259,11 +279,12 @@ class FaultScript {
     const factor = hasChanged ? 2 : 0.5;
     // If a restart has lost something, further ones will show what that leads to.
     const crashRate = run.departure?.name === "restart" ? 0.12 : this.#rates.crash;
-    if (this.#chance(crashRate * factor)) await run.trigger(node, "start");
+    if (this.#chance(crashRate * factor) && this.#isInScope("start"))
+      await run.trigger(node, "start");
     if (this.#chance(this.#rates.timeout)) await run.trigger(this.#pick(run.nodes), "timeout");
     if (!this.#chance(this.#rates.repeat * factor)) return;
     // Any earlier message can arrive now, whether it has arrived before or not.
-    const earlier = this.#sentTo(node);
+    const earlier = this.#sentTo(node).filter(({ message }) => this.#isInScope(message.type));
     const approvals = earlier.filter(({ message }) => message["success"] ?? message["voteGranted"]);
     const choices = this.#pick([earlier, earlier.slice(-4), approvals]);
     for (const envelope of this.#shuffle(choices).slice(0, 1 + this.#below(3)))

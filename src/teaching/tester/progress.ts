@@ -47,6 +47,7 @@ export async function checkProgress(run: TestRun, calm: CalmPeriod): Promise<voi
   let idleIntervals = 0;
   let growingIntervals = 0;
   while (run.failure === null && run.steps.length - start < MAX_STEPS) {
+    if (calm.endsWithLeader === true && connected.some((node) => run.isLeader(node))) return;
     if (idleIntervals === 0 && isLate()) break;
     const { timeouts } = timers;
     const { length: inFlight } = run.inFlight;
@@ -70,6 +71,7 @@ class Timers {
   readonly #run: TestRun;
   readonly #connected: readonly NodeId[];
   readonly #isThorough: boolean;
+  readonly #endsWithLeader: boolean;
   /** The nodes in the order in which they get to time out. */
   #turns: readonly NodeId[];
   #now = 0;
@@ -78,7 +80,8 @@ class Timers {
   #lastTimeoutAt = 0;
   readonly #commands = new Set<unknown>();
 
-  constructor(run: TestRun, { connected, isThorough }: CalmPeriod) {
+  constructor(run: TestRun, { connected, isThorough, endsWithLeader = false }: CalmPeriod) {
+    this.#endsWithLeader = endsWithLeader;
     this.#isThorough = isThorough;
     this.#run = run;
     this.#connected = connected;
@@ -123,7 +126,10 @@ class Timers {
       const keyOf = ({ sentIn, message }: Envelope) => JSON.stringify([sentIn.node, message]);
       if (!this.#isThorough && run.inFlight.length > 2 * run.nodes.length)
         run.inFlight = [...groupBy(run.inFlight, keyOf).values()].map(([first]) => first!);
-      for (const envelope of run.inFlight.slice()) this.#observe(await run.deliver(envelope));
+      for (const envelope of run.inFlight.slice()) {
+        if (this.#endsWithLeader && this.#connected.some((node) => run.isLeader(node))) return;
+        this.#observe(await run.deliver(envelope));
+      }
     }
   }
 

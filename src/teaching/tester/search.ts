@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Random, seededRandom } from "../../base/random.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import { injectFaults } from "./faults.ts";
+import { injectFaults, type Scope } from "./faults.ts";
 import { UNSAVED_RULE } from "./figure-2.ts";
 import type { TestedProgram } from "./processes.ts";
 import { checkProgress } from "./progress.ts";
@@ -24,6 +24,8 @@ export const MAX_SEED = 2 ** 32 - 1;
  */
 const CLUSTER_SIZES = [3, 5, 4, 3, 5];
 
+/** The number of runs that search the elections of a program that cannot replicate yet. */
+const ELECTION_RUNS = 100;
 /** The number of steps that the search for the damage of a departure may take. */
 const DAMAGE_STEPS = 25_000;
 /** The number of steps that shrinking one run may take. */
@@ -52,9 +54,10 @@ export interface Tried {
 export interface SearchOptions {
   /** The seed of the first run, from 0 to `MAX_SEED`. Each further run has the next seed. */
   readonly seed: number;
+  /** The time after which the search ends, or Infinity. */
   readonly durationMs: number;
   /** The number of runs after which the search ends, even if it has time left. */
-  readonly maxRuns?: number;
+  readonly maxRuns: number;
   /** Called after each run, and with true when the search has a finding and starts to shrink it. */
   readonly onProgress?: (tried: Tried, hasFinding: boolean) => void;
 }
@@ -63,7 +66,15 @@ export interface SearchOptions {
 export interface SearchResult {
   readonly tried: Tried;
   /** The shrunk run that goes wrong, and the seed that repeats it. Null if there is none. */
-  readonly found: { readonly seed: number; readonly run: TestRun } | null;
+  readonly found: SearchFinding | null;
+}
+
+/** A run that goes wrong. */
+export interface SearchFinding {
+  readonly seed: number;
+  readonly run: TestRun;
+  /** The number of runs that have searched only the elections, and have found nothing there. */
+  readonly electionRuns: number;
 }
 
 /**
@@ -74,79 +85,100 @@ export interface SearchResult {
 export async function search(
   program: TestedProgram,
   clock: Pick<Clock, "monotonicMs">,
-  { seed: firstSeed, durationMs, maxRuns = Infinity, onProgress }: SearchOptions,
+  { seed: firstSeed, durationMs, maxRuns, onProgress }: SearchOptions,
 ): Promise<SearchResult> {
   const tried = { runs: 0, steps: 0, elections: 0, crashes: 0, commits: 0 };
   // The time that the processes need to start does not count.
   await TestRun.start(program, 5);
   const timed = new MeteredProgram(program, clock, durationMs);
-  for (let seed = firstSeed; tried.runs < maxRuns; seed = nextSeed(seed)) {
-    const run = await unlessTimeIsOver(
-      tried.runs === 0 ? warmUp(timed, seed) : explore(timed, seed),
-    );
+  const report = async (run: TestRun, seed: number, scope: Scope | null, electionRuns = 0) => {
+    onProgress?.(tried, true);
+    const told = await explain(program, clock, seed, run, scope);
+    // State that survives from one run to the next depends on all runs of the search.
+    const isCumulative = told.failure?.name === "nondeterminism" || told.failure?.name === "leak";
+    return { tried, found: { seed: isCumulative ? firstSeed : seed, run: told, electionRuns } };
+  };
+  const first = await unlessTimeIsOver(warmUp(timed));
+  if (first === null) return { tried, found: null };
+  const scope = scopeAfter(first);
+  if (findingOf(first) !== null) addRun(tried, first);
+  if (scope === null) return report(first, firstSeed, null);
+
+  const runs = scope === "all" ? maxRuns : ELECTION_RUNS;
+  const limited = scope === "all" ? timed : program;
+  for (let seed = firstSeed, count = 0; count < runs; seed = nextSeed(seed), count++) {
+    const run = await unlessTimeIsOver(explore(limited, seed, scope));
     if (run === null) break;
     addRun(tried, run);
-    const hasFinding = findingOf(run) !== null;
-    onProgress?.(tried, hasFinding);
-    if (hasFinding) {
-      const told = await explain(program, clock, seed, run, !isWarmUp(run));
-      // State that survives from one run to the next depends on all runs of the search.
-      const isCumulative = told.failure?.name === "nondeterminism" || told.failure?.name === "leak";
-      return { tried, found: { seed: isCumulative ? firstSeed : seed, run: told } };
-    }
-    if (tried.runs % REPEAT_INTERVAL !== 1) continue;
-    const repeated = await unlessTimeIsOver(runScript(timed, scriptOf(run), {}));
+    if (findingOf(run) !== null) return report(run, seed, scope);
+    onProgress?.(tried, false);
+    if (count % REPEAT_INTERVAL !== 0) continue;
+    const repeated = await unlessTimeIsOver(runScript(limited, scriptOf(run), {}));
     const differing = repeated && findNondeterminism(run, repeated);
-    if (differing) return { tried, found: { seed: firstSeed, run: differing } };
+    if (differing) return { tried, found: { seed: firstSeed, run: differing, electionRuns: 0 } };
   }
-  return { tried, found: null };
+  return scope === "all" ? { tried, found: null } : report(first, firstSeed, null, runs);
 }
 
 /**
- * Performs the run of a seed, unless a run without faults already goes wrong. An unfinished program
- * then fails first in its elections, next in its replication, and only last in a crash.
+ * Performs a run without faults. An unfinished program then fails first in its elections, next in
+ * its replication, and only last in a crash.
  */
-async function warmUp(program: TestedProgram, seed: number): Promise<TestRun> {
+async function warmUp(program: TestedProgram): Promise<TestRun> {
   const run = await TestRun.start(program, 3);
   await checkProgress(run, { connected: run.nodes, isThorough: true });
   // A mistake that needs no fault is in every run, so any later damage may have another cause.
   if (run.departure !== null && run.failure?.blame === undefined) run.failure = null;
-  return findingOf(run) === null ? explore(program, seed) : run;
+  return run;
+}
+
+/**
+ * Returns the part of a program that works without faults, and so is worth a search. Returns null
+ * if the run without faults has gone wrong before it had a leader.
+ */
+function scopeAfter(warmedUp: TestRun): Scope | null {
+  const { steps, departure, failure } = warmedUp;
+  if (findingOf(warmedUp) === null) return "all";
+  // A stall has no end of its own, but every other finding spoils the steps from there on.
+  const spoiled = departure?.step ?? (failure?.blame === undefined ? steps.at(-1) : undefined);
+  const sound = spoiled === undefined ? steps : steps.slice(0, steps.indexOf(spoiled));
+  if (!sound.some(isVictory)) return null;
+  const isHeartbeat = ({ envelope }: RunStep) => envelope?.standard?.type === "AppendEntries";
+  return sound.some((step) => isHeartbeat(step) && step.after.resetTimer) ? "heartbeats" : "votes";
 }
 
 /** Performs the run of a seed. */
-async function explore(program: TestedProgram, seed: number): Promise<TestRun> {
+async function explore(program: TestedProgram, seed: number, scope: Scope): Promise<TestRun> {
   const random = seededRandom(seed);
   const run = await TestRun.start(program, CLUSTER_SIZES[seed % CLUSTER_SIZES.length]!);
-  await injectFaults(run, random);
-  await endFaults(run, random);
+  await injectFaults(run, random, scope);
+  await endFaults(run, random, scope);
   return run;
 }
 
 /** Checks the progress of either all nodes or a bare majority. */
-async function endFaults(run: TestRun, random: Random): Promise<void> {
+async function endFaults(run: TestRun, random: Random, scope: Scope): Promise<void> {
   const connected = [...run.nodes];
   const size = random() < 0.5 ? connected.length : run.history.majority;
   while (connected.length > size) connected.splice(Math.floor(random() * connected.length), 1);
-  await checkProgress(run, { connected, isThorough: random() < 0.15 });
-}
-
-/** Reports whether a run has had no faults. */
-function isWarmUp({ calm, nodes }: TestRun): boolean {
-  return calm?.start === nodes.length;
+  await checkProgress(run, {
+    connected,
+    isThorough: random() < 0.15,
+    endsWithLeader: scope !== "all",
+  });
 }
 
 /**
  * Confirms a finding in new processes, and returns the run that tells it best.
  *
- * @param seeksDamage - False to tell a departure as it is, without a search for its damage.
+ * @param scope - The scope in which to search for the damage of a departure, or null not to.
  */
 async function explain(
   program: TestedProgram,
   clock: Pick<Clock, "monotonicMs">,
   seed: number,
   first: TestRun,
-  seeksDamage: boolean,
+  scope: Scope | null,
 ): Promise<TestRun> {
   program.reset();
   const { name } = findingOf(first)!;
@@ -176,8 +208,13 @@ async function explain(
   };
   let best = await shrunk(confirmed);
   const { failure, departure } = best;
-  if (seeksDamage && failure === null && departure?.isUnsafe && departure.name !== UNSAVED_RULE) {
-    const damaged = await unlessTimeIsOver(findDamage(metered, seed, best));
+  if (
+    scope !== null &&
+    failure === null &&
+    departure?.isUnsafe &&
+    departure.name !== UNSAVED_RULE
+  ) {
+    const damaged = await unlessTimeIsOver(findDamage(metered, seed, best, scope));
     const damage = damaged && (await shrunk(damaged));
     const isShort = damage !== null && scriptOf(damage).steps.length <= MAX_DAMAGE_STEPS;
     if (isShort && isDamageOf(best, damage)) best = damage;
@@ -202,6 +239,7 @@ async function findDamage(
   program: MeteredProgram,
   seed: number,
   departed: TestRun,
+  scope: Scope,
 ): Promise<TestRun | null> {
   const limit = program.steps + DAMAGE_STEPS;
   const random = seededRandom(nextSeed(seed));
@@ -210,8 +248,8 @@ async function findDamage(
     const run = isContinued
       ? await runScript(program, scriptOf(departed), {})
       : await TestRun.start(program, random() < 0.5 ? 3 : departed.nodes.length);
-    await injectFaults(run, random, isContinued ? 2 : undefined);
-    if (run.departure !== null && random() < 0.25) await endFaults(run, random);
+    await injectFaults(run, random, scope, isContinued ? 2 : undefined);
+    if (run.departure !== null && random() < 0.25) await endFaults(run, random, scope);
     if (isDamageOf(departed, run)) return run;
   }
   return null;

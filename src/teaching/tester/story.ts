@@ -5,7 +5,7 @@ import { capitalize, printable } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { formatCommand } from "./logs.ts";
 import type { Answer } from "./protocol.ts";
-import type { TestRun } from "./run.ts";
+import type { SearchFinding } from "./search.ts";
 import { describeStep } from "./sentences.ts";
 import { causesOf, failedCalmOf, findingOf } from "./shrink.ts";
 import { type Blame, formatState, hasChanged, isIgnoredRequest, type RunStep } from "./step.ts";
@@ -43,8 +43,8 @@ export interface StoryStep {
   readonly blame: string | null;
 }
 
-/** Returns the story of a run that has a finding. */
-export function tellStory(run: TestRun): Story {
+/** Returns the story of a finding. */
+export function tellStory({ run, electionRuns }: SearchFinding): Story {
   const { kind, name, text } = findingOf(run)!;
   const calm = failedCalmOf(run);
   const calmSteps = calm === null ? [] : run.steps.slice(calm.start);
@@ -84,7 +84,11 @@ export function tellStory(run: TestRun): Story {
     kind === "departure"
       ? `Step ${shown.indexOf(last) + 1} departs from Figure 2 of the paper. No damage has followed yet.`
       : text;
-  return { kind, name, steps, conclusion, down, cluster: last.cluster };
+  const searched =
+    electionRuns === 0
+      ? ""
+      : `\nA search of the elections alone has found nothing in ${electionRuns} runs.`;
+  return { kind, name, steps, conclusion: conclusion + searched, down, cluster: last.cluster };
 }
 
 /** Moves the blame for a loop to its first round, in which the node has done exactly the same. */

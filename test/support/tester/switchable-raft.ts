@@ -21,6 +21,7 @@ export const MISTAKES = [
   "does not save the entries of its leader",
   "does not record its vote",
   "keeps its vote in a new term",
+  "votes for every candidate",
   "clears its vote for a leader",
   "does not vote for itself",
   "does not compare logs",
@@ -83,8 +84,11 @@ export const VARIATIONS = [
   "ignores replies to an earlier term",
 ] as const;
 
+/** The switches that leave out the later parts of the guide. Both include the crashes. */
+export const STAGES = ["has only votes", "has only votes and heartbeats"] as const;
+
 /** The name of a switch. */
-export type Switch = (typeof MISTAKES)[number] | (typeof VARIATIONS)[number];
+export type Switch = (typeof MISTAKES | typeof VARIATIONS | typeof STAGES)[number];
 
 /** The fields of all messages together. */
 interface Fields {
@@ -133,7 +137,7 @@ export class SwitchableRaft {
     this.#switches = switches;
     this.#id = id;
     this.#peers = nodes.filter((other) => other !== id);
-    if (disk === null) return;
+    if (disk === null || STAGES.some((stage) => this.#is(stage))) return;
     if (!this.#is("forgets its term")) this.#term = disk.term;
     if (!this.#is("forgets its vote")) this.#votedFor = disk.votedFor;
     if (!this.#is("forgets its log")) this.#log = [...disk.log];
@@ -204,7 +208,7 @@ export class SwitchableRaft {
   }
 
   #handleCommand(command: string): void {
-    if (this.#is("ignores commands")) return;
+    if (this.#is("ignores commands") || STAGES.some((stage) => this.#is(stage))) return;
     this.#log.push([this.#term, command]);
     if (!this.#is("one entry for each heartbeat"))
       for (const peer of this.#peers) this.#sendEntries(peer);
@@ -248,7 +252,8 @@ export class SwitchableRaft {
       const fields = { voteGranted, isPreVote, term: voteGranted ? term : this.#term };
       return this.#post(from, "RequestVoteReply", fields);
     }
-    const voteGranted = term === this.#term && (this.#votedFor ?? from) === from && isUpToDate;
+    const mayVote = (this.#votedFor ?? from) === from || this.#is("votes for every candidate");
+    const voteGranted = term === this.#term && mayVote && isUpToDate;
     if (voteGranted && !this.#is("does not record its vote")) this.#votedFor = from;
     if (voteGranted && !this.#is("does not reset the timer for a vote")) this.#resetTimer = true;
     if (term === this.#term && this.#is("records a vote that it refuses")) this.#votedFor ??= from;
@@ -355,6 +360,7 @@ export class SwitchableRaft {
   }
 
   #sendEntries(to: NodeId, limit = this.#is("one entry for each heartbeat") ? 1 : Infinity): void {
+    if (this.#is("has only votes")) return;
     const prevLogIndex = this.#nextIndex[to]! - 1;
     const termIndex = this.#is("sends the wrong prevLogTerm") ? this.#log.length : prevLogIndex;
     this.#post(to, "AppendEntries", {
