@@ -66,6 +66,19 @@ describe.skipIf(missingPython !== null)("raft test", () => {
     expect(code).toBe(0);
   });
 
+  it("does not pass a program that is slow at first, because it counts runs", async () => {
+    const edits: Edits = [
+      ["import sys\n", "import sys, time\nSTARTED = time.monotonic()\n"],
+      [
+        '        elif event["type"] == "heartbeat":\n',
+        '        elif event["type"] == "heartbeat":\n' +
+          "            if time.monotonic() < STARTED + 21: time.sleep(1)\n",
+      ],
+      ["and self.term_at(index) == self.term", ""],
+    ];
+    expect((await testPlain(edits)).stdout).toMatch(/\^ It commits an entry of term/);
+  });
+
   it("tells the story of a violation, which the printed command repeats", async () => {
     const { fixture, code, stdout } = await testPlain(FORGETS_VOTE);
     expect(stdout).toMatch(

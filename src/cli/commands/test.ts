@@ -17,7 +17,11 @@ import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts"
 import { terminalColumns } from "../output/terminal.ts";
 import { pageFlags, readPageOutput, showPage } from "../ui/page-output.ts";
 
-const DEFAULT_SECONDS = 20;
+/**
+ * The number of runs of a search without `--seconds`. A Python program needs about half a minute
+ * for them on an idle machine. A time limit would let a busy machine pass a program after one run.
+ */
+const DEFAULT_RUNS = 600;
 const MAX_SECONDS = 86_400;
 /** The shortest time between two updates of the progress line. */
 const PROGRESS_INTERVAL_MS = 100;
@@ -47,12 +51,12 @@ export const testCommand: RaftCommand = {
     skeleton: FLAGS.skeleton,
     seconds: customFlag(
       "seconds",
-      "Time after which the search ends if it has found nothing",
-      String(DEFAULT_SECONDS),
+      "Search for this time instead of a fixed number of runs",
+      `${DEFAULT_RUNS} runs, however long they take`,
     ),
     seed: customFlag(
       "seed",
-      "Seed of the first run; the seed of a finding repeats it exactly",
+      "Seed of the first run; the same seed repeats a finding or, without --seconds, the whole search",
       "derived from the current time",
     ),
     ...pageFlags("the story"),
@@ -131,9 +135,9 @@ export const testCommand: RaftCommand = {
   },
 };
 
-/** Reads `--seconds`. */
-export function readSearchSeconds(args: ArgumentReader): number {
-  return args.readInteger("seconds", "the number of seconds", 1, MAX_SECONDS) ?? DEFAULT_SECONDS;
+/** Reads `--seconds`. Returns null if the search has no time limit. */
+export function readSearchSeconds(args: ArgumentReader): number | null {
+  return args.readInteger("seconds", "the number of seconds", 1, MAX_SECONDS);
 }
 
 async function printSkeleton(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
@@ -161,7 +165,7 @@ function parseLanguage(text: string): Parsed<keyof typeof SKELETONS> {
 async function runSearch(
   command: readonly string[],
   seed: number,
-  seconds: number,
+  seconds: number | null,
   context: CommandContext,
 ): Promise<SearchResult> {
   const { terminal, clock, signal } = context;
@@ -184,16 +188,18 @@ async function runSearch(
       if (elapsedMs - shownAtMs < PROGRESS_INTERVAL_MS) return;
       shownAtMs = elapsedMs;
       terminal.showProgress(
-        `Searching: ${Math.floor(elapsedMs / 1_000)} of ${seconds} s, ${formatRuns(runs)}`,
+        seconds === null
+          ? `Searching: ${formatNumber(runs)} of ${formatRuns(DEFAULT_RUNS)}`
+          : `Searching: ${Math.floor(elapsedMs / 1_000)} of ${seconds} s, ${formatRuns(runs)}`,
       );
     };
     const result = await search(processes, clock, {
       seed,
-      durationMs: seconds * 1_000,
-      maxRuns: Infinity,
+      durationMs: (seconds ?? Infinity) * 1_000,
+      maxRuns: seconds === null ? DEFAULT_RUNS : Infinity,
       onProgress,
     });
-    if (result.tried.runs > 0) return result;
+    if (result.tried.runs > 0 || seconds === null) return result;
     throw new CommandError(
       `the program is too slow: its first run has not ended within ${formatCount(seconds, "second")}\nIt must not sleep or wait, because the tester fires its timers.`,
       EXIT.programFailed,
@@ -232,7 +238,7 @@ function explainStartFailure(
 
 function formatNothingFound(
   tried: Tried,
-  seconds: number,
+  seconds: number | null,
   seed: number,
   { executable }: CommandContext,
 ): string {
@@ -243,7 +249,7 @@ function formatNothingFound(
     tried.commits,
   ].map(formatNumber);
   return [
-    `Found nothing in ${formatRuns(tried.runs)} of three to five nodes (${seconds} s, from seed ${seed}).`,
+    `Found nothing in ${formatRuns(tried.runs)} of three to five nodes (${seconds === null ? "" : `${seconds} s, `}from seed ${seed}).`,
     `They had ${steps} steps, ${elections} elections, ${crashes} crashes and ${commits} committed entries.`,
     advice(
       "A search cannot prove that there is no bug. To see what it does not check:",
