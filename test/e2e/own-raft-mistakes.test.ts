@@ -58,6 +58,14 @@ describe.skipIf(missingPython !== null)("raft test", () => {
       /^\d {2}Node 1 gets the command x1, and fails[^]*Look for an endless loop/m,
     ],
     [
+      "an endless loop after which the processes start slowly, as on a busy machine",
+      [
+        ["import sys\n", 'import sys, os, time\nif os.path.exists("busy"): time.sleep(1)\n'],
+        ...inCommand('open("busy", "w").close(); time.sleep(600)'),
+      ],
+      /^\d {2}Node 1 gets the command x1, and fails[^]*Look for an endless loop/m,
+    ],
+    [
       "an endless loop that prints",
       inCommand('while True: print("x" * 99)'),
       /\| x{99}\n[^]*Look for an endless loop/,

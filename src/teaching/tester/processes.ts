@@ -35,6 +35,8 @@ const START_TIMEOUT_MS = 30_000;
 const ANSWER_TIMEOUT_MS = 5_000;
 /** The shortest such time after a first answer has not come. Shrinking repeats that many times. */
 const MIN_REPEATED_TIMEOUT_MS = 200;
+/** The shortest such time for an exact step, whose result the story shows. */
+const MIN_EXACT_TIMEOUT_MS = 1_000;
 /** The interval at which the time and the memory of the processes are checked. */
 const WATCH_INTERVAL_MS = 100;
 /** The time for which an exact step waits for further output. */
@@ -74,6 +76,8 @@ export class Processes implements TestedProgram {
   #cancelWatch: () => void = () => {};
   /** The time that the program took for its very first answer. */
   #startMs = START_TIMEOUT_MS;
+  /** Whether every new process so far has answered its first input. Null before the first one. */
+  #startsReliably: boolean | null = null;
   #slowestAnswerMs = 0;
   #timeoutMs = ANSWER_TIMEOUT_MS;
   #askedAtMs = 0;
@@ -114,9 +118,11 @@ export class Processes implements TestedProgram {
     const node = running ?? this.#spawn(id);
     const startedMs = this.#clock.monotonicMs();
     this.#askedAtMs = startedMs;
-    const timeoutMs = this.#timeoutMs + (running === undefined ? 3 * this.#startMs : 0);
+    const answerMs = Math.max(this.#timeoutMs, isExact ? MIN_EXACT_TIMEOUT_MS : 0);
+    const timeoutMs = answerMs + (running === undefined ? this.#startAllowanceMs : 0);
     node.child.stdin.write(`${JSON.stringify(input)}\n`);
     const isInTime = await this.#waitFor(node, startedMs + timeoutMs);
+    if (running === undefined) this.#startsReliably = isInTime && this.#startsReliably !== false;
     if (isInTime && running !== undefined && !this.#isOutOfMemory) {
       const tookMs = this.#clock.monotonicMs() - startedMs;
       this.#slowestAnswerMs = Math.max(this.#slowestAnswerMs, tookMs);
@@ -139,6 +145,15 @@ export class Processes implements TestedProgram {
     this.reset();
     for (const pid of listDescendants(this.#inherited)) killQuietly(pid);
     this.#reaper?.kill();
+  }
+
+  /**
+   * The further time for a process that has just been started. A program that has started before
+   * gets all that the guide allows, because the machine may have become busy. One that has never
+   * answered more likely does not flush its output, which a beginner should learn soon.
+   */
+  get #startAllowanceMs(): number {
+    return this.#startsReliably === true ? START_TIMEOUT_MS : 3 * this.#startMs;
   }
 
   #takeLine(id: NodeId, node: NodeProcess): string | ProgramError {
