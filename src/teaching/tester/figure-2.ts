@@ -345,9 +345,9 @@ function checkLeaderCommit(step: RunStep, history: History): Mistake | null {
   const isKnown = history.committed[index - 1]!.step !== step;
   // A leader may learn from its voters that an entry of an earlier term is committed.
   if (isKnown && entry[0] !== disk.term) return null;
-  const witnesses = history.witnessesFor(node, ({ disk: { log } }) =>
-    isSameEntry(log[index - 1], entry),
-  );
+  const witnessesOf = (at: number) =>
+    history.witnessesFor(node, ({ disk: { log } }) => isSameEntry(log[at], disk.log[at]));
+  const witnesses = witnessesOf(index - 1);
   if (witnesses.length < history.majority) {
     const late = history.stepsOf(node).findLast(({ envelope, before: { disk: own } }) => {
       const reply = envelope?.standard;
@@ -362,6 +362,9 @@ function checkLeaderCommit(step: RunStep, history: History): Mistake | null {
   }
   // An entry that every node stores is safe, whatever its term (§5.4.2).
   if (entry[0] === disk.term || witnesses.length === history.nodes.length) return null;
+  // A leader may advance in small steps toward an entry of its own term that a majority stores.
+  const own = disk.log.findIndex(([term]) => term === disk.term);
+  if (own >= 0 && witnessesOf(own).length >= history.majority) return null;
   return `It commits an entry of term ${entry[0]} by counting its copies, but leads term ${disk.term}. Only an entry of the leader's own term is committed in that way (§5.4.2).`;
 }
 

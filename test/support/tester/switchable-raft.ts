@@ -78,6 +78,7 @@ export const VARIATIONS = [
   "resets the timer in a new term",
   "records the leader as its vote",
   "commits what all nodes store",
+  "commits one entry for each reply",
   "sends its vote to itself",
   "takes one reply for each request",
   "acknowledges nothing to an old leader",
@@ -355,7 +356,9 @@ export class SwitchableRaft {
         this.#is("commits entries of earlier terms") ||
         (isEverywhere && this.#is("commits what all nodes store"));
       if (this.#is("needs every acknowledgment") && !isEverywhere) continue;
-      if (mayCount && this.#isMajority(count)) this.#commitIndex = index;
+      if (!mayCount || !this.#isMajority(count)) continue;
+      if (this.#is("commits one entry for each reply")) return void this.#commitIndex++;
+      this.#commitIndex = index;
     }
   }
 
