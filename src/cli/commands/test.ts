@@ -21,7 +21,7 @@ import { pageFlags, readPageOutput, showPage } from "../ui/page-output.ts";
  * The number of runs of a search without `--seconds`. A Python program needs about half a minute
  * for them on an idle machine. A time limit would let a busy machine pass a program after one run.
  */
-const DEFAULT_RUNS = 600;
+const DEFAULT_RUNS = 1_000;
 const MAX_SECONDS = 86_400;
 /** The shortest time between two updates of the progress line. */
 const PROGRESS_INTERVAL_MS = 100;
@@ -52,7 +52,7 @@ export const testCommand: RaftCommand = {
     seconds: customFlag(
       "seconds",
       "Search for this time instead of a fixed number of runs",
-      `${DEFAULT_RUNS} runs, however long they take`,
+      `no limit; the search has ${formatNumber(DEFAULT_RUNS)} runs`,
     ),
     seed: customFlag(
       "seed",
@@ -93,7 +93,7 @@ export const testCommand: RaftCommand = {
   async run(args, context) {
     if (args.isSpecified("skeleton")) return printSkeleton(args, context);
     const command = args.positionals;
-    const seconds = readSearchSeconds(args);
+    const seconds = args.readInteger("seconds", "the number of seconds", 1, MAX_SECONDS);
     const seed =
       args.readInteger("seed", "the seed", 0, MAX_SEED) ??
       Math.floor(context.clock.wallMs()) % 1_000_000;
@@ -134,11 +134,6 @@ export const testCommand: RaftCommand = {
     return EXIT_BY_KIND[story.kind];
   },
 };
-
-/** Reads `--seconds`. Returns null if the search has no time limit. */
-export function readSearchSeconds(args: ArgumentReader): number | null {
-  return args.readInteger("seconds", "the number of seconds", 1, MAX_SECONDS);
-}
 
 async function printSkeleton(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
   const language = args.read("skeleton", parseLanguage, null);

@@ -5,7 +5,6 @@ import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { RaftCommand } from "../../../../src/cli/command.ts";
 import { readBenchOptions } from "../../../../src/cli/commands/bench.ts";
 import { readSimulateOptions } from "../../../../src/cli/commands/simulate.ts";
-import { readSearchSeconds } from "../../../../src/cli/commands/test.ts";
 import { readLogSettings } from "../../../../src/cli/output/logger.ts";
 import { loadAllCommands } from "../../../../src/cli/registry.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";
@@ -49,7 +48,6 @@ async function effectOf(command: RaftCommand, option: string, argv: readonly str
       ?.value as unknown;
   }
   if (command.name === "bench") return readBenchOptions(args);
-  if (command.name === "test") return readSearchSeconds(args);
   if (command.name === "simulate") return readSimulateOptions(args, 0);
   const [{ initialVoters, timings, mtuBytes }] = readUpSettings(
     args,
