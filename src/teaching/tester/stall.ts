@@ -8,7 +8,7 @@ import { commonIndexOf, compareLogs, formatEntry } from "./logs.ts";
 import type { ProgramError } from "./protocol.ts";
 import type { TestRun } from "./run.ts";
 import { formatMessage } from "./sentences.ts";
-import { type Blame, replyOf, type RunStep, approvalOf } from "./step.ts";
+import { type Blame, isVictory, replyOf, type RunStep, approvalOf } from "./step.ts";
 
 /** The number of kinds of repeated messages that an explanation lists. */
 const MAX_LISTED_MESSAGES = 4;
@@ -30,7 +30,8 @@ export function explainStall(
   const leader = connected.find((node) => run.isLeader(node));
   let cause: Cause;
   const hasLeader = recent.some(({ after }) => after.role === "leader");
-  const isLost = hasLeader && (leader === undefined || recent.some(isTimeout));
+  const isLost =
+    hasLeader && (leader === undefined || recent.some(isTimeout) || recent.some(isVictory));
   if (!hasLeader) cause = [blameElection(run, connected, steps), "they elect no leader"];
   else if (isLost || leader === undefined) cause = [blameLostLeader(steps), "no leader lasts"];
   else cause = blameReplication(run, leader, connected, recent);

@@ -56,6 +56,7 @@ export const MISTAKES = [
   "does not reset the timer for a rejection",
   "resets the timer for every candidate",
   "needs every acknowledgment",
+  "campaigns again as a leader",
   "does not back up nextIndex",
   "sends no idle heartbeats",
   "does not learn of commits",
@@ -123,6 +124,7 @@ export class SwitchableRaft {
   #votes: NodeId[] = [];
   #preVotes: Set<NodeId> | null = null;
   #hasLeader = false;
+  #heartbeats = 0;
   #unansweredHeartbeats = 0;
   readonly #nextIndex: number[] = [];
   readonly #matchIndex: number[] = [];
@@ -196,6 +198,8 @@ export class SwitchableRaft {
   }
 
   #handleHeartbeat(): void {
+    if (this.#is("campaigns again as a leader") && ++this.#heartbeats % 5 === 0)
+      return this.#handleTimeout();
     if (this.#is("check quorum") && ++this.#unansweredHeartbeats > 3) {
       this.#role = "follower";
       return;
