@@ -123,19 +123,24 @@ describe.skipIf(missingPython !== null || lacksBrowser("the page of raft test"))
   () => {
     const browser = new BrowserFixture();
 
-    it("shows the guilty step, its message and the conclusion in both themes", async () => {
+    it("opens at the conclusion, and labels the guilty step in both themes", async () => {
       const file = join(createFixture().directory, "story.html");
       expect((await testPlain(FORGETS_VOTE, "--html", file)).code).toBe(11);
       const page = await browser.open(pathToFileURL(file).href);
+      await page.getByText(/^The cause is in step/).waitFor();
+      expect(await sentenceOf(page)).toMatch(/^Election Safety is violated/);
+      await page.getByText(/crashes and restarts\. It no longer knows/).waitFor();
+      await expectPresentable(page);
+      await page.keyboard.press("Home");
       await stepUntil(page, /grants node/);
       await page.keyboard.press("m");
       await page.getByRole("heading", { name: /^RequestVote from node/ }).waitFor();
-      await stepUntil(page, /crashes and restarts/);
+      await page.keyboard.press("Escape");
+      await page.getByRole("slider").getByText("guilty").click();
+      await page.getByRole("heading", { name: "This is the guilty step" }).waitFor();
+      expect(await sentenceOf(page)).toMatch(/crashes and restarts/);
       await page.getByText(/It no longer knows that it voted/).waitFor();
       await expectPresentable(page);
-      await page.keyboard.press("End");
-      await page.getByText(/^The cause is in step/).waitFor();
-      expect(await sentenceOf(page)).toMatch(/^Election Safety is violated/);
     });
 
     it("is served with --ui until Ctrl-C", async () => {
@@ -148,7 +153,6 @@ describe.skipIf(missingPython !== null || lacksBrowser("the page of raft test"))
       const running = fixture.start(["test", "--ui", "--no-open", "--", ...command]);
       const url = (await running.waitForLine(/^http:\S+$/))[0];
       const page = await browser.open(url);
-      await stepUntil(page, /and fails/);
       await page.getByText(/Exception: <\/script>/).waitFor();
     });
   },

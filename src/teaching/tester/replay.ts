@@ -19,6 +19,7 @@ export function replayOf(story: Story, title: string): FinishedReplay {
   const steps = story.steps.map((told, position) => drawStep(told, position, story));
   const [headline = "", ...rest] = story.conclusion.split("\n");
   const guilty = story.steps.findIndex(({ blame }) => blame !== null);
+  const cause = story.steps[guilty] ?? null;
   const last = steps.at(-1)!;
   steps.push({
     ...last,
@@ -27,10 +28,11 @@ export function replayOf(story: Story, title: string): FinishedReplay {
     sentence: headline,
     details: rest,
     landmark: "violation",
+    // An error has no guilty step. The last note then stays, because it has the standard error.
     note:
-      guilty < 0
-        ? null
-        : { title: `The cause is in step ${guilty + 1}`, text: story.steps[guilty]!.blame! },
+      cause === null
+        ? last.note
+        : { title: `The cause is in step ${guilty + 1}`, text: `${cause.sentence} ${cause.blame}` },
     scene: { ...last.scene, arrows: [], client: null },
   });
   return { title, steps, labels: labelsOf(story) };
@@ -43,7 +45,7 @@ function drawStep(told: StoryStep, position: number, story: Story): Step {
     envelope === null ? sent.map((each) => arrowOf(each, "sent")) : [arrowOf(envelope, "received")];
   const messages = [...(envelope === null ? [] : [envelope]), ...sent];
   let title = prelude === null ? "Standard error" : "Before this step";
-  if (blame !== null) title = "Look at this step";
+  if (blame !== null) title = "This is the guilty step";
   const output =
     stderr === ""
       ? null
@@ -63,7 +65,7 @@ function drawStep(told: StoryStep, position: number, story: Story): Step {
     details: messages.map(
       ({ sentIn, message }) => `${sentIn.node} -> ${message.to}  ${formatMessage(message)}`,
     ),
-    landmark: blame === null ? (isCrash ? "fault" : null) : "note",
+    landmark: blame === null ? (isCrash ? "fault" : null) : "guilty",
     note,
     compared: [],
     preVote: null,

@@ -44,8 +44,17 @@ export interface Step {
   /**
    * The reason why the timeline can jump to this step, or null if it is an ordinary step. The
    * playground adds "violation", and "rescue" for the step at which a restored rule prevents one.
+   * A story of `raft test` adds "guilty" for the step that has the mistake.
    */
-  readonly landmark: "election" | "fault" | "note" | "action" | "violation" | "rescue" | null;
+  readonly landmark:
+    | "election"
+    | "fault"
+    | "note"
+    | "action"
+    | "violation"
+    | "rescue"
+    | "guilty"
+    | null;
   /** The scenario's explanation of the current phase. Null if there is none. */
   readonly note: { readonly title: string; readonly text: string } | null;
   /** The last entries of the candidate and its voters, if the step compares their logs (§5.4.1). */

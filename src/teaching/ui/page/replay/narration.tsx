@@ -58,12 +58,13 @@ export function Narration({ step, isPlaying, highlight }: NarrationProps): VNode
 
 /** Shows the scenario's note on the current phase, or else the steps that led to this one. */
 export function Context({ steps, position }: { steps: readonly Step[]; position: number }): VNode {
-  const { note } = steps[position]!;
+  const { note, landmark } = steps[position]!;
   const kind = note === null ? "steps" : "note";
+  const tone = landmark === "guilty" ? "danger" : undefined;
   const box = useFittedText<HTMLDivElement>(note?.text ?? "");
   const previous = steps.slice(Math.max(0, position - PREVIOUS_STEPS), position);
   return (
-    <section class="panel context" data-kind={kind} aria-label="Context">
+    <section class="panel context" data-kind={kind} data-tone={tone} aria-label="Context">
       <h2 aria-live="polite">{note?.title ?? "Previous steps"}</h2>
       <div class="context-text" ref={box}>
         {note !== null && <p>{note.text}</p>}

@@ -8,7 +8,7 @@ import type { FinishedReplay } from "../../../trace/steps.ts";
 import { App } from "../shell/app.tsx";
 import { ReplayView } from "./view.tsx";
 
-/** Shows a story from its first step. */
+/** Shows a story. It opens at the last step, which has the conclusion and names the cause. */
 export function StoryPage({ story }: { story: FinishedReplay }): VNode {
   const replay = useMemo(() => {
     const { steps, labels } = story;
@@ -16,7 +16,7 @@ export function StoryPage({ story }: { story: FinishedReplay }): VNode {
   }, [story]);
   return (
     <App title={story.title}>
-      <ReplayView replay={replay} startOf={() => 0} />
+      <ReplayView replay={replay} startOf={({ steps }) => steps.length - 1} />
     </App>
   );
 }

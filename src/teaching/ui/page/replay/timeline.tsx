@@ -62,7 +62,12 @@ function Track({ replay }: { replay: Replay }): VNode {
     if (landmark === null) continue;
     const key = `${landmark} ${Math.floor((position / count) * RESOLUTION)}`;
     const left = percent(position + 0.5, count);
-    marks.set(key, <span key={key} class="mark" data-kind={landmark} style={{ left }} />);
+    marks.set(
+      key,
+      <span key={key} class="mark" data-kind={landmark} style={{ left }}>
+        {landmark === "guilty" && "guilty"}
+      </span>,
+    );
   }
   return (
     <div class="timeline-track" aria-hidden="true">
