@@ -45,7 +45,7 @@ describe("raft test --skeleton", () => {
 describe("raft test without a usable program", () => {
   it.each([
     [[], 2, "missing the command that starts your program"],
-    [["--skeleton", "cobol"], 2, "expected python or javascript"],
+    [["--skeleton", "cobol"], 2, "expected python, javascript or runner"],
     [["--", "no-such-program"], 127, 'cannot start "no-such-program": there is no such command'],
     [["--", "/etc/passwd"], 126, "it is not an executable file"],
   ])("fails for the arguments %j", async (args, code, text) => {

@@ -383,8 +383,8 @@ export const FLAGS = {
   html: valueFlag("FILE", "Write the playground to one HTML file that works offline", "none"),
   // Options of `raft test`.
   skeleton: valueFlag(
-    "LANGUAGE",
-    "Print a program with empty handlers, in python or javascript",
+    "NAME",
+    "Print a file to start from: python or javascript for a program with empty handlers, or runner for a script that runs your program on real machines",
     "none",
   ),
   // Options of `raft bench`.

@@ -30,6 +30,7 @@ const SKELETONS = {
   python: () => import("../../teaching/tester/skeletons/python.txt", { with: { type: "text" } }),
   javascript: () =>
     import("../../teaching/tester/skeletons/javascript.txt", { with: { type: "text" } }),
+  runner: () => import("../../teaching/tester/skeletons/runner.txt", { with: { type: "text" } }),
 };
 
 const EXIT_BY_KIND: Readonly<Record<Story["kind"], ExitCode>> = {
@@ -42,7 +43,7 @@ const EXIT_BY_KIND: Readonly<Record<Story["kind"], ExitCode>> = {
 export const testCommand: RaftCommand = {
   name: "test",
   positionals: {
-    usage: "-- COMMAND... | --skeleton LANGUAGE",
+    usage: "-- COMMAND... | --skeleton NAME",
     min: 0,
     max: Infinity,
     dashAdvice: 'If it is an option of your program, put "--" before the command.',
@@ -87,6 +88,10 @@ export const testCommand: RaftCommand = {
     ["test -- python3 my_raft.py", "Search for a bug"],
     ["test --seed 4711 -- python3 my_raft.py", "Repeat a finding"],
     ["test --ui -- node my_raft.js", "Step through the story in a browser"],
+    [
+      "test --skeleton runner > runner.py",
+      "Get the script that runs your program as a real cluster",
+    ],
   ],
   exitCodes: [8, 11, 12, 13, 126, 127, 130],
   handlesShutdown: true,
@@ -136,18 +141,18 @@ export const testCommand: RaftCommand = {
 };
 
 async function printSkeleton(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
-  const language = args.read("skeleton", parseLanguage, null);
+  const skeleton = args.read("skeleton", parseSkeleton, null);
   const others = Object.keys(testCommand.args).filter((name) => name !== "skeleton");
   if (args.positionals.length > 0 || others.some((name) => args.isSpecified(name as "seed")))
     throw new UsageError(
       "--skeleton only prints a file, so it takes no command and no other option",
     );
   args.throwIfInvalid();
-  await context.terminal.writeOutput((await SKELETONS[language!]()).default);
+  await context.terminal.writeOutput((await SKELETONS[skeleton!]()).default);
   return EXIT.success;
 }
 
-function parseLanguage(text: string): Parsed<keyof typeof SKELETONS> {
+function parseSkeleton(text: string): Parsed<keyof typeof SKELETONS> {
   if (Object.hasOwn(SKELETONS, text)) return { ok: true, value: text as keyof typeof SKELETONS };
   return { ok: false, rule: `expected ${formatList(Object.keys(SKELETONS), "or")}` };
 }
