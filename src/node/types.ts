@@ -85,7 +85,10 @@ export interface NodeOptions {
 }
 
 /** A member whose data directory is on this machine. */
-export interface LocalMember extends StoredNode, Pick<NodeIdentity, "incarnation"> {}
+export interface LocalMember extends StoredNode, Pick<NodeIdentity, "incarnation"> {
+  /** True if a process holds the lock of the directory. */
+  readonly isLocked: boolean;
+}
 
 /** The last known state of a node's key file. */
 export interface KeyFileState {

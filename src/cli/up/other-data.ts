@@ -19,6 +19,7 @@ import {
   type LocalNode,
   readInitialVoters,
   readLocalIdentity,
+  readLockState,
   tryInspect,
 } from "../host/local-nodes.ts";
 import type { Logger } from "../output/logger.ts";
@@ -100,7 +101,8 @@ export function watchLocalMembers(
   node: NodeSettings,
   machine: HostEnvironment,
 ): () => readonly LocalMember[] {
-  const others = (insistsOnDirectory(args, node, machine) ? [] : findLocalNodes(machine))
+  if (!isEmpty(node) || insistsOnDirectory(args, node, machine)) return () => [];
+  const others = findLocalNodes(machine)
     .filter(({ cluster }) => cluster === node.key.cluster)
     .filter(({ directory }) => !isSameFile(directory, node.dataDir));
   return () =>
@@ -109,7 +111,15 @@ export function watchLocalMembers(
       if (identity?.member !== true) return [];
       const { id, cluster, dataDir } = selectable(other, machine);
       const { incarnation } = identity;
-      return { id, cluster, dataDir, incarnation, service: serviceNameOf(other.directory) };
+      const isLocked = readLockState(other.directory) !== null;
+      return {
+        id,
+        cluster,
+        dataDir,
+        incarnation,
+        isLocked,
+        service: serviceNameOf(other.directory),
+      };
     });
 }
 

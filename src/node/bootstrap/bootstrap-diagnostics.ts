@@ -137,7 +137,8 @@ export function diagnoseWrongId(
   problems: readonly Diagnostic[],
 ): Diagnostic | null {
   const { id, hellos, phase } = state;
-  const stopped = localMembers.filter((local) => !state.isConnected(local));
+  // If a member runs but is not connected, the other diagnostics have the cause, such as its key.
+  const stopped = localMembers.filter((local) => !local.isLocked && !state.isConnected(local));
   if (stopped[0] === undefined) return null;
   const withLog = hellos.filter(hasLog);
   if (withLog.length === 0)

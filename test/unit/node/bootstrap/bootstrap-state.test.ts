@@ -143,7 +143,7 @@ describe("BootstrapState", () => {
 
 describe("an empty node whose machine has the data of a member", () => {
   const local = (id: NodeId, incarnation = `${id}a`) => {
-    return { id, incarnation, cluster: CLUSTER, dataDir: null, service: null };
+    return { id, incarnation, cluster: CLUSTER, dataDir: null, service: null, isLocked: false };
   };
   const oldMember = local(2, "2old");
   const emptyPeers = [2, 3].map((id) => helloConnectedToNode1({ id }));
@@ -187,6 +187,10 @@ describe("an empty node whose machine has the data of a member", () => {
   it("names a stopped member if it has found no cluster", () => {
     const stored = local(1);
     expect(diagnose([], [stored, oldMember])).toEqual({ type: "wrong id", id: 3, stored });
+  });
+
+  it("does not call a member stopped that runs but is not connected", () => {
+    expect(diagnose([], [{ ...local(1), isLocked: true }])).toBeNull();
   });
 
   it("names the one stopped member of the cluster that it has found", () => {
