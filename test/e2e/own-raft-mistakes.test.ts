@@ -66,6 +66,14 @@ describe.skipIf(missingPython !== null)("raft test", () => {
       /^\d {2}Node 1 gets the command x1, and fails[^]*Look for an endless loop/m,
     ],
     [
+      "an answer that is late only once",
+      [
+        ["import sys\n", "import sys, os, time\n"],
+        ...inCommand('if not os.path.exists("late"): open("late", "w").close(); time.sleep(9)'),
+      ],
+      /in time in one run, but not in another\.\nThe machine may be too busy/,
+    ],
+    [
       "an endless loop that prints",
       inCommand('while True: print("x" * 99)'),
       /\| x{99}\n[^]*Look for an endless loop/,

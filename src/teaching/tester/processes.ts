@@ -33,7 +33,12 @@ export interface Output {
 const START_TIMEOUT_MS = 30_000;
 /** The time that a running program may take for one answer. */
 const ANSWER_TIMEOUT_MS = 5_000;
-/** The shortest such time after a first answer has not come. Shrinking repeats that many times. */
+/**
+ * The number of times that one kind of input may go unanswered before it gets less time. The second
+ * time confirms that the cause was not a busy machine.
+ */
+const FULL_TIMEOUTS = 2;
+/** The shortest time for such an input afterward. Shrinking repeats it many times. */
 const MIN_REPEATED_TIMEOUT_MS = 200;
 /** The shortest such time for an exact step, whose result the story shows. */
 const MIN_EXACT_TIMEOUT_MS = 1_000;
@@ -76,10 +81,10 @@ export class Processes implements TestedProgram {
   #cancelWatch: () => void = () => {};
   /** The time that the program took for its very first answer. */
   #startMs = START_TIMEOUT_MS;
-  /** Whether every new process so far has answered its first input. Null before the first one. */
-  #startsReliably: boolean | null = null;
+  #hasAnswered = false;
+  /** The number of unanswered inputs of each kind. */
+  readonly #silences = new Map<string, number>();
   #slowestAnswerMs = 0;
-  #timeoutMs = ANSWER_TIMEOUT_MS;
   #askedAtMs = 0;
   #memoryCheckedAtMs = 0;
   #isOutOfMemory = false;
@@ -118,11 +123,14 @@ export class Processes implements TestedProgram {
     const node = running ?? this.#spawn(id);
     const startedMs = this.#clock.monotonicMs();
     this.#askedAtMs = startedMs;
-    const answerMs = Math.max(this.#timeoutMs, isExact ? MIN_EXACT_TIMEOUT_MS : 0);
-    const timeoutMs = answerMs + (running === undefined ? this.#startAllowanceMs : 0);
+    const kind = input.type === "message" ? input.message.type : input.type;
+    const key = running === undefined ? "new process" : `input ${kind}`;
+    const silences = this.#silences.get(key) ?? 0;
+    const timeoutMs = this.#timeoutMs(silences >= FULL_TIMEOUTS, running === undefined, isExact);
     node.child.stdin.write(`${JSON.stringify(input)}\n`);
     const isInTime = await this.#waitFor(node, startedMs + timeoutMs);
-    if (running === undefined) this.#startsReliably = isInTime && this.#startsReliably !== false;
+    if (isInTime) this.#hasAnswered = true;
+    else this.#silences.set(key, silences + 1);
     if (isInTime && running !== undefined && !this.#isOutOfMemory) {
       const tookMs = this.#clock.monotonicMs() - startedMs;
       this.#slowestAnswerMs = Math.max(this.#slowestAnswerMs, tookMs);
@@ -148,12 +156,20 @@ export class Processes implements TestedProgram {
   }
 
   /**
-   * The further time for a process that has just been started. A program that has started before
-   * gets all that the guide allows, because the machine may have become busy. One that has never
-   * answered more likely does not flush its output, which a beginner should learn soon.
+   * Returns the time for an answer. A new process gets all that the guide allows for starting,
+   * because the machine may have become busy. The exception is a program that has never answered,
+   * which more likely does not flush its output. A beginner should learn that soon.
    */
-  get #startAllowanceMs(): number {
-    return this.#startsReliably === true ? START_TIMEOUT_MS : 3 * this.#startMs;
+  #timeoutMs(isKnownToHang: boolean, isNewProcess: boolean, isExact: boolean): number {
+    const shortMs = Math.max(this.#shortTimeoutMs, isExact ? MIN_EXACT_TIMEOUT_MS : 0);
+    const answerMs = isKnownToHang ? shortMs : ANSWER_TIMEOUT_MS;
+    if (!isNewProcess) return answerMs;
+    return answerMs + (this.#hasAnswered && !isKnownToHang ? START_TIMEOUT_MS : 3 * this.#startMs);
+  }
+
+  get #shortTimeoutMs(): number {
+    const repeatedMs = Math.max(MIN_REPEATED_TIMEOUT_MS, 10 * this.#slowestAnswerMs);
+    return Math.min(ANSWER_TIMEOUT_MS, repeatedMs);
   }
 
   #takeLine(id: NodeId, node: NodeProcess): string | ProgramError {
@@ -180,11 +196,9 @@ export class Processes implements TestedProgram {
 
   /** Ends the input of a node that has not answered, because its reaction shows the cause. */
   async #explainSilence(id: NodeId, node: NodeProcess): Promise<ProgramError> {
-    const repeatedMs = Math.max(MIN_REPEATED_TIMEOUT_MS, 10 * this.#slowestAnswerMs);
-    this.#timeoutMs = Math.min(ANSWER_TIMEOUT_MS, repeatedMs);
     const hasPartialLine = node.stdout !== "";
     node.child.stdin.end();
-    await this.#waitFor(node, this.#clock.monotonicMs() + this.#timeoutMs);
+    await this.#waitFor(node, this.#clock.monotonicMs() + this.#shortTimeoutMs);
     let cause = `It is still running.\nLook for an endless loop in the code that handles this step.`;
     if (hasPartialLine)
       cause = "Its output does not end with a newline.\nEnd each answer with one.";

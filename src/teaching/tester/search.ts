@@ -277,11 +277,15 @@ function findNondeterminism(first: TestRun, second: TestRun): TestRun | null {
     format(second.steps[position], second),
     `Use no clock and no random numbers. Keep no state in a global or class variable, because "start" must forget everything.`,
   ].join("\n");
+  const isLate = [first, second].some(
+    (run) => run.failure?.name === "silence" && run.steps[position]!.hasFailed,
+  );
+  const late = `Node ${step.node} has answered this input in time in one run, but not in another.\nThe machine may be too busy, so run the test again. The program must not sleep or wait.`;
   first.steps.length = position + 1;
   return Object.assign(first, {
     calm: null,
     departure: null,
-    failure: { kind: "error", name: "nondeterminism", text } as const,
+    failure: { kind: "error", name: "nondeterminism", text: isLate ? late : text } as const,
   });
 }
 

@@ -117,8 +117,6 @@ export async function shrink(
     const run = await runScript(program, { ...best, ...change }, { endsAt });
     const finding = findingOf(run);
     if (finding?.kind !== kind || finding.name !== name) return false;
-    // On a busy machine, any step can be late, but only one kind of input has hung the program.
-    if (name === "silence" && !isSameKind(run.steps.at(-1)!, original.steps.at(-1)!)) return false;
     if (
       endsAt !== null &&
       run.departure?.step !== run.steps.at(-1) &&
@@ -153,10 +151,6 @@ export async function shrink(
   if (best.calm !== null) await attempt({ calm: { ...best.calm, connected: best.nodes } });
   const actors = [...best.steps.map(({ node }) => node), ...(best.calm?.connected ?? [])];
   await attempt({ nodes: [...new Set([...actors, ...best.nodes])] });
-}
-
-function isSameKind(a: RunStep, b: RunStep): boolean {
-  return a.input.type === b.input.type && a.envelope?.message.type === b.envelope?.message.type;
 }
 
 function sizeOf({ nodes, steps }: RunScript): number {
