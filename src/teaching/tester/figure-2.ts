@@ -406,7 +406,8 @@ function checkTimer(step: RunStep): Mistake | null {
   if (before.role === "leader" || after.role === "leader") return null;
   const isNewTerm = after.disk.term > before.disk.term;
   const type = step.envelope?.standard?.type;
-  if (input.type === "timeout" && before.role === "candidate" && step.sent.length === 0)
+  const isStillCandidate = before.role === "candidate" && after.role === "candidate";
+  if (input.type === "timeout" && isStillCandidate && step.sent.length === 0)
     return {
       delay:
         "It asks no node for a vote. A candidate that times out must start another election, in a new term (§5.2).",

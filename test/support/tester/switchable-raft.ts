@@ -69,6 +69,7 @@ export const MISTAKES = [
 /** The switches that leave the program correct. */
 export const VARIATIONS = [
   "pre-vote as RequestVote",
+  "follows again after a lost election",
   "leader stickiness",
   "check quorum",
   "no-op",
@@ -174,6 +175,10 @@ export class SwitchableRaft {
     if (this.#role === "candidate" && this.#is("never campaigns a second time")) return;
     this.#hasLeader = false;
     this.#resetTimer = true;
+    if (this.#role === "candidate" && this.#is("follows again after a lost election")) {
+      this.#role = "follower";
+      return;
+    }
     if (!this.#is("pre-vote as RequestVote")) return this.#campaign();
     this.#preVotes = new Set([this.#id]);
     this.#requestVotes({ term: this.#term + 1, isPreVote: true });
