@@ -8,7 +8,13 @@ import { advice, formatCount, labeled, shellQuote } from "../../diagnostics/form
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { Processes } from "../../teaching/tester/processes.ts";
 import { replayOf } from "../../teaching/tester/replay.ts";
-import { MAX_SEED, search, type SearchResult, type Tried } from "../../teaching/tester/search.ts";
+import {
+  MAX_SEED,
+  search,
+  type SearchOptions,
+  type SearchResult,
+  type Tried,
+} from "../../teaching/tester/search.ts";
 import { formatStory, type Story, tellStory } from "../../teaching/tester/story.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -178,15 +184,15 @@ async function runSearch(
     });
     const startedMs = clock.monotonicMs();
     let shownAtMs = -Infinity;
-    const onProgress = (tried: Tried, hasFinding: boolean): void => {
+    const onProgress: SearchOptions["onProgress"] = (tried, stage) => {
       const elapsedMs = clock.monotonicMs() - startedMs;
       ({ runs } = tried);
-      if (hasFinding)
-        return terminal.showProgress(
-          `Run ${formatNumber(runs)} goes wrong. Looking for the shortest story`,
-        );
+      if (stage === "shrinking")
+        return terminal.showProgress("A run goes wrong. Looking for the shortest story");
       if (elapsedMs - shownAtMs < PROGRESS_INTERVAL_MS) return;
       shownAtMs = elapsedMs;
+      if (stage === "elections")
+        return terminal.showProgress(`Searching the elections: ${formatRuns(runs)}`);
       terminal.showProgress(
         seconds === null
           ? `Searching: ${formatNumber(runs)} of ${formatRuns(DEFAULT_RUNS)}`

@@ -21,6 +21,10 @@ const MAX_ROUNDS = 7;
 const MAX_DELIVERIES = 40;
 /** The share of the runs of five nodes that open with an acknowledgment that is held back. */
 const HELD_ACKNOWLEDGMENT_RATE = 0.2;
+/** The commands of that opening's first leader. Its later log reaches this length with no-ops. */
+const HELD_COMMANDS = 4;
+/** The heartbeats of each leader in that opening, enough to send one entry with each. */
+const HELD_HEARTBEATS = 5;
 
 /**
  * The part of a program that a run uses: only timeouts and votes, those and heartbeats, or
@@ -99,14 +103,14 @@ class FaultScript {
       await this.#campaign(node);
       this.#group = [node, ...followers];
       for (; commands > 0; commands--) await this.#command(node);
-      for (let beats = 0; beats < 5; beats++) {
+      for (let beats = 0; beats < HELD_HEARTBEATS; beats++) {
         await this.#trigger(node, "heartbeat");
         await this.#deliver(MAX_DELIVERIES);
       }
     };
     await this.#withoutRandomFaults(async () => {
       this.#isHolding = true;
-      await lead(leader, [follower], 4);
+      await lead(leader, [follower], HELD_COMMANDS);
       this.#isHolding = false;
       await lead(rival, [leader], 1);
       await lead(leader, voters.slice(0, 1), 1);
@@ -291,6 +295,7 @@ class FaultScript {
       await run.deliver(envelope);
   }
 
+  /** Checks whether to withhold a message. It counts as lost until `#command` delivers it. */
   #isHeld({ standard: reply }: Envelope): boolean {
     if (!this.#isHolding || reply?.type !== "AppendEntriesReply" || !reply.success) return false;
     return reply.matchIndex === this.#run.stateOf(reply.to).disk.log.length;

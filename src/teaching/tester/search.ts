@@ -58,8 +58,8 @@ export interface SearchOptions {
   readonly durationMs: number;
   /** The number of runs after which the search ends, even if it has time left. */
   readonly maxRuns: number;
-  /** Called after each run, and with true when the search has a finding and starts to shrink it. */
-  readonly onProgress?: (tried: Tried, hasFinding: boolean) => void;
+  /** Called after each run, with the present stage. "shrinking" follows a finding. */
+  readonly onProgress?: (tried: Tried, stage: "elections" | "everything" | "shrinking") => void;
 }
 
 /** The result of a search. */
@@ -92,7 +92,7 @@ export async function search(
   await TestRun.start(program, 5);
   const timed = new MeteredProgram(program, clock, durationMs);
   const report = async (run: TestRun, seed: number, scope: Scope | null, electionRuns = 0) => {
-    onProgress?.(tried, true);
+    onProgress?.(tried, "shrinking");
     const told = await explain(program, clock, seed, run, scope);
     // State that survives from one run to the next depends on all runs of the search.
     const isCumulative = told.failure?.name === "nondeterminism" || told.failure?.name === "leak";
@@ -111,7 +111,7 @@ export async function search(
     if (run === null) break;
     addRun(tried, run);
     if (findingOf(run) !== null) return report(run, seed, scope);
-    onProgress?.(tried, false);
+    onProgress?.(tried, scope === "all" ? "everything" : "elections");
     if (count % REPEAT_INTERVAL !== 0) continue;
     const repeated = await unlessTimeIsOver(runScript(limited, scriptOf(run), {}));
     const differing = repeated && findNondeterminism(run, repeated);
@@ -139,12 +139,14 @@ async function warmUp(program: TestedProgram): Promise<TestRun> {
 function scopeAfter(warmedUp: TestRun): Scope | null {
   const { steps, departure, failure } = warmedUp;
   if (findingOf(warmedUp) === null) return "all";
-  // A stall has no end of its own, but every other finding spoils the steps from there on.
-  const spoiled = departure?.step ?? (failure?.blame === undefined ? steps.at(-1) : undefined);
-  const sound = spoiled === undefined ? steps : steps.slice(0, steps.indexOf(spoiled));
-  if (!sound.some(isVictory)) return null;
+  // A stall has no single wrong step, so all of its steps count as working.
+  const wrongStep = departure?.step ?? (failure?.blame === undefined ? steps.at(-1) : undefined);
+  const working = wrongStep === undefined ? steps : steps.slice(0, steps.indexOf(wrongStep));
+  if (!working.some(isVictory)) return null;
   const isHeartbeat = ({ envelope }: RunStep) => envelope?.standard?.type === "AppendEntries";
-  return sound.some((step) => isHeartbeat(step) && step.after.resetTimer) ? "heartbeats" : "votes";
+  return working.some((step) => isHeartbeat(step) && step.after.resetTimer)
+    ? "heartbeats"
+    : "votes";
 }
 
 /** Performs the run of a seed. */
