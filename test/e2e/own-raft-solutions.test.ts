@@ -1,4 +1,5 @@
-/** Runs the search of `raft test` on two correct solutions, as real processes. */
+/** Runs the search of `raft test` on two correct solutions as real processes, and on an RPC
+ *  caller. */
 
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -8,6 +9,8 @@ import { search } from "../../src/teaching/tester/search.ts";
 import { formatStory, tellStory } from "../../src/teaching/tester/story.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { searchInProcess } from "../support/tester/in-process.ts";
+import { SwitchableRaft } from "../support/tester/switchable-raft.ts";
 import { EXTENDED, PLAIN, writeProgram } from "../support/tester/solutions.ts";
 
 /** Starts five processes. Unlike `Processes`, it leaves the other children of the test runner
@@ -29,6 +32,19 @@ function startProgram([file, ...args]: readonly string[]): TestedProgram {
 }
 
 describe("the search of raft test", () => {
+  it("raises no alarm in 2,000 runs of a solution in the style of RPCs", async () => {
+    const { tried, found } = await searchInProcess(
+      (start) =>
+        new SwitchableRaft(start, [
+          "takes one reply for each request",
+          "ignores replies to an earlier term",
+        ]),
+      2_000,
+    );
+    expect(found && formatStory(tellStory(found), false)).toBeNull();
+    expect(tried.runs).toBe(2_000);
+  });
+
   it.for([PLAIN, EXTENDED])(
     "raises no alarm in 2,000 runs of $file",
     { timeout: 900_000 },

@@ -1,5 +1,5 @@
 /**
- * Runs `raft test` with its default time on every planted bug, and prints the table of
+ * Runs `raft test` with its default number of runs on every planted bug, and prints the table of
  * src/teaching/tester/README.md. Build first. Usage: `bun test/support/tester/bug-table.ts
  * [SEED...]`
  */
