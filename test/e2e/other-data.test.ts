@@ -180,6 +180,18 @@ describe("three machines that return in every assignment of their IDs", () => {
   });
 });
 
+describe("raft wipe", () => {
+  it("does not choose between two members with the same ID and cluster name", async () => {
+    const fixture = await createMachineWithData();
+    await fixture.up(1, "--size", "1", "--cluster", "g4", "--data-dir", "second").ready();
+    await fixture.node(1).stop();
+    const wipe = ["wipe", "1", "--cluster", "g4", "--yes"];
+    await expectFailure(fixture, wipe, 2, /--data-dir \S+g4\/1\n.*--data-dir \S+second/);
+    await fixture.mustRun([...wipe, "--data-dir", "second"]);
+    await fixture.mustRun(wipe);
+  });
+});
+
 describe("raft recover", () => {
   it("does not choose between two clusters that have the same name", async () => {
     const fixture = createFixture();

@@ -5,13 +5,14 @@
 
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
+import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
-import { checkAccess } from "../../base/os/file-system.ts";
+import { checkAccess, isSameFile } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../network/protocol/store-log.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -22,6 +23,8 @@ import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
 import {
   checkNoRemoteHolder,
+  findLocalNodes,
+  readInitialVoters,
   tryInspect,
   lockDataDirectory,
   readLocalIdentity,
@@ -78,6 +81,7 @@ export const wipeCommand: RaftCommand = {
             context.executable,
           )
         : [readSpecifiedNode(absolutePath(context.machine, dataDir), target, cluster)];
+    if (!args.isOnCommandLine("data-dir") && target !== "all") checkIsOnlyMatch(nodes[0]!, context);
     const saveOld = args.text("save-old");
     if (saveOld !== null && nodes.length > 1)
       throw new UsageError(
@@ -180,6 +184,31 @@ export function chooseNodes(
   );
   throw new UsageError(
     `several nodes have data on this machine\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,
+    false,
+  );
+}
+
+/**
+ * Refuses to choose between two members that have the same ID and cluster name. A message from
+ * another machine advises a wipe without knowing the directory.
+ *
+ * @throws {UsageError} If this machine has such a member besides `chosen`.
+ */
+function checkIsOnlyMatch(chosen: LocalNode, { machine, executable }: CommandContext): void {
+  if (readInitialVoters(chosen.directory) === null) return;
+  const others = findLocalNodes(machine).filter(
+    ({ id, cluster, directory }) =>
+      id === chosen.id &&
+      cluster === chosen.cluster &&
+      !isSameFile(directory, chosen.directory) &&
+      readInitialVoters(directory) !== null,
+  );
+  if (others.length === 0) return;
+  const commands = [chosen, ...others].map((node) =>
+    formatWipeCommand({ ...node, dataDir: node.directory }, executable),
+  );
+  throw new UsageError(
+    `several directories on this machine have a node ${chosen.id} of cluster "${chosen.cluster}"\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,
     false,
   );
 }
