@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster, waitForText } from "../support/e2e/cluster-fixture.ts";
 import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const WARNING = "storage.other_data_found";
 
@@ -50,7 +51,7 @@ describe("raft up with an empty data directory", () => {
     await expectFailure(fixture, ["up", "--id", "1", "-d"], 8, "cannot tell which node 1");
     const refusal = await expectFailure(fixture, ["up", "--id", "1"], 8, "as you did before");
     expect(existsSync(join(fixture.directory, "state", "raft", "raft"))).toBe(false);
-    const [, old = "", fresh = ""] = /with (--id .*) has [^]*(up --id .*)/.exec(refusal) ?? [];
+    const [, old = "", fresh = ""] = /raft up (--id .*)[^]*(up --id .*)/.exec(refusal) ?? [];
     expect(await outputOfStart(fixture, fresh)).toMatch(/starting node 1 of cluster "raft" on/);
     await fixture.start(["up", ...old.split(" ")]).ready();
     expect(await fixture.mustRun(["log"])).toContain("last week");
@@ -113,6 +114,30 @@ describe("an empty node beside a stopped member of a cluster with its name", () 
     await waitForText(service, START_OLD);
     await service.stop();
     await fixture.start(["up", ...SINGLE, "--data-dir", "new"]).ready();
+  });
+
+  it("finds a restored directory, and repeats the key file in its command", async () => {
+    const fixture = await createMachineWithData();
+    await fixture.mustRun(["key", "new", "--cluster", "g5", "--key-file", "g5.key"]);
+    const restored = temporaryDirectory("restored");
+    const backup = join(fixture.directory, "state", "raft", "g4", "1");
+    const target = ["--cluster", "g5", "--key-file", "g5.key"];
+    await fixture.mustRun(["restore", backup, "--id", "1", "--data-dir", restored, ...target]);
+    const empty = fixture.start(["up", "--id", "2", ...target]);
+    const [, start = ""] = START_OLD.exec(await waitForText(empty, START_OLD))!;
+    await empty.stop();
+    await fixture.start(start.split(" ")).ready();
+    expect(await fixture.mustRun(["log", ...target])).toContain("last week");
+  });
+
+  it("advises --local for the data of --local", async () => {
+    const fixture = createFixture();
+    const old = fixture.start(["up", "--local", "1", "--data-dir", "old"]);
+    await old.waitForLine(/bootstrap\.completed/);
+    await old.stop();
+    await fixture
+      .start(["up", "--local", "1"])
+      .waitForLine(/raft up --local 1 .* --data-dir \S+old$/);
   });
 
   it("is added to a running cluster", async () => {

@@ -109,7 +109,7 @@ describe("raft up", () => {
     const up = ["up", "--id", "1", "--size", "1", "--data-dir", join(disk, "1")];
     await fixture.start(up, { wrapper }).ready();
     await fixture.node(1).stop();
-    for (const args of [up, [...up, "-d"], up.slice(0, -2)])
+    for (const args of [up, [...up, "-d"], up.slice(0, -2), ["up", "--id", "2"]])
       await expectFailure(fixture, args, 8, /DATA_DIR_MISSING/);
     // A new, empty disk in the same place replaces the old one.
     await fixture.start(up, { wrapper }).ready();

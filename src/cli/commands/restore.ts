@@ -42,6 +42,8 @@ import { findMissingCopies, isRestorable } from "../../storage/offline/inspect.t
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { firstRestorableIndex, restore } from "../../storage/recovery/restore.ts";
 import { type FileReport, verifyDisk } from "../../storage/offline/verify.ts";
+import { recordCustomDirectory } from "../../client/lookup/custom-directories.ts";
+import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
@@ -203,6 +205,8 @@ async function restoreCluster(
   } finally {
     lock.release(identity === null);
   }
+  // A later `raft up` without --data-dir must not start empty beside this data.
+  if (!isDefault && serviceNameOf(directory) === null) recordCustomDirectory(machine, directory);
   const { bootstrapRecord } = identity;
   const lastIndex = bootstrapRecord?.predecessor?.index ?? 0;
   const name = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));

@@ -266,7 +266,7 @@ async function runNode(
   const keys = new KeyWatcher(options.key, settings.keyPath, context, {
     isSpecified: settings.isKeySpecified,
   });
-  const localMembers = watchLocalMembers(args, options, context.machine);
+  const localMembers = watchLocalMembers(args, options, context);
   const node = await startNodeOrThrow(
     { ...options, onEvent, beforeStop, services, localMembers, keyFile: () => keys.state() },
     context,

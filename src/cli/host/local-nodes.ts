@@ -47,7 +47,7 @@ import {
 } from "../../storage/offline/real-directory.ts";
 import { parseNodeId } from "../args/values.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { userDataDirectory } from "./paths.ts";
+import { sudoUserHost, userDataDirectory } from "./paths.ts";
 
 /**
  * The maximum number of subdirectories of the working directory that are searched for nodes. A
@@ -205,6 +205,16 @@ export function findLocalNodes(
     ({ directory }, at) => !includesDirectory(found.slice(0, at), directory),
   );
   return [...defaultNodes, ...distinct];
+}
+
+/** Returns the nodes of {@link findLocalNodes}, and those of the user who invoked sudo. */
+export function findNodesOfBothUsers(machine: HostEnvironment): readonly LocalNode[] {
+  const own = findLocalNodes(machine);
+  const host = sudoUserHost(machine);
+  const others = (host === null ? [] : findLocalNodes(host))
+    .filter(({ directory }) => !includesDirectory(own, directory))
+    .map((node) => ({ ...node, dataDir: node.directory }));
+  return [...own, ...others];
 }
 
 /**

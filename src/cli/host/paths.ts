@@ -59,11 +59,17 @@ export function sudoUserDataDirectory(
   cluster: string,
   id: NodeId,
 ): { readonly user: string; readonly directory: string } | null {
+  const host = sudoUserHost(machine);
+  if (host === null) return null;
+  const user = machine.environment[SUDO_VARIABLE]!;
+  return { user, directory: userDataDirectory(host, cluster, id) };
+}
+
+/** Returns the machine as the user who invoked sudo sees it, or null if sudo was not used. */
+export function sudoUserHost(machine: HostEnvironment): HostEnvironment | null {
   const user = machine.environment[SUDO_VARIABLE] ?? "";
-  const homeDirectory = (): string => machine.homeDirectory(user);
-  const sudoUserHost = { ...machine, environment: {}, homeDirectory };
-  if (user === "" || findStateDirectory(sudoUserHost) === null) return null;
-  return { user, directory: userDataDirectory(sudoUserHost, cluster, id) };
+  const host = { ...machine, environment: {}, homeDirectory: () => machine.homeDirectory(user) };
+  return user === "" || findStateDirectory(host) === null ? null : host;
 }
 
 /**

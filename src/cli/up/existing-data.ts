@@ -86,17 +86,24 @@ export function checkNoDataIsMissing(
   for (const record of listOwnRecords(machine)) {
     const { cluster, id, directory, file } = record;
     const isMeant = (node: NodeLocation): boolean => {
-      if (node.id !== id || readLocalIdentity(node.dataDir) !== null) return false;
+      if (readLocalIdentity(node.dataDir) !== null) return false;
+      // With a mistaken ID, the node could not see the member that it must not replace.
+      if (node.id !== id)
+        return (
+          !args.isOnCommandLine("data-dir") && cluster === node.key.cluster && isUnmounted(record)
+        );
       // A user who names a directory on a mounted disk has emptied it, and wants a new node.
       if (namesDirectory) return node.dataDir === directory && isUnmounted(record);
       const isAnyCluster = !namesCluster && !args.isSpecified("local");
       return isAnyCluster ? cluster !== LOCAL_CLUSTER : cluster === node.key.cluster;
     };
-    if (!nodes.some(isMeant) || readLocalIdentity(directory) !== null) continue;
+    const meant = nodes.find((node) => node.id === id && isMeant(node)) ?? nodes.find(isMeant);
+    if (meant === undefined || readLocalIdentity(directory) !== null) continue;
     if (isSameFile(directory, serviceDataDirectory(machine, cluster, id))) continue;
     checkDataFormat(directory, `use the data directory ${directory}`, executable);
+    const data = meant.id === id ? "its data" : `the data of node ${id}`;
     const message = advice(
-      `cannot start node ${id} of cluster "${cluster}", because its data in ${directory} is missing or unreadable (DATA_DIR_MISSING)\n` +
+      `cannot start node ${meant.id} of cluster "${cluster}", because ${data} in ${directory} is missing or unreadable (DATA_DIR_MISSING)\n` +
         "If its disk is not mounted, mount it. If you have moved the data, name its place with --data-dir DIR. To start an empty node instead, first make raft forget that directory:",
       `${machine.platform === "win32" ? "del" : "rm"} ${shellQuote(file, machine.platform)}`,
     );

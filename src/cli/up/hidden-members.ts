@@ -3,7 +3,6 @@
  * check itself, but the sandbox of a service hides the users' directories from it.
  */
 
-import { dirname } from "node:path/posix";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
@@ -11,9 +10,8 @@ import { realPath } from "../../base/os/file-system.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { findNodesUnder } from "../host/data-search.ts";
-import { findLocalNodes, type LocalNode, readLocalIdentity } from "../host/local-nodes.ts";
-import { sudoUserDataDirectory } from "../host/paths.ts";
+import { findNodesOfBothUsers, type LocalNode, readLocalIdentity } from "../host/local-nodes.ts";
+import { sudoUserHost } from "../host/paths.ts";
 import type { NodeSettings } from "./node-options.ts";
 
 /** Matches an option that selects a node's data. The second group is empty if its value follows. */
@@ -32,11 +30,7 @@ export async function checkNoHiddenMember(
 ): Promise<void> {
   if ((readLocalIdentity(dataDirectory)?.bootstrapRecord ?? null) !== null) return;
   const { machine } = context;
-  const sudoUser = sudoUserDataDirectory(machine, cluster, id);
-  const candidates = [
-    ...findLocalNodes(machine),
-    ...(sudoUser === null ? [] : findNodesUnder(dirname(sudoUser.directory), cluster, 1)),
-  ]
+  const candidates = findNodesOfBothUsers(machine)
     .filter((node) => node.cluster === cluster && node.lock === null)
     .filter(({ directory }) => readLocalIdentity(directory)?.member === true)
     // A service sees the standard directory of another service, but not the target of a link.
@@ -48,7 +42,7 @@ export async function checkNoHiddenMember(
   const message = lines(
     `cannot create an empty service for node ${id} of cluster "${cluster}", because this machine has the data of node ${member.id}, which is not running`,
     `The service would not see ${member.directory}, and could bootstrap a second, empty cluster.`,
-    formatRemedy(member, sudoUser !== null, context),
+    formatRemedy(member, sudoUserHost(machine) !== null, context),
     "To create an empty service anyway, choose a directory for it with --data-dir DIR.",
   );
   throw new CommandError(message, EXIT.rejected);

@@ -1,12 +1,15 @@
 /** Keeps an empty node from hiding data that this machine has under another ID, name or path. */
 
+import { dirname } from "node:path";
 import { formatNodes } from "../../base/lists.ts";
+import { shellQuote } from "../../base/text.ts";
+import type { StoredNode } from "../../diagnostics/messages/membership.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { formatNodeFlags, formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
-import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import { variableOf } from "../../client/lookup/variables.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
 import type { LocalMember } from "../../node/types.ts";
@@ -16,6 +19,7 @@ import { CommandError, EXIT } from "../exit-codes.ts";
 import {
   filterRunningNodes,
   findLocalNodes,
+  findNodesOfBothUsers,
   type LocalNode,
   readInitialVoters,
   readLocalIdentity,
@@ -58,8 +62,11 @@ export async function checkOtherData(
     const sameName = sameId.filter((node) => node.cluster === key.cluster);
     const message = lines(
       `cannot tell which node ${id} to start, because this machine has data for a node ${id} elsewhere`,
-      "To continue with that data, start its node as you did before.",
       ...formatNodeList(sameId),
+      advice(
+        "To continue with that data, start its node as you did before:",
+        ...sameId.map((node) => describeStored(node, args, context).startCommand),
+      ),
       sameName.length === 0
         ? advice(
             `To start a new, empty ${subject} instead:`,
@@ -67,7 +74,7 @@ export async function checkOtherData(
           )
         : advice(
             `To start a new, empty ${subject} instead, first permanently delete its old data:`,
-            ...sameName.map((node) => formatWipeCommand(node, context.executable)),
+            ...sameName.map((node) => describeStored(node, args, context).wipeCommand),
           ),
     );
     throw new CommandError(message, EXIT.rejected);
@@ -99,28 +106,54 @@ export async function checkOtherData(
 export function watchLocalMembers(
   args: ArgumentReader,
   node: NodeSettings,
-  machine: HostEnvironment,
+  context: CommandContext,
 ): () => readonly LocalMember[] {
+  const { machine } = context;
   if (!isEmpty(node) || insistsOnDirectory(args, node, machine)) return () => [];
-  const others = findLocalNodes(machine)
+  const others = findNodesOfBothUsers(machine)
     .filter(({ cluster }) => cluster === node.key.cluster)
     .filter(({ directory }) => !isSameFile(directory, node.dataDir));
   return () =>
     others.flatMap((other) => {
       const identity = readLocalIdentity(other.directory);
       if (identity?.member !== true) return [];
-      const { id, cluster, dataDir } = selectable(other, machine);
-      const { incarnation } = identity;
       const isLocked = readLockState(other.directory) !== null;
       return {
-        id,
-        cluster,
-        dataDir,
-        incarnation,
+        ...describeStored(other, args, context),
+        incarnation: identity.incarnation,
         isLocked,
-        service: serviceNameOf(other.directory),
       };
     });
+}
+
+/** Returns the commands that start and delete a stopped node, as a service or with `--local`. */
+function describeStored(
+  found: LocalNode,
+  args: ArgumentReader,
+  { machine, executable }: CommandContext,
+): StoredNode {
+  const node = selectable(found, machine);
+  const { id, cluster, directory, dataDir } = node;
+  const wipeCommand = formatWipeCommand(node, executable);
+  const service = serviceNameOf(directory);
+  if (service !== null)
+    return {
+      id,
+      startCommand: `sudo systemctl start ${service}`,
+      wipeCommand: `sudo ${wipeCommand}`,
+    };
+  const keyFile = args.isOnCommandLine("key-file") ? args.text("key-file") : null;
+  const keyFlag =
+    keyFile === null ? "" : ` --key-file ${shellQuote(absolutePath(machine, keyFile))}`;
+  const size = readInitialVoters(directory)?.length;
+  const parentFlag = dataDir === null ? "" : ` --data-dir ${shellQuote(dirname(dataDir))}`;
+  const startCommand =
+    size !== undefined &&
+    readLocalIdentity(directory)?.isLocal === true &&
+    args.isSpecified("local")
+      ? `${executable} up --local ${size} --cluster ${cluster}${parentFlag}${keyFlag}`
+      : `${executable} up ${formatNodeFlags(node)}${keyFlag}`;
+  return { id, startCommand, wipeCommand };
 }
 
 /**

@@ -6,7 +6,6 @@ import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../base/os/clock.ts";
-import { formatNodeFlags, formatWipeCommand, type NodeData } from "../directory-errors.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
 import { formatMachineOf, guide, wordsFor } from "../remedies.ts";
@@ -99,10 +98,13 @@ export interface WrongIdDiagnostic {
   readonly stored: StoredNode;
 }
 
-/** A node whose data is on the machine that reports it. */
-export interface StoredNode extends NodeData {
-  /** The name of the systemd service that runs the node, or null. */
-  readonly service: string | null;
+/** A node whose data is on the machine that reports it. Only that machine knows its commands. */
+export interface StoredNode {
+  readonly id: NodeId;
+  /** The command that starts the node with its data. */
+  readonly startCommand: string;
+  /** The command that deletes its data. */
+  readonly wipeCommand: string;
 }
 
 /**
@@ -186,18 +188,18 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
     );
   },
 
-  "wrong id": ({ id, stored }, { machine, suggestions: { executable } }) => {
-    const wipe = formatWipeCommand(stored, executable);
-    const [start, discard] =
-      stored.service === null
-        ? [`${executable} up ${formatNodeFlags(stored)}`, wipe]
-        : [`sudo systemctl start ${stored.service}`, `sudo ${wipe}`];
-    return lines(
+  "wrong id": ({ id, stored }, { machine }) =>
+    lines(
       `node ${id} has no data, but ${machine} has the data of node ${stored.id}, which is not running`,
-      advice(`To continue with that data, stop the empty node, and run on ${machine}:`, start),
-      advice("Only if you no longer need that data, permanently delete it instead:", discard),
-    );
-  },
+      advice(
+        `To continue with that data, stop the empty node, and run on ${machine}:`,
+        stored.startCommand,
+      ),
+      advice(
+        "Only if you no longer need that data, permanently delete it instead:",
+        stored.wipeCommand,
+      ),
+    ),
 
   "data mismatch": ({ ids, createdAtMs }, { cluster, suggestions }) =>
     lines(formatMemberExists(ids, cluster, createdAtMs), memberExistsAdvice(ids, suggestions)),

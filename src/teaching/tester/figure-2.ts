@@ -41,6 +41,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   [UNSAVED_RULE]: checkSaved,
   "earlier term": checkEarlierTerm,
   "later term": checkLaterTerm,
+  "start of an election": checkCampaign,
   "stored vote": checkStoredVote,
   "vote reply": checkVoteReply,
   victory: checkVictory,
@@ -161,6 +162,16 @@ function checkLaterTerm(step: RunStep): Mistake | null {
   };
 }
 
+/** A follower that times out and asks for votes is a candidate in a new term. */
+function checkCampaign({ input, before, after, sent }: RunStep): Mistake | null {
+  if (input.type !== "timeout" || before.role !== "follower") return null;
+  if (!sent.some(({ standard }) => standard?.type === "RequestVote")) return null;
+  if (after.disk.term === before.disk.term)
+    return `It asks for votes, but stays in term ${after.disk.term}. Each election needs a new term, in which the nodes can vote again (§5.2).`;
+  if (after.role !== "follower") return null;
+  return "It asks for votes, but still reports the role follower. A node that starts an election becomes a candidate (§5.2).";
+}
+
 /** A node has one vote in each term, which its disk records. A candidate votes for itself. */
 function checkStoredVote(step: RunStep, { nodes, leaders }: History): Mistake | null {
   const { node, envelope, before, after } = step;
@@ -257,6 +268,10 @@ function checkConsistency(step: RunStep, history: History): Mistake | null {
     // A follower may reject a request that it can tell to be outdated.
     if (!isMatch || prevLogIndex < step.before.commitIndex || isOvertaken(step, history))
       return null;
+    if (prevLogIndex === 0 && prevLogTerm !== 0)
+      return {
+        delay: `It rejects a message with prevLogIndex 0, at which every log matches. The leader has sent prevLogTerm ${prevLogTerm} with it, but index 0 has the term 0 (§5.3).`,
+      };
     const match =
       prevLogIndex === 0
         ? "every log matches at prevLogIndex 0"

@@ -94,7 +94,9 @@ function blameElection(
       (step) => step.node === voter && step.envelope?.message.type === envelope?.message.type,
     );
     const step = all.some(replyOf) ? silent : all[0]!;
-    return { step, text: "It does not reply to the candidate (§5.2)." };
+    const [misdirected] = step.sent;
+    const instead = misdirected === undefined ? "" : `, but sends to node ${misdirected.message.to}`;
+    return { step, text: `It does not reply to the candidate${instead} (§5.2).` };
   }
   const refusal = requests.find((step) => approvalOf(step) === false);
   if (refusal === undefined)

@@ -23,6 +23,9 @@ export const MISTAKES = [
   "keeps its vote in a new term",
   "votes for every candidate",
   "clears its vote for a leader",
+  "does not become a candidate",
+  "never starts a new term",
+  "replies to itself",
   "does not vote for itself",
   "does not compare logs",
   "compares only the lengths of logs",
@@ -45,6 +48,7 @@ export const MISTAKES = [
   "overwrites without truncating",
   "reports its whole log as matched",
   "sends the wrong prevLogTerm",
+  "sends its term for index 0",
   "counts late acknowledgments",
   "keeps matchIndex from its last term",
   "takes an acknowledgment for its whole log",
@@ -185,8 +189,9 @@ export class SwitchableRaft {
   }
 
   #campaign(): void {
-    if (this.#role !== "candidate" || !this.#is("stays in its term as a candidate")) this.#term++;
-    this.#role = "candidate";
+    const staysInTerm = this.#role === "candidate" && this.#is("stays in its term as a candidate");
+    if (!staysInTerm && !this.#is("never starts a new term")) this.#term++;
+    if (!this.#is("does not become a candidate")) this.#role = "candidate";
     this.#preVotes = null;
     this.#votedFor = this.#is("does not vote for itself") ? null : this.#id;
     if (!this.#is("keeps the votes of its last election")) this.#votes = [];
@@ -268,7 +273,7 @@ export class SwitchableRaft {
     if (voteGranted && !this.#is("does not reset the timer for a vote")) this.#resetTimer = true;
     if (term === this.#term && this.#is("records a vote that it refuses")) this.#votedFor ??= from;
     if (this.#is("resets the timer for every candidate")) this.#resetTimer = true;
-    this.#post(from, "RequestVoteReply", { voteGranted });
+    this.#post(this.#is("replies to itself") ? this.#id : from, "RequestVoteReply", { voteGranted });
   }
 
   #handleVote(from: NodeId, { term, voteGranted, isPreVote }: Fields): void {
@@ -374,10 +379,11 @@ export class SwitchableRaft {
   #sendEntries(to: NodeId, limit = this.#is("one entry for each heartbeat") ? 1 : Infinity): void {
     if (this.#is("has only votes")) return;
     const prevLogIndex = this.#nextIndex[to]! - 1;
+    const firstTerm = this.#is("sends its term for index 0") ? this.#term : 0;
     const termIndex = this.#is("sends the wrong prevLogTerm") ? this.#log.length : prevLogIndex;
     this.#post(to, "AppendEntries", {
       prevLogIndex,
-      prevLogTerm: prevLogIndex === 0 ? 0 : this.#termAt(termIndex),
+      prevLogTerm: prevLogIndex === 0 ? firstTerm : this.#termAt(termIndex),
       entries: this.#log.slice(prevLogIndex, prevLogIndex + limit),
       leaderCommit: this.#commitIndex,
     });

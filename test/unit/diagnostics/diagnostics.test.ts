@@ -340,11 +340,14 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "non-member", ids: [4], members: [1, 2, 3] },
   { type: "non-member", ids: [4, 5], members: [1, 2, 3] },
   { type: "non-member", ids: [4], members: [1, 2, 3], wasRemoved: true },
-  { type: "wrong id", id: 1, stored: { id: 2, cluster: "g4", dataDir: null, service: null } },
   {
     type: "wrong id",
     id: 1,
-    stored: { id: 3, cluster: "g4", dataDir: "/var/lib/raft/g4/3", service: "raft-g4-3" },
+    stored: {
+      id: 2,
+      startCommand: "./raft up --id 2 --cluster g4",
+      wipeCommand: "./raft wipe 2 --cluster g4",
+    },
   },
   { type: "bootstrap declined", peers: [LAB_NODES[1]] },
   { type: "bootstrap declined", peers: [LAB_NODES[1], LAB_NODES[2]] },
@@ -435,7 +438,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
       for (const [index, line] of lines.entries()) {
         // A quoted name refers to a command or a guide, and takes no arguments that could be wrong.
         if (!/(?<!')\.\/raft /.test(line)) continue;
-        expect(line).toMatch(/^ {4}(sudo )?\.\/raft /);
+        expect(line).toMatch(/^ {4}\.\/raft /);
         expect(lines[index - 1]).toMatch(/:$|^ {4}\.\/raft /);
       }
     }

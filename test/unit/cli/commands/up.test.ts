@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 import { logTailLines, withoutDetach, upCommand } from "../../../../src/cli/commands/up.ts";
+import { findNodesOfBothUsers } from "../../../../src/cli/host/local-nodes.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { runCommand } from "../../../support/cli/run-command.ts";
@@ -52,6 +53,10 @@ describe("raft up with sudo", () => {
   });
   const home = join(root, "ana", ".local", "state", "raft");
   const userDirectory = createNodeDirectory(join(home, "g4", "2"), { cluster: "g4", id: 2 });
+
+  it("finds a node of the invoking user that has another ID", () => {
+    expect(findNodesOfBothUsers(machine)).toMatchObject([{ id: 2, dataDir: userDirectory }]);
+  });
 
   it.each([
     ["--id", "2"],

@@ -143,7 +143,7 @@ describe("BootstrapState", () => {
 
 describe("an empty node whose machine has the data of a member", () => {
   const local = (id: NodeId, incarnation = `${id}a`) => {
-    return { id, incarnation, cluster: CLUSTER, dataDir: null, service: null, isLocked: false };
+    return { id, incarnation, startCommand: "", wipeCommand: "", isLocked: false };
   };
   const oldMember = local(2, "2old");
   const emptyPeers = [2, 3].map((id) => helloConnectedToNode1({ id }));
