@@ -95,7 +95,8 @@ function blameElection(
     );
     const step = all.some(replyOf) ? silent : all[0]!;
     const [misdirected] = step.sent;
-    const instead = misdirected === undefined ? "" : `, but sends to node ${misdirected.message.to}`;
+    const instead =
+      misdirected === undefined ? "" : `, but sends to node ${misdirected.message.to}`;
     return { step, text: `It does not reply to the candidate${instead} (§5.2).` };
   }
   const refusal = requests.find((step) => approvalOf(step) === false);

@@ -273,7 +273,9 @@ export class SwitchableRaft {
     if (voteGranted && !this.#is("does not reset the timer for a vote")) this.#resetTimer = true;
     if (term === this.#term && this.#is("records a vote that it refuses")) this.#votedFor ??= from;
     if (this.#is("resets the timer for every candidate")) this.#resetTimer = true;
-    this.#post(this.#is("replies to itself") ? this.#id : from, "RequestVoteReply", { voteGranted });
+    this.#post(this.#is("replies to itself") ? this.#id : from, "RequestVoteReply", {
+      voteGranted,
+    });
   }
 
   #handleVote(from: NodeId, { term, voteGranted, isPreVote }: Fields): void {
