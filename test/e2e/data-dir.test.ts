@@ -27,6 +27,8 @@ describe("a node with a custom --data-dir", () => {
     );
     await expectFailure(fixture, ["up", "--id", "2"], 8, /The node with --id 2 .*\/d2 has /);
     for (const id of [1, 3]) fixture.up(id, "--data-dir", `d${id}`);
+    // Until then, the latest leader is the one in the output of the stopped node 2.
+    await fixture.ready([1, 3]);
     const { id } = await fixture.leader();
     await waitForText(fixture.node(id), /node 2 has not responded yet[^]*?Start node 2 again/);
     const status = await fixture.mustRun(["status"]);
