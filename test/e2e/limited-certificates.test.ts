@@ -265,7 +265,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     expect(existsSync(out)).toBe(false);
     await expectFailure(fixture, ["key", "client", "--read-only"], 2, /applies only to 'key cert'/);
     const { stderr } = await fixture.run(["key", "cert", "app", "--out", out, "--prefix", "/app"]);
-    expect(stderr).toMatch(/serial number (\w+),[^]* key revoke \1\n/);
+    expect(stderr).toMatch(/serial number (\w+),[^]* key revoke \1 --cluster \S+\n/);
     expect(stderr).toContain('That includes a key such as "/app2"');
   });
 });
