@@ -6,7 +6,7 @@
  * calls therefore share a single listener.
  */
 
-/** The handlers of each signal that has any, in the order in which they were added. */
+/** The registered abort handlers by signal, in the order in which they were added. */
 const handlersBySignal = new WeakMap<AbortSignal, Set<() => void>>();
 
 /**

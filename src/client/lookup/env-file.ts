@@ -36,7 +36,7 @@ const KNOWN_VARIABLES = new Set([
 const PATH_VARIABLE = /_(FILE|DIR)$|^RAFT_TLS_/;
 /** Matches NAME=value. The value is in double quotes, in single quotes, or starts with neither. */
 const ASSIGNMENT = /^(\w+)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s"'].*)?)$/;
-/** Matches an assignment that a comment follows, outside the quotes of the value if it has any. */
+/** Matches an assignment with a trailing comment. A `#` or `;` inside quotes starts none. */
 const TRAILING_COMMENT = /^\w+\s*=(?:\s*"[^"]*"|\s*'[^']*'|(?!\s*["']).*)\s[#;]/;
 /** Matches the characters with which a shell inserts a variable or the output of a command. */
 const EXPANSION = /[$`]/;

@@ -17,7 +17,7 @@ interface PendingRead {
 
 /**
  * A request for a read index, which is sent after the current event-loop iteration. Each of its
- * reads has its own time limit, and the request is retried for as long as any read waits.
+ * reads has its own time limit, and the request is retried while a read is pending.
  */
 export class ReadIndexCall extends Call<typeof REQUEST> {
   readonly #rpc: RpcClient;
