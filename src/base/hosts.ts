@@ -29,7 +29,13 @@ export function fallbackPorts(seed: number): readonly number[] {
   return [...preferred.slice(first), ...preferred.slice(0, first), ...ports];
 }
 
-/** The address of a socket: a numeric IPv4 address and a UDP or TCP port. */
+/** A version of the Internet Protocol. */
+export type IpFamily = "IPv4" | "IPv6";
+
+/** The address that stands for all interfaces, in each family. */
+export const WILDCARD_HOST = { IPv4: "0.0.0.0", IPv6: "::" } as const;
+
+/** The address of a socket: an IP address that {@link isIp} accepts, and a UDP or TCP port. */
 export interface Address {
   readonly host: string;
   readonly port: number;
@@ -40,16 +46,44 @@ export function isSameAddress(a: Address, b: Address): boolean {
   return a.port === b.port && a.host === b.host;
 }
 
-/** Formats an address as "10.0.0.8:7402". Messages, files and map keys all use this form. */
-export function formatAddress({ host, port }: Address): string {
-  return `${host}:${port}`;
+/** Formats a host for use before a port or in a URL, where an IPv6 address needs brackets. */
+export function formatHost(host: string): string {
+  return familyOf(host) === "IPv6" ? `[${host}]` : host;
 }
 
-/** Parses an address such as "10.0.0.8:7402". Returns null if the text is not a valid address. */
+/**
+ * Formats an address as "10.0.0.8:7402" or "[2001:db8::8]:7402". Messages, files and map keys all
+ * use this form.
+ */
+export function formatAddress({ host, port }: Address): string {
+  return `${formatHost(host)}:${port}`;
+}
+
+/** Parses the form of {@link formatAddress}. Returns null if the text is not a valid address. */
 export function parseAddress(text: string): Address | null {
-  const [, host = "", digits = ""] = /^([^:]*):(\d{1,5})$/.exec(text) ?? [];
-  const port = Number(digits);
-  return isIpv4(host) && port >= 1 && port <= 65_535 ? { host, port } : null;
+  const [, hostText = "", digits = ""] = /^([^:]*|\[.*\]):(\d{1,5})$/.exec(text) ?? [];
+  const [host, port] = [parseIp(hostText), Number(digits)];
+  return host !== null && port >= 1 && port <= 65_535 ? { host, port } : null;
+}
+
+/**
+ * Parses an IPv4 address, or an IPv6 address with or without brackets.
+ *
+ * @returns The address in its only canonical spelling (RFC 5952), so that callers can compare
+ *   addresses as text. Null if the text is no address, or one that raft does not use: a link-local
+ *   address, one with a zone, or an IPv4 address in IPv6 notation (::ffff:10.0.0.8).
+ */
+export function parseIp(text: string): string | null {
+  if (isIpv4(text)) return text;
+  const bare = /^\[(.*)\]$/.exec(text)?.[1] ?? text;
+  if (!/^[\da-f:.]+$/i.test(bare) || !URL.canParse(`udp://[${bare}]`)) return null;
+  const host = new URL(`udp://[${bare}]`).hostname.slice(1, -1);
+  return isLinkLocal(host) || /^::ffff:\w+:\w+$/.test(host) ? null : host;
+}
+
+/** Reports whether the text is an IPv4 or IPv6 address, spelled as {@link parseIp} returns it. */
+export function isIp(text: string): boolean {
+  return parseIp(text) === text;
 }
 
 /** Reports whether the text is an IPv4 address in dotted decimal form without leading zeros. */
@@ -57,9 +91,24 @@ export function isIpv4(text: string): boolean {
   return /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/.test(text);
 }
 
-/** Reports whether an IPv4 address is in the loopback range 127.0.0.0/8. */
+/** Returns the family of an IP address. A host name counts as IPv4. */
+export function familyOf(host: string): IpFamily {
+  return host.includes(":") ? "IPv6" : "IPv4";
+}
+
+/** Reports whether an address stands for all interfaces: 0.0.0.0 or ::. */
+export function isWildcard(host: string): boolean {
+  return host === WILDCARD_HOST[familyOf(host)];
+}
+
+/** Reports whether the text starts like an IPv6 address in fe80::/10, which needs a zone. */
+export function isLinkLocal(text: string): boolean {
+  return /^\[?fe[89ab][\da-f]:/i.test(text);
+}
+
+/** Reports whether an IP address is ::1 or in the loopback range 127.0.0.0/8. */
 export function isLoopback(host: string): boolean {
-  return host.startsWith("127.");
+  return host.startsWith("127.") || host === "::1";
 }
 
 /** Reports whether a host name, an IPv4 address or an IPv6 address is a loopback one. */
@@ -90,7 +139,7 @@ export function externalAddress(
 }
 
 /**
- * Returns those of a machine's IPv4 addresses that share the longest prefix with one of
+ * Returns those of a machine's IP addresses that share the longest prefix with one of
  * `remoteHosts`, and are thus most likely on the same network (RFC 6724 §5, rule 8). Returns all of
  * them if `remoteHosts` is empty.
  */
@@ -99,10 +148,27 @@ export function nearestHosts(
   remoteHosts: readonly string[],
 ): readonly string[] {
   const prefixBits = hosts.map((host) =>
-    Math.max(0, ...remoteHosts.map((remote) => Math.clz32(ipv4Number(host) ^ ipv4Number(remote)))),
+    Math.max(0, ...remoteHosts.map((remote) => commonPrefixBits(host, remote))),
   );
   const longest = Math.max(...prefixBits);
   return hosts.filter((_, at) => prefixBits[at] === longest);
+}
+
+/** Returns how many leading bits two IP addresses share, which is 0 if their families differ. */
+export function commonPrefixBits(first: string, second: string): number {
+  const [a, b] = [ipBytes(first), ipBytes(second)];
+  if (a.length !== b.length) return 0;
+  const at = a.findIndex((byte, index) => byte !== b[index]);
+  return at < 0 ? 8 * a.length : 8 * at + Math.clz32((a[at]! ^ b[at]!) << 24);
+}
+
+/** Converts an address that {@link isIp} accepts to its 4 or 16 bytes, in network order. */
+export function ipBytes(host: string): Uint8Array {
+  if (familyOf(host) === "IPv4") return Uint8Array.from(host.split("."), Number);
+  const [before = [], after = []] = host.split("::").map((part) => part.match(/\w+/g) ?? []);
+  const zeros = Array.from({ length: 8 - before.length - after.length }, () => "0");
+  const groups = [...before, ...zeros, ...after].map((group) => Number.parseInt(group, 16));
+  return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 255]));
 }
 
 /** Converts an IPv4 address to an unsigned 32-bit integer. */

@@ -104,7 +104,8 @@ function createFoundation(
   const { id, key, listen, timings } = options;
   const { identity } = directory;
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-  const localHosts = () => (listen === null ? env.localHosts(options.loopbackOnly) : [listen]);
+  const localHosts = () =>
+    listen === null ? (options.loopbackOnly ? ["127.0.0.1"] : env.localHosts("IPv4")) : [listen];
   const endpoint = new Endpoint({
     key,
     self: { kind: "node", identity: self },

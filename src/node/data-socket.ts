@@ -76,10 +76,11 @@ export async function openDataSocket(
  */
 export function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
   if (isLoopback(host)) return null;
-  const hosts = env.localHosts(false);
+  const hosts = env.localHosts("IPv4");
   if (host === "0.0.0.0") {
     if (!hosts.every(isLoopback)) return null;
-    const problem = env.describeMissingNetwork?.() ?? "this machine has no network connection";
+    const problem =
+      env.describeMissingNetwork?.("IPv4") ?? "this machine has no network connection";
     return `${problem}\nUntil that changes, this node cannot discover other machines. It keeps checking.`;
   }
   if (hosts.includes(host)) return null;

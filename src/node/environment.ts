@@ -3,7 +3,7 @@
  * implements it for this machine. The simulator runs the same node code in its own environment.
  */
 
-import type { Address } from "../base/hosts.ts";
+import type { Address, IpFamily } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { DiscoveryEnvironment } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
@@ -24,12 +24,12 @@ export interface NodeEnvironment {
   readonly electionRandom?: Random | undefined;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
-  /** Returns the IP addresses of this machine, the most useful one first. */
-  readonly localHosts: (loopbackOnly: boolean) => readonly string[];
+  /** Returns the addresses of this machine in one family, the most useful one first. */
+  readonly localHosts: (family: IpFamily) => readonly string[];
   /** Empties the cache of `localHosts`, if it has one. */
   readonly forgetLocalHosts?: () => void;
   /** Says why `localHosts` has no address that other machines can reach, if that is known. */
-  readonly describeMissingNetwork?: () => string;
+  readonly describeMissingNetwork?: (family: IpFamily) => string;
   /**
    * Returns a function that gives the maximum datagram size for an address, given the `mtuBytes`
    * option.

@@ -28,7 +28,7 @@ export async function findRemoteHolder(directory: string): Promise<LockHolder | 
   const address = parseAddress(holder?.address ?? "");
   if (holder?.node === undefined || address === null) return null;
   const addresses = [address.host, ...holder.node.otherHosts]
-    .filter((host) => !isLoopback(host) && !localHosts(false).includes(host))
+    .filter((host) => !isLoopback(host) && !localHosts("IPv4").includes(host))
     .map((host) => ({ host, port: address.port }));
   if (addresses.length === 0) return null;
   if (await isReplying(holder.node.bootId, addresses)) return holder;

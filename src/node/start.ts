@@ -66,7 +66,7 @@ export async function startNodeIn(
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;
     const { address } = node;
-    const hosts = options.listen === null ? env.localHosts(options.loopbackOnly) : [];
+    const hosts = options.listen === null && !options.loopbackOnly ? env.localHosts("IPv4") : [];
     const otherHosts = hosts.filter((host) => host !== address.host);
     directory.recordAddressInLock(address, otherHosts, bootId);
     emit(startedEvent(options, directory, dataSocket, node));

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
-import { type Address, ipv4Number, isLoopback } from "../hosts.ts";
+import { type Address, familyOf, type IpFamily, ipv4Number, isIp, isLoopback } from "../hosts.ts";
 import { messageOf, printable } from "../text.ts";
 import type { MonotonicMs } from "../types.ts";
 import { systemClock } from "./clock.ts";
@@ -15,93 +15,108 @@ export const OFFLOAD_VARIABLE = "RAFT_UDP_OFFLOAD";
 
 /** The size limit for an encrypted datagram to this machine, where no network MTU applies. */
 export const LOOPBACK_DATAGRAM_BYTES = 60_000;
-/** The size limit for an encrypted datagram that can cross any LAN without IP fragmentation. */
+/**
+ * The size limit for an encrypted datagram that can cross any LAN without IP fragmentation. With
+ * the 48 bytes of the IPv6 and UDP headers, it is below the smallest MTU of IPv6, which is 1,280.
+ */
 export const NETWORK_DATAGRAM_BYTES = 1_200;
 /** How long the local addresses are cached. An address may later move to another machine. */
 const LOCAL_HOSTS_CACHE_MS = 5_000;
 /** The directory in which Linux describes each network interface. */
 const INTERFACES_DIRECTORY = "/sys/class/net";
 
-interface Ipv4Interface {
-  readonly entry: NetworkInterfaceInfo;
+/** One address of a network interface. An interface often has several, especially in IPv6. */
+export type InterfaceAddress = NetworkInterfaceInfo & {
+  /** The name of the interface, such as "eth0". */
+  readonly name: string;
   /** True for a bridge that leads only to containers or virtual machines on this host. */
   readonly isHostOnly: boolean;
-}
+};
 
-let cachedInterfaces: readonly Ipv4Interface[] = [];
-let cachedHosts: { readonly hosts: readonly string[]; readonly untilMs: MonotonicMs } | null = null;
-
-/**
- * Returns the IPv4 interfaces of this machine, with the most useful for other machines first.
- * External interfaces come first, then loopback, then bridges to local containers (docker0).
- */
-export function ipv4Interfaces(query = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  const rank = ({ entry, isHostOnly }: Ipv4Interface): number =>
-    entry.internal ? 1 : isHostOnly ? 2 : 0;
-  return listInterfaces(query)
-    .toSorted((a, b) => rank(a) - rank(b))
-    .map(({ entry }) => entry);
-}
+let cachedInterfaces: readonly InterfaceAddress[] = [];
+let cachedHosts: {
+  readonly hosts: Readonly<Record<IpFamily | "both", readonly string[]>>;
+  readonly untilMs: MonotonicMs;
+} | null = null;
 
 /**
- * Returns the IPv4 interfaces that can reach other machines. They are up, have a link, and are
- * neither loopback nor a bridge to local containers. The list is empty if there is no network.
+ * Returns the addresses of this machine, with the most useful for other machines first. External
+ * interfaces come first, then loopback, then bridges to local containers (docker0). Within each of
+ * these groups, IPv4 comes first. Link-local IPv6 addresses are left out.
+ *
+ * If the system call fails, the result is that of the last successful call.
  */
-export function connectedInterfaces(query = networkInterfaces): readonly NetworkInterfaceInfo[] {
-  return listInterfaces(query)
-    .filter(({ entry, isHostOnly }) => !entry.internal && !isHostOnly)
-    .map(({ entry }) => entry);
-}
-
-/** Says what this process observes if {@link connectedInterfaces} is empty, as a full clause. */
-export function describeMissingNetwork(query = networkInterfaces): string {
+export function interfaceAddresses(
+  family: IpFamily | "both",
+  query = networkInterfaces,
+): readonly InterfaceAddress[] {
+  const rank = ({ internal, isHostOnly }: InterfaceAddress): number =>
+    internal ? 1 : isHostOnly ? 2 : 0;
   try {
-    // Every link has a link-local address, even one that leads to no other machine.
-    const hasIpv6 = Object.values(query())
-      .flatMap((entries = []) => entries)
-      .some(
-        ({ family, internal, address }) =>
-          family === "IPv6" && !internal && !/^fe80:/i.test(address),
-      );
-    return hasIpv6
-      ? "this machine has an IPv6 address, but not the IPv4 address that raft needs"
-      : "this machine has no network connection";
-  } catch (error) {
-    return `this process cannot list the network interfaces (${messageOf(error)})`;
-  }
-}
-
-/** Lists the IPv4 interfaces. If the system call fails, returns the last successful result. */
-function listInterfaces(query: typeof networkInterfaces): readonly Ipv4Interface[] {
-  try {
-    cachedInterfaces = Object.entries(query()).flatMap(([name, entries = []]) =>
-      entries
-        .filter(({ family }) => family === "IPv4")
-        .map((entry) => ({ entry, isHostOnly: !entry.internal && isHostOnlyBridge(name) })),
-    );
+    cachedInterfaces = Object.entries(query())
+      .flatMap(([name, entries = []]) =>
+        entries
+          .filter(({ address }) => isIp(address))
+          .map((entry) => ({
+            ...entry,
+            name,
+            isHostOnly: !entry.internal && isHostOnlyBridge(name),
+          })),
+      )
+      .toSorted((a, b) => rank(a) - rank(b) || Number(isIpv6(a)) - Number(isIpv6(b)));
   } catch {
     // The system call needs a free file descriptor and a netlink socket, and may get neither.
   }
-  return cachedInterfaces;
+  return cachedInterfaces.filter((entry) => family === "both" || entry.family === family);
+}
+
+function isIpv6({ family }: InterfaceAddress): boolean {
+  return family === "IPv6";
 }
 
 /**
- * Returns the IPv4 addresses of this machine in the order of {@link ipv4Interfaces}. The result is
- * cached, because it is needed for every datagram and Windows takes up to 100 ms to provide it.
- *
- * @param loopbackOnly - If true, the result is only 127.0.0.1.
+ * Returns the addresses that can reach other machines. Their interfaces are up, have a link, and
+ * are neither loopback nor a bridge to local containers. The list is empty if there is no network.
+ */
+export function connectedInterfaces(
+  family: IpFamily | "both",
+  query = networkInterfaces,
+): readonly InterfaceAddress[] {
+  return interfaceAddresses(family, query).filter((entry) => !entry.internal && !entry.isHostOnly);
+}
+
+/** Says what this process observes if {@link connectedInterfaces} is empty, as a full clause. */
+export function describeMissingNetwork(
+  family: IpFamily | "both",
+  query = networkInterfaces,
+): string {
+  try {
+    query();
+  } catch (error) {
+    return `this process cannot list the network interfaces (${messageOf(error)})`;
+  }
+  const [other] = connectedInterfaces("both", query);
+  return other === undefined
+    ? "this machine has no network connection"
+    : `this machine has an ${other.family} address, but no ${family} address on its network`;
+}
+
+/**
+ * Returns the IP addresses of this machine in the order of {@link interfaceAddresses}. The result
+ * is cached, because it is needed for every datagram and Windows takes up to 100 ms to provide it.
  */
 export function localHosts(
-  loopbackOnly: boolean,
+  family: IpFamily | "both",
   nowMs = systemClock.monotonicMs(),
   query = networkInterfaces,
 ): readonly string[] {
-  if (loopbackOnly) return ["127.0.0.1"];
   if (cachedHosts === null || nowMs >= cachedHosts.untilMs) {
-    const hosts = ipv4Interfaces(query).map(({ address }) => address);
+    const both = interfaceAddresses("both", query).map(({ address }) => address);
+    const only = (wanted: IpFamily) => both.filter((host) => familyOf(host) === wanted);
+    const hosts = { both, IPv4: only("IPv4"), IPv6: only("IPv6") };
     cachedHosts = { hosts, untilMs: nowMs + LOCAL_HOSTS_CACHE_MS };
   }
-  return cachedHosts.hosts;
+  return cachedHosts.hosts[family];
 }
 
 /** Makes the next call of {@link localHosts} ask the operating system. */
@@ -110,8 +125,9 @@ export function forgetLocalHosts(): void {
 }
 
 /**
- * Reports whether an address is in the network of a bridge to local containers. While no container
- * runs, such a bridge has no link. {@link localHosts} then omits its address, although it works.
+ * Reports whether an IPv4 address is in the network of a bridge to local containers. While no
+ * container runs, such a bridge has no link. {@link localHosts} then omits its address, although it
+ * works.
  *
  * @param routes - Linux's routing table, whose addresses are little-endian hex numbers.
  */
@@ -182,7 +198,7 @@ export function userAtHost(): string {
  */
 export function datagramSizeLimits(
   configuredBytes: number | null = null,
-  hosts: () => readonly string[] = () => localHosts(false),
+  hosts: () => readonly string[] = () => localHosts("both"),
 ): (address: Address) => number {
   if (configuredBytes !== null) return () => configuredBytes;
   return ({ host }) =>

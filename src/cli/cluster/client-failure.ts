@@ -85,7 +85,7 @@ function formatSearchLimits(
   return [
     machine.environment[CLUSTER_VARIABLE] === cluster &&
       `${capitalize(formatVariable(CLUSTER_VARIABLE, machine.envFile))} names cluster "${cluster}".`,
-    connectedInterfaces().length === 0 && asSentences(describeMissingNetwork()),
+    connectedInterfaces("IPv4").length === 0 && asSentences(describeMissingNetwork("IPv4")),
   ];
 }
 

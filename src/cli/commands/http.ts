@@ -67,10 +67,10 @@ export const httpCommand: RaftCommand = {
       );
       const gateway = await openGateway(address, { client, node, token, tls, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
-      const tlsUrls = () => endpointUrls(address, true, localHosts(false));
+      const tlsUrls = () => endpointUrls(address, true, localHosts("IPv4"));
       const messages =
         tls === null
-          ? formatAddresses(subject, address, token !== null, localHosts(false))
+          ? formatAddresses(subject, address, token !== null, localHosts("IPv4"))
           : tlsUrls().map((url) => `serving ${subject} at ${url}/log`);
       for (const message of messages)
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });

@@ -22,7 +22,11 @@ import {
 import { absolutePath } from "../../client/lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
-import { connectedInterfaces, describeMissingNetwork, ipv4Interfaces } from "../../base/os/host.ts";
+import {
+  connectedInterfaces,
+  describeMissingNetwork,
+  interfaceAddresses,
+} from "../../base/os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf, logIdOf } from "../../network/protocol/cluster-id.ts";
 import { successorStartIndex } from "../../network/protocol/successor.ts";
@@ -166,8 +170,8 @@ function createHost(
     limits: LOG_LIMITS,
     findSurvivors: (status) => findSurvivors(cluster, dataDir, status, context),
     network: () => ({
-      localAddresses: ipv4Interfaces().map(({ address }) => address),
-      connected: connectedInterfaces(),
+      localAddresses: interfaceAddresses("IPv4").map(({ address }) => address),
+      connected: connectedInterfaces("IPv4"),
     }),
     onVerifying(remaining) {
       for (const line of formatRemainingNodes(remaining, commandClient))
@@ -343,7 +347,7 @@ function offNetworkError(
   const others = `the other members (${hosts.join(", ")})`;
   const problem =
     addresses.length === 0
-      ? `${describeMissingNetwork()}, so it cannot reach ${others}`
+      ? `${describeMissingNetwork("IPv4")}, so it cannot reach ${others}`
       : `this machine (${addresses.join(", ")}) is not on the same network as ${others}`;
   const lines = [
     `cannot recover: ${problem}`,

@@ -227,11 +227,11 @@ async function restoreCluster(
 
 /** Warns if this machine has no network on which to look for the original cluster. */
 function warnIfOffline(cluster: string, { terminal }: CommandContext): void {
-  if (connectedInterfaces().length === 0)
+  if (connectedInterfaces("IPv4").length === 0)
     terminal.printMessage(
       labeled(
         "warning",
-        `${describeMissingNetwork()}, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
+        `${describeMissingNetwork("IPv4")}, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
       ),
     );
 }

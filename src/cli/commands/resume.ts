@@ -86,9 +86,9 @@ async function resume(
   terminal.printMessage(
     `In cluster "${cluster}", ${nodes} stopped voting because a restored or recovered cluster (ID ${successorIds}) replaced theirs. No node of that new cluster responds. Resuming makes the original nodes vote again.`,
   );
-  if (!isLoopbackOnly && connectedInterfaces().length === 0)
+  if (!isLoopbackOnly && connectedInterfaces("IPv4").length === 0)
     terminal.printMessage(
-      labeled("warning", `${describeMissingNetwork()}, so other machines were not checked`),
+      labeled("warning", `${describeMissingNetwork("IPv4")}, so other machines were not checked`),
     );
   for (const risk of RISKS) terminal.printMessage(`  ${risk}`);
   if (

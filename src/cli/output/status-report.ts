@@ -90,8 +90,8 @@ export function diagnoseFromThisMachine(
 function diagnoseNetwork({ nodes }: ClusterStatus): readonly Diagnosis[] {
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
-  if (!nodes.some(isRemote) || connectedInterfaces().length > 0) return [];
-  const message = `${describeMissingNetwork()}\nThe nodes on other machines may be running normally.\nCheck this machine's network cable or Wi-Fi.`;
+  if (!nodes.some(isRemote) || connectedInterfaces("IPv4").length > 0) return [];
+  const message = `${describeMissingNetwork("IPv4")}\nThe nodes on other machines may be running normally.\nCheck this machine's network cable or Wi-Fi.`;
   return [{ type: "no network", message }];
 }
 

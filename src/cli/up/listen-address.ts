@@ -21,7 +21,7 @@ export async function resolveListen(name: string, signal: AbortSignal): Promise<
     );
   const resolved = await systemResolve(name, signal);
   signal.throwIfAborted();
-  return chooseListenAddress(name, resolved, localHosts(false));
+  return chooseListenAddress(name, resolved, localHosts("IPv4"));
 }
 
 /**

@@ -88,7 +88,7 @@ export function systemMachine(clock: Clock): Machine {
   };
   return {
     hostname,
-    addresses: () => localHosts(false),
+    addresses: () => localHosts("IPv4"),
     resolve: cached(async (name) =>
       (await lookup(name, { family: 4, all: true })).map(({ address }) => address),
     ),

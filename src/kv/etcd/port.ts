@@ -103,7 +103,7 @@ export class EtcdPort {
   findings(): readonly Finding[] {
     return [
       ...(this.#error === null ? [] : [{ isFailure: true, text: this.#error.message }]),
-      ...findLostAddress(this.#options.endpoint.host, localHosts(false)),
+      ...findLostAddress(this.#options.endpoint.host, localHosts("IPv4")),
       ...(this.#options.tls?.findings() ?? []),
       ...(this.#listener?.findings() ?? []),
       ...(this.#verifiable?.findings ?? []),
@@ -124,7 +124,7 @@ export class EtcdPort {
   clientUrls(): readonly string[] {
     const { sharing, endpoint, tls } = this.#options;
     if (sharing === null && this.#listener === null) return [];
-    if (findLostAddress(endpoint.host, localHosts(false)).length > 0) return [];
+    if (findLostAddress(endpoint.host, localHosts("IPv4")).length > 0) return [];
     if (tls === null || tls.isPlain) return this.#urls();
     if (tls.problem !== null) return [];
     return tls.operatorCertificate === null ? this.#urls() : (this.#verifiable?.urls ?? []);
@@ -159,7 +159,7 @@ export class EtcdPort {
   }
 
   #urls(): readonly string[] {
-    return endpointUrls(this.#endpoint, this.#options.tls?.isPlain === false, localHosts(false));
+    return endpointUrls(this.#endpoint, this.#options.tls?.isPlain === false, localHosts("IPv4"));
   }
 
   /** Returns the URLs for messages. There is at least one, even if no client can verify it. */

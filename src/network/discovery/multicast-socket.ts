@@ -15,7 +15,7 @@
 import type { Socket } from "node:dgram";
 import { type Address, isLoopback } from "../../base/hosts.ts";
 import type { MonotonicMs } from "../../base/types.ts";
-import { ipv4Interfaces } from "../../base/os/host.ts";
+import { interfaceAddresses } from "../../base/os/host.ts";
 import { socketErrorCode, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
 
 /** The IPv4 multicast group to which queries and announcements are sent. */
@@ -98,7 +98,7 @@ interface NetworkInterface {
 
 /** Returns the network interfaces to use for a node that listens on `host`, with loopback last. */
 function listInterfaces(host: string): readonly NetworkInterface[] {
-  const all = ipv4Interfaces();
+  const all = interfaceAddresses("IPv4");
   const usesAllInterfaces = host === ANY_ADDRESS;
   const loopback = all.filter(
     ({ address }) => isLoopback(address) && (usesAllInterfaces || isLoopback(host)),

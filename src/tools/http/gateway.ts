@@ -130,7 +130,7 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
   return {
     outOfMemory: outOfMemory.promise,
     findings: () => [
-      ...findLostAddress(address.host, localHosts(false)),
+      ...findLostAddress(address.host, localHosts("IPv4")),
       ...(tls?.findings() ?? []),
       ...guard.findings(),
     ],

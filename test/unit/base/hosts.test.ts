@@ -4,11 +4,14 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   type Address,
+  commonPrefixBits,
   formatAddress,
+  ipBytes,
   isIpv4,
   isLoopback,
   externalAddress,
   parseAddress,
+  parseIp,
   splitUserHost,
 } from "../../../src/base/hosts.ts";
 
@@ -31,14 +34,56 @@ describe("isIpv4", () => {
   });
 });
 
+describe("parseIp", () => {
+  it.each([
+    ["10.0.0.8", "10.0.0.8"],
+    ["2001:DB8:0::01", "2001:db8::1"],
+    ["[2001:db8:0:0:1:0:0:1]", "2001:db8::1:0:0:1"],
+    ["2001:db8::1:1:1:1:1", "2001:db8:0:1:1:1:1:1"],
+    ["64:ff9b::10.0.0.8", "64:ff9b::a00:8"],
+    ["0::0", "::"],
+  ])("spells %s as %s", (text, host) => {
+    expect(parseIp(text)).toBe(host);
+  });
+
+  it.each(["", "lab", "[10.0.0.8]", "[::1", "1::2::3", "::1]/[", "fd00::1%eth0", "FEBF::1"])(
+    "rejects %j",
+    (text) => expect(parseIp(text)).toBeNull(),
+  );
+
+  it("rejects an IPv4 address in IPv6 notation, which would give a machine a second name", () => {
+    expect(["::ffff:127.0.0.1", "::FFFF:7f00:1"].map(parseIp)).toEqual([null, null]);
+  });
+
+  it("keeps the bytes of an IPv6 address, wherever its zeros are", () => {
+    const bytes = fc.array(fc.constantFrom(0, 0, 0, 1, 0xab), { minLength: 15, maxLength: 15 });
+    fc.assert(
+      fc.property(bytes, (rest) => {
+        const all = Uint8Array.of(0x20, ...rest);
+        const address = Buffer.from(all).toString("hex").match(/.{4}/g)!.join(":");
+        expect(ipBytes(parseIp(address)!)).toEqual(all);
+      }),
+    );
+  });
+});
+
+describe("commonPrefixBits", () => {
+  it.each([
+    ["10.0.0.1", "10.0.1.1", 23],
+    ["10.0.0.1", "138.0.0.1", 0],
+    ["10.0.0.1", "10.0.0.1", 32],
+    ["2001:db8::1", "2001:db8:0:1::1", 63],
+    ["::1", "::", 127],
+    ["0.0.0.0", "::", 0],
+  ])("finds that %s and %s share %i bits", (first, second, bits) => {
+    expect(commonPrefixBits(first, second)).toBe(bits);
+  });
+});
+
 describe("isLoopback", () => {
-  it("accepts exactly the addresses whose first number is 127", () => {
-    expect(["127.0.0.1", "127.9.9.9", "10.127.0.1", "1.27.0.1"].map(isLoopback)).toEqual([
-      true,
-      true,
-      false,
-      false,
-    ]);
+  it("accepts exactly ::1 and the addresses whose first number is 127", () => {
+    const hosts = ["127.0.0.1", "127.9.9.9", "::1", "10.127.0.1", "1.27.0.1", "127::1", "::11"];
+    expect(hosts.filter(isLoopback)).toEqual(hosts.slice(0, 3));
   });
 });
 
@@ -54,6 +99,12 @@ describe("splitUserHost", () => {
 });
 
 describe("parseAddress", () => {
+  it("needs brackets around an IPv6 address, whose last group looks like a port", () => {
+    expect(parseAddress("[2001:DB8::1]:7401")).toEqual({ host: "2001:db8::1", port: 7_401 });
+    expect(formatAddress({ host: "2001:db8::1", port: 7_401 })).toBe("[2001:db8::1]:7401");
+    expect(parseAddress("2001:db8::1:7401")).toBeNull();
+  });
+
   it("parses the output of formatAddress, and rejects malformed addresses", () => {
     fc.assert(
       fc.property(fc.ipV4(), fc.integer({ min: 1, max: 65_535 }), (host, port) => {

@@ -4,12 +4,13 @@
 
 import type { networkInterfaces } from "node:os";
 import { describe, expect, it } from "vitest";
+import { familyOf, type IpFamily, isLoopback } from "../../../../src/base/hosts.ts";
 import {
   describeMissingNetwork,
   connectedInterfaces,
   datagramSizeLimits,
   homeDirectoryOf,
-  ipv4Interfaces,
+  interfaceAddresses,
   isOnHostOnlyBridge,
   localHosts,
 } from "../../../../src/base/os/host.ts";
@@ -25,38 +26,53 @@ describe("datagramSizeLimits", () => {
   });
 });
 
-describe("ipv4Interfaces", () => {
+/** Returns a stand-in for the system call, on a machine with these addresses. */
+function machineWith(...addresses: readonly string[]): typeof networkInterfaces {
+  const entries = addresses.map((address) => ({
+    address,
+    family: familyOf(address),
+    internal: isLoopback(address),
+  }));
+  return (() => ({ lan0: entries })) as unknown as typeof networkInterfaces;
+}
+
+describe("interfaceAddresses", () => {
+  it("lists external addresses before loopback and IPv4 before IPv6, without link-local ones", () => {
+    const query = machineWith("::1", "fe80::1", "fd00::1", "127.0.0.1", "10.0.0.1");
+    const list = (family: IpFamily | "both") =>
+      interfaceAddresses(family, query).map(({ address }) => address);
+    expect(list("both")).toEqual(["10.0.0.1", "fd00::1", "127.0.0.1", "::1"]);
+    expect(list("IPv4")).toEqual(["10.0.0.1", "127.0.0.1"]);
+    expect(list("IPv6")).toEqual(["fd00::1", "::1"]);
+  });
+
   it("returns the last known network interfaces if the system call that lists them fails", () => {
-    const before = ipv4Interfaces();
+    const before = interfaceAddresses("IPv4");
     expect(before.map(({ address }) => address)).toContain("127.0.0.1");
     const failingLookup = (): never => {
       throw new Error("getifaddrs returned an error");
     };
-    expect(ipv4Interfaces(failingLookup)).toEqual(before);
-    expect(connectedInterfaces(failingLookup)).toEqual(connectedInterfaces());
+    expect(interfaceAddresses("IPv4", failingLookup)).toEqual(before);
+    expect(connectedInterfaces("IPv4", failingLookup)).toEqual(connectedInterfaces("IPv4"));
   });
 });
 
 describe("describeMissingNetwork", () => {
-  const withIpv6 = (address: string, internal = false) =>
-    (() => ({
-      lan0: [{ family: "IPv6", address, internal }],
-    })) as unknown as typeof networkInterfaces;
-
-  it("says that IPv4 is missing if a network interface has only IPv6", () => {
-    expect(describeMissingNetwork(withIpv6("fd00::1"))).toContain("not the IPv4 address");
+  it("names the missing family if the machine has only the other one", () => {
+    expect(describeMissingNetwork("IPv4", machineWith("fd00::1"))).toContain("but no IPv4 address");
+    expect(describeMissingNetwork("IPv6", machineWith("10.0.0.1"))).toContain("but no IPv6");
   });
 
   it("reports no connection if the only IPv6 address is loopback or link-local", () => {
-    for (const query of [withIpv6("::1", true), withIpv6("fe80::1")])
-      expect(describeMissingNetwork(query)).toBe("this machine has no network connection");
+    for (const query of [machineWith("::1"), machineWith("fe80::1")])
+      expect(describeMissingNetwork("IPv4", query)).toBe("this machine has no network connection");
   });
 
   it("gives the system's error if the interfaces cannot be listed", () => {
     const refuse = () => {
       throw new Error("EAFNOSUPPORT");
     };
-    expect(describeMissingNetwork(refuse)).toMatch(/cannot list .* \(EAFNOSUPPORT\)/);
+    expect(describeMissingNetwork("IPv4", refuse)).toMatch(/cannot list .* \(EAFNOSUPPORT\)/);
   });
 });
 
@@ -86,7 +102,7 @@ describe("localHosts", () => {
     };
     const startMs = 1e12;
     const hosts = [0, 1, 4_999, 5_000, 9_999].map(
-      (ms) => localHosts(false, startMs + ms, lookUp)[0],
+      (ms) => localHosts("IPv4", startMs + ms, lookUp)[0],
     );
     expect(hosts).toEqual(["10.0.0.1", "10.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.2"]);
     expect(lookups).toBe(2);
