@@ -118,7 +118,8 @@ export function isLoopbackHost(host: string): boolean {
 
 /**
  * Returns the address at which other machines can reach a node. This differs from the observed
- * address if the node runs on this machine and connected through loopback or a local bridge.
+ * address if the node runs on this machine and connected through loopback or a local bridge, or if
+ * a router has translated between the families (NAT64).
  *
  * @param observed - The address from which this process receives the node's datagrams.
  * @param advertised - The node's own list of addresses, most useful first. The loopback address and
@@ -135,7 +136,8 @@ export function externalAddress(
   const isHostOnly =
     firstLoopback > 0 && advertised.slice(firstLoopback).some(({ host }) => host === observed.host);
   const isLocal = isLoopback(observed.host) || isHostOnly || localHosts.includes(observed.host);
-  return isLocal ? (advertised[0] ?? observed) : observed;
+  const [declared = observed] = advertised;
+  return isLocal || familyOf(declared.host) !== familyOf(observed.host) ? declared : observed;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Parses the peer addresses that the user specifies with `--peers`. */
 
-import { defaultPort, isIpv4 } from "./hosts.ts";
+import { defaultPort, familyOf, isLinkLocal, parseIp } from "./hosts.ts";
 import { MAX_MEMBERS, MAX_NODE_ID } from "./limits.ts";
 import { type Parsed, parseFailure } from "./parse.ts";
 import { quoted } from "./text.ts";
@@ -10,7 +10,7 @@ import type { NodeId } from "./types.ts";
 export interface PeerSpec {
   /** The peer's node ID, or null if the user did not specify it. */
   readonly id: NodeId | null;
-  /** An IPv4 address or a host name. */
+  /** An IP address as {@link parseIp} spells it, or a host name. */
   readonly host: string;
   /** The peer's port. If it is null, discovery tries the ports 7401 to 7409. */
   readonly port: number | null;
@@ -21,20 +21,37 @@ export const DEFAULT_VOTER_COUNT = 3;
 
 /** A description of the accepted forms of a peer, for error messages. */
 export const PEER_SYNTAX =
-  "HOST, HOST:PORT or ID=HOST:PORT (where HOST is an IPv4 address or a host name)";
-const PEER_PATTERN = /^(?:(\d+)=)?([a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?)(?::(\d+))?$/i;
+  "HOST, HOST:PORT or ID=HOST:PORT (where HOST is a host name, an IPv4 address or an IPv6 address in brackets)";
+const HOST_NAME = /^[a-z0-9_](?:[a-z0-9_.-]{0,251}[a-z0-9_.])?$/i;
+
+/** The reason to refuse an IPv6 address that is link-local or has a zone, and the remedy. */
+export const NO_ZONES =
+  "raft uses no link-local IPv6 addresses and no zones\nUse a global or unique local address, such as one that starts with 2 or fd, without a zone.";
+
+/** Reports whether the text is meant as an IPv6 address that is link-local or has a zone. */
+export function needsZone(text: string): boolean {
+  return isLinkLocal(text.replace(/^\d+=/, "")) || /:.*%/.test(text);
+}
 
 /**
  * Parses one element of `--peers`, and returns null if it is invalid. The form ID=HOST implies the
- * default port of that node ID.
+ * default port of that node ID. An IPv6 address needs brackets only if a port follows.
  */
 export function parsePeer(text: string): PeerSpec | null {
-  const [, idText, host = "", portText] = PEER_PATTERN.exec(text.trim()) ?? [];
+  const [, idText, rest = ""] = /^(?:(\d+)=)?(.*)$/.exec(text.trim()) ?? [];
+  const [, hostText = rest, portText] = /^([^:]*|\[.*\]):(\d+)$/.exec(rest) ?? [];
   const id = idText === undefined ? null : Number(idText);
   const port = portText === undefined ? null : Number(portText);
-  const isHost = /^[\d.]*$/.test(host) ? isIpv4(host) : true;
-  if (!isHost || !isNullOrInRange(id, MAX_NODE_ID) || !isNullOrInRange(port, 65_535)) return null;
+  const isName = HOST_NAME.test(hostText) && !/^[\d.]*$/.test(hostText);
+  const host = isName ? hostText : parseIp(hostText);
+  if (host === null || !isNullOrInRange(id, MAX_NODE_ID) || !isNullOrInRange(port, 65_535))
+    return null;
   return { id, host, port: port ?? (id === null ? null : defaultPort(id)) };
+}
+
+/** Reports whether one of the elements of `--peers` is an IPv6 address. */
+export function namesIpv6Address(peers: readonly string[]): boolean {
+  return peers.some((peer) => familyOf(parsePeer(peer)?.host ?? "") === "IPv6");
 }
 
 function isNullOrInRange(value: number | null, max: number): boolean {
@@ -48,9 +65,10 @@ export function parsePeers(text: string): Parsed<readonly string[]> {
     .map((peer) => peer.trim())
     .filter((peer) => peer !== "");
   const invalidPeer = peers.find((peer) => parsePeer(peer) === null);
-  return invalidPeer === undefined
-    ? { ok: true, value: peers }
-    : parseFailure(`${quoted(invalidPeer)} is not ${PEER_SYNTAX}`);
+  if (invalidPeer === undefined) return { ok: true, value: peers };
+  return parseFailure(
+    needsZone(invalidPeer) ? NO_ZONES : `${quoted(invalidPeer)} is not ${PEER_SYNTAX}`,
+  );
 }
 
 /**

@@ -9,7 +9,7 @@
  * entire input, and it never throws.
  */
 
-import { isIpv4 } from "./hosts.ts";
+import { isIp, isIpv4 } from "./hosts.ts";
 import { ID_BYTES, idToBytes, readId } from "./ids.ts";
 import { isClusterName, MAX_NODE_ID } from "./limits.ts";
 import { type MsgpackValue, pack, unpack } from "./msgpack.ts";
@@ -113,6 +113,11 @@ export const clusterName = scalar("not a valid cluster name", isClusterName);
 export const ipv4 = scalar(
   "not an IPv4 address",
   (input): input is string => typeof input === "string" && isIpv4(input),
+);
+/** An IPv4 or IPv6 address as text in its canonical spelling, such as "2001:db8::7". */
+export const ipAddress = scalar(
+  "not an IP address",
+  (input): input is string => typeof input === "string" && isIp(input),
 );
 
 /** Creates the schema for a string that is read unchanged. Use {@link text} for display. */

@@ -9,7 +9,7 @@
  * same term. Otherwise two followers that name each other would redirect the client in a loop.
  */
 
-import { type Address, externalAddress, isLoopback } from "../base/hosts.ts";
+import { type Address, externalAddress, familyOf, isLoopback } from "../base/hosts.ts";
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
@@ -261,16 +261,20 @@ export class LeaderTracker {
   }
 
   /**
-   * Reports whether discovery has found a cluster with the same name and key to which the client
-   * has no connection yet.
+   * Reports whether discovery has found a node with the same name and key of which the nodes in
+   * `reports` cannot know. It uses the other IP family, or belongs to another cluster to which the
+   * client has no connection yet.
    */
-  hasDiscoveredOtherCluster(): boolean {
+  hasDiscoveredOutsider(reports: readonly ReceivedReport[]): boolean {
     const connectedIds = [...this.connections(), ...this.unrelatedNodes()].map(
       ({ remote }) => remote.hello.clusterId,
     );
-    return this.discoveryReport().discovered.some(({ beacon: { cluster, keyTag, clusterId } }) => {
-      const hasSameNameAndKey = cluster === this.key.cluster && hasKeyTag(this.key, keyTag);
-      return hasSameNameAndKey && clusterId !== null && !connectedIds.includes(clusterId);
+    const families = reports.map(({ report }) => familyOf(report.address.host));
+    return this.discoveryReport().discovered.some(({ beacon, address: { host } }) => {
+      const { cluster, keyTag, clusterId } = beacon;
+      if (cluster !== this.key.cluster || !hasKeyTag(this.key, keyTag)) return false;
+      if (!isLoopback(host) && !families.includes(familyOf(host))) return true;
+      return clusterId !== null && !connectedIds.includes(clusterId);
     });
   }
 }

@@ -4,6 +4,7 @@
  */
 
 import { type Address, DISCOVERY_PORT } from "../base/hosts.ts";
+import { namesIpv6Address } from "../base/peer-spec.ts";
 import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
 import {
   Discovery,
@@ -54,9 +55,9 @@ async function openNetwork(
   // Drop datagrams until the endpoint exists. None are expected, because no node knows the new port
   // yet.
   let receive = (_datagram: Uint8Array, _from: Address): void => undefined;
-  const host = options.loopbackOnly === true ? "127.0.0.1" : "0.0.0.0";
+  const hosts = socketHostsOf(options);
   const opened = await dependencies.openUdpSocket({
-    host,
+    ...hosts,
     port: 0,
     onDatagram: (datagram, from) => receive(datagram, from),
   });
@@ -102,7 +103,7 @@ async function openNetwork(
     listener.onDiscovered(node);
   };
   const discoveryOptions: DiscoveryOptions = {
-    host,
+    ...hosts,
     peers: options.peers ?? [],
     remembered: options.knownAddresses ?? [],
     beacon: null,
@@ -114,6 +115,17 @@ async function openNetwork(
   };
   const discovery = await Discovery.open(discoveryOptions, dependencies.discovery);
   return assembleNetwork(endpoint, driver, discovery, filter, { clock, socket });
+}
+
+/** Returns the client's local addresses. It cannot know the family of its cluster, so it has
+ *  two. */
+function socketHostsOf({
+  loopbackOnly = false,
+  isIpv4Default = loopbackOnly,
+  peers = [],
+}: ClientOptions): Pick<UdpSocketOptions, "host" | "secondHost"> {
+  const [host, secondHost] = loopbackOnly ? ["127.0.0.1", "::1"] : ["0.0.0.0", "::"];
+  return isIpv4Default && !namesIpv6Address(peers) ? { host } : { host, secondHost };
 }
 
 function assembleNetwork(

@@ -57,7 +57,7 @@ export interface ClientOptions {
   readonly reloadKey?: () => ClusterKey | null;
   /**
    * Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
-   * or ID=HOST:PORT.
+   * or ID=HOST:PORT, with brackets around an IPv6 address: `[2001:db8::7]:7401`.
    */
   readonly peers?: readonly string[];
   /**
@@ -76,6 +76,12 @@ export interface ClientOptions {
    * If true, the client uses only the loopback interface, so it finds only nodes on this machine.
    */
   readonly loopbackOnly?: boolean;
+  /**
+   * If true, the client uses IPv6 only if `peers` has an IPv6 address. Default: `loopbackOnly`.
+   *
+   * @internal
+   */
+  readonly isIpv4Default?: boolean;
   /** The UDP port for discovery. Default: 7400. */
   readonly multicastPort?: number;
   /**
@@ -234,6 +240,7 @@ export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {
   ),
   timeoutMs: RULES.duration,
   loopbackOnly: RULES.boolean,
+  isIpv4Default: RULES.boolean,
   multicastPort: RULES.port,
   userHost: RULES.string,
 };

@@ -3,6 +3,7 @@
  * diagnostics. Performs no I/O.
  */
 
+import { familyOf, type IpFamily } from "../base/hosts.ts";
 import { groupBy } from "../base/lists.ts";
 import type { ClusterId, NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
@@ -26,6 +27,16 @@ import { diagnoseClusterServices } from "./status-services.ts";
 import { diagnoseTime } from "./status-time.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 
+/** The types of problem whose advice is wrong if the nodes use different IP families. */
+const NETWORK_SYMPTOMS: ReadonlySet<string> = new Set<Diagnostic["type"]>([
+  "unusable peer",
+  "peer blocked",
+  "discovery failed",
+  "undiscovered",
+  "leader link down",
+  "follower link down",
+]);
+
 /**
  * Returns a diagnostic for each problem that the status of a cluster shows.
  *
@@ -35,6 +46,24 @@ import type { ClusterStatus, NodeStatus } from "./types.ts";
 export function diagnoseCluster(
   status: ClusterStatus,
   suspended: ReadonlyMap<NodeId, string> = new Map(),
+): readonly Diagnostic[] {
+  const diagnostics = diagnoseMembers(status, suspended);
+  const idsIn = (family: IpFamily): readonly NodeId[] =>
+    status.reports.flatMap(({ id, address }) => (familyOf(address.host) === family ? id : []));
+  const [ipv4Ids, ipv6Ids] = [idsIn("IPv4"), idsIn("IPv6")];
+  if (ipv4Ids.length === 0 || ipv6Ids.length === 0) return diagnostics;
+  // Only a client sees both families. The nodes can only suspect the network.
+  const isSymptom = (each: Diagnostic): boolean =>
+    NETWORK_SYMPTOMS.has((each.type === "node warning" && each.reportedType) || each.type);
+  return [
+    { type: "family mismatch", ipv4Ids, ipv6Ids },
+    ...diagnostics.filter((each) => !isSymptom(each)),
+  ];
+}
+
+function diagnoseMembers(
+  status: ClusterStatus,
+  suspended: ReadonlyMap<NodeId, string>,
 ): readonly Diagnostic[] {
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
   const rotation = [diagnoseKeyRotation(status) ?? [], diagnoseLaggingPorts(status)].flat();

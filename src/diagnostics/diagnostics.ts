@@ -81,6 +81,7 @@ export function formatResolution(diagnostic: Diagnostic): string | null {
  * its status report, so that `raft status` can show them on any machine.
  */
 export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnostic["type"]>([
+  "unusable peer",
   "version mismatch",
   "member too old",
   "key mismatch",

@@ -3,7 +3,7 @@
  * both a node that has no peers and a client that gets no response. Performs no I/O.
  */
 
-import { ipv4Number, isLoopback } from "../base/hosts.ts";
+import { ipBytes, isLoopback } from "../base/hosts.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
 import { formatList } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
@@ -53,7 +53,7 @@ export function diagnoseDiscovery(
  */
 export function formatResolvedNames({ resolved }: DiscoveryReport): readonly string[] {
   const sentences = resolved.map(({ name, hosts }) => {
-    const sorted = hosts.toSorted((a, b) => ipv4Number(a) - ipv4Number(b));
+    const sorted = hosts.toSorted((a, b) => Buffer.compare(ipBytes(a), ipBytes(b)));
     const listed = abbreviate(sorted, (count) => `${count} more`);
     return `The peer "${name}" resolved to ${formatList(listed)}.`;
   });

@@ -1,5 +1,6 @@
 /** Explains which process has locked a data directory, after inspecting it on this machine. */
 
+import { parseAddress } from "../base/hosts.ts";
 import { formatHourAndMinute } from "../base/os/clock.ts";
 import { machineBootId } from "../base/os/host.ts";
 import { isSuspended } from "../base/os/process.ts";
@@ -49,7 +50,8 @@ export function formatOtherMachine(
   path: string,
   action?: string,
 ): string {
-  const holderMachine = address === "" ? host : `${host} (${address.split(":")[0] ?? ""})`;
+  const ip = parseAddress(address)?.host;
+  const holderMachine = ip === undefined ? host : `${host} (${ip})`;
   const shared = `data directory ${path} is in use on another machine, ${holderMachine}\nThe two machines share this directory, for example as part of a network home directory.`;
   return action === undefined
     ? `${shared}\nEach machine needs its own node ID. Start this machine's node with another --id.`

@@ -39,6 +39,8 @@ const RANKING = [
   "bootstrap conflict",
   "shared id",
   "initial members mismatch",
+  "family mismatch",
+  "unusable peer",
   "version mismatch",
   "key mismatch",
   "cluster name mismatch",

@@ -19,6 +19,7 @@ import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import { SupersededReport } from "./recovery/superseded.ts";
 import type { DataDirectory } from "./data-directory.ts";
+import { listeningHosts } from "./data-socket.ts";
 import { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { NodeEnvironment } from "./environment.ts";
@@ -101,11 +102,10 @@ function createFoundation(
 ) {
   const { clock, userHost } = env;
   const { entropy } = env.discovery;
-  const { id, key, listen, timings } = options;
+  const { id, key, timings } = options;
   const { identity } = directory;
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-  const localHosts = () =>
-    listen === null ? (options.loopbackOnly ? ["127.0.0.1"] : env.localHosts("IPv4")) : [listen];
+  const localHosts = () => listeningHosts(env, options);
   const endpoint = new Endpoint({
     key,
     self: { kind: "node", identity: self },

@@ -3,7 +3,16 @@
  * address that the machine does not have yet.
  */
 
-import { type Address, defaultPort, fallbackPorts, isLoopback } from "../base/hosts.ts";
+import {
+  type Address,
+  defaultPort,
+  fallbackPorts,
+  familyOf,
+  isLoopback,
+  isWildcard,
+} from "../base/hosts.ts";
+import { lines } from "../diagnostics/format.ts";
+import { IPV6_REMEDY } from "../diagnostics/messages/network.ts";
 import { keyTagOf } from "../network/transport/key.ts";
 import type { UdpSocket } from "../network/transport/types.ts";
 import type { UdpSocketOptions } from "../network/transport/udp-socket.ts";
@@ -24,6 +33,29 @@ export interface DataSocket {
 }
 
 /**
+ * Returns the addresses to which the node binds its sockets. Only `--listen` chooses IPv6, because
+ * a node that chose by its machine's addresses would split the cluster if DHCP answered late. A
+ * node on :: also answers at 127.0.0.1, where commands find it even if the machine has no network.
+ */
+export function socketHostsOf({
+  listen,
+  loopbackOnly,
+}: Pick<NodeOptions, "listen" | "loopbackOnly">): Pick<UdpSocketOptions, "host" | "secondHost"> {
+  const host = listen ?? (loopbackOnly ? "127.0.0.1" : "0.0.0.0");
+  return host === "::" ? { host, secondHost: "127.0.0.1" } : { host };
+}
+
+/** Returns the addresses at which the node can be reached, all in its family, the best one
+ *  first. */
+export function listeningHosts(env: NodeEnvironment, options: NodeOptions): readonly string[] {
+  const { host } = socketHostsOf(options);
+  if (!isWildcard(host)) return [host];
+  const hosts = env.localHosts(familyOf(host));
+  // Peers tell the family of a node by its addresses, so a node on :: must have at least one.
+  return hosts.length === 0 && host === "::" ? ["::1"] : hosts;
+}
+
+/**
  * Binds the specified port. If no port was specified, binds the previous or default port, or a free
  * port from 7401 to 7499 if that port is in use.
  *
@@ -35,11 +67,11 @@ export async function openDataSocket(
   lastPort: number | null,
   onDatagram: (datagram: Uint8Array, from: Address) => void,
 ): Promise<DataSocket> {
-  const host = options.listen ?? (options.loopbackOnly ? "127.0.0.1" : "0.0.0.0");
+  const { host, secondHost } = socketHostsOf(options);
   const preferredPort = options.port ?? lastPort ?? defaultPort(options.id);
   const fallbacks = options.port === null ? fallbackPorts(keyTagOf(options.key) + options.id) : [];
   for (const port of [preferredPort, ...fallbacks]) {
-    const socketOptions = { host, port, onDatagram };
+    const socketOptions = { host, secondHost, port, onDatagram };
     const opened = await env.openUdpSocket(socketOptions);
     if (opened.ok) {
       const listen = async (): Promise<string | null> => describeNetworkProblem(env, host);
@@ -51,6 +83,10 @@ export async function openDataSocket(
     }
     if (options.listen !== null && opened.code === "EADDRNOTAVAIL")
       return openDeferredSocket(env, socketOptions);
+    if (opened.code === "EAFNOSUPPORT" && familyOf(host) === "IPv6") {
+      const summary = `cannot listen on ${host}, because IPv6 is switched off on this machine (EAFNOSUPPORT)`;
+      throw new StartError("PORT_UNAVAILABLE", summary);
+    }
     if (opened.code !== "EADDRINUSE")
       throw new StartError(
         "PORT_UNAVAILABLE",
@@ -76,12 +112,19 @@ export async function openDataSocket(
  */
 export function describeNetworkProblem(env: NodeEnvironment, host: string): string | null {
   if (isLoopback(host)) return null;
-  const hosts = env.localHosts("IPv4");
-  if (host === "0.0.0.0") {
+  const family = familyOf(host);
+  const hosts = env.localHosts(family);
+  if (isWildcard(host)) {
     if (!hosts.every(isLoopback)) return null;
     const problem =
-      env.describeMissingNetwork?.("IPv4") ?? "this machine has no network connection";
-    return `${problem}\nUntil that changes, this node cannot discover other machines. It keeps checking.`;
+      env.describeMissingNetwork?.(family) ?? "this machine has no network connection";
+    return lines(
+      problem,
+      "Until that changes, this node cannot discover other machines. It keeps checking.",
+      family === "IPv4" &&
+        !env.localHosts("IPv6").every(isLoopback) &&
+        `If the network has only IPv6, ${IPV6_REMEDY}`,
+    );
   }
   if (hosts.includes(host)) return null;
   return `this machine does not have the address ${host} (from --listen), or its network link is down\nOther machines cannot reach this node until the address is available. The node keeps trying.`;

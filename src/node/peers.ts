@@ -8,6 +8,7 @@ import {
   isLoopback,
   externalAddress,
   isSameAddress,
+  isWildcard,
   nearestHosts,
 } from "../base/hosts.ts";
 import type { BootId, Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
@@ -424,7 +425,7 @@ export class Peers {
   /** Returns the address at which other nodes can reach this node. */
   localAddress(): Address {
     const { host, port } = this.#deps.socket.address;
-    return { host: host === "0.0.0.0" ? (this.reachableHosts()[0] ?? "127.0.0.1") : host, port };
+    return { host: isWildcard(host) ? (this.reachableHosts()[0] ?? "127.0.0.1") : host, port };
   }
 
   /** Returns the address at which other machines can reach a peer. */

@@ -3,7 +3,7 @@
  * file system keeps locks local to each machine, as NFS does with the option `nolock`.
  */
 
-import { type Address, isLoopback, parseAddress } from "../base/hosts.ts";
+import { type Address, familyOf, isLoopback, parseAddress, WILDCARD_HOST } from "../base/hosts.ts";
 import { decodeDiscovery, encodeQuery } from "../network/discovery/beacon.ts";
 import { sleep, systemClock } from "../base/os/clock.ts";
 import { randomId, systemEntropy } from "../base/os/entropy.ts";
@@ -28,7 +28,7 @@ export async function findRemoteHolder(directory: string): Promise<LockHolder | 
   const address = parseAddress(holder?.address ?? "");
   if (holder?.node === undefined || address === null) return null;
   const addresses = [address.host, ...holder.node.otherHosts]
-    .filter((host) => !isLoopback(host) && !localHosts("IPv4").includes(host))
+    .filter((host) => !isLoopback(host) && !localHosts("both").includes(host))
     .map((host) => ({ host, port: address.port }));
   if (addresses.length === 0) return null;
   if (await isReplying(holder.node.bootId, addresses)) return holder;
@@ -56,7 +56,11 @@ async function isReplying(bootId: string, addresses: readonly Address[]): Promis
     if (typeof reply !== "string" && reply.type === "beacon" && reply.beacon.bootId === bootId)
       replied.abort();
   };
-  const opened = await openUdpSocket({ host: "0.0.0.0", port: 0, onDatagram });
+  const opened = await openUdpSocket({
+    host: WILDCARD_HOST[familyOf(addresses[0]!.host)],
+    port: 0,
+    onDatagram,
+  });
   if (!opened.ok) return false;
   const senderId = randomId(systemEntropy);
   const query = encodeQuery({ senderId, interface: "0.0.0.0", method: "unicast", beacon: null });

@@ -1,6 +1,6 @@
 /** Starts a node: locks its data directory, opens its sockets and starts its event loop. */
 
-import { type Address, formatAddress, defaultPort, isLoopback } from "../base/hosts.ts";
+import { type Address, formatAddress, defaultPort, isLoopback, isWildcard } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
 import { advice } from "../diagnostics/format.ts";
@@ -8,7 +8,13 @@ import { Discovery, type DiscoveryOptions } from "../network/discovery/discovery
 import type { Clock } from "../base/os/clock.ts";
 import { randomId } from "../base/os/entropy.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
-import { describeNetworkProblem, openDataSocket, type DataSocket } from "./data-socket.ts";
+import {
+  describeNetworkProblem,
+  listeningHosts,
+  openDataSocket,
+  type DataSocket,
+  socketHostsOf,
+} from "./data-socket.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import type { Emit, NodeEvent } from "./events.ts";
 import { RaftNode } from "./node.ts";
@@ -66,8 +72,7 @@ export async function startNodeIn(
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;
     const { address } = node;
-    const hosts = options.listen === null && !options.loopbackOnly ? env.localHosts("IPv4") : [];
-    const otherHosts = hosts.filter((host) => host !== address.host);
+    const otherHosts = listeningHosts(env, options).filter((host) => host !== address.host);
     directory.recordAddressInLock(address, otherHosts, bootId);
     emit(startedEvent(options, directory, dataSocket, node));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
@@ -76,7 +81,7 @@ export async function startNodeIn(
     if (storage.syncProblem !== null)
       emit({ type: "notice", topic: "unsafe sync", text: storage.syncProblem });
     const discoveryOptions: DiscoveryOptions = {
-      host: socket.address.host,
+      ...socketHostsOf(options),
       peers: options.peers,
       remembered: directory.rememberedAddresses(),
       beacon: () => node.beacon(),
@@ -115,8 +120,8 @@ function startedEvent(
 ): NodeEvent {
   const { existingState, networkDisk, clusterId } = directory;
   const predecessor = directory.identity.bootstrapRecord?.predecessor ?? null;
-  // If the machine has no network link, a node that listens on all interfaces reports 0.0.0.0,
-  // because the node is not restricted to loopback.
+  // If the machine has no network link, a node that listens on all interfaces reports 0.0.0.0
+  // or ::, because the node is not restricted to loopback.
   const reportedAddress = isLoopback(address.host) ? socket.address : address;
   return {
     type: "started",
@@ -144,7 +149,7 @@ interface NetworkWatchDependencies {
 
 /** Formats the notice that the network is available again to the socket with this address. */
 function formatNetworkUp({ listen }: NodeOptions, address: Address): string {
-  return listen === null
+  return listen === null || isWildcard(listen)
     ? `the network is up: other machines can reach this node on UDP port ${address.port}`
     : `the network is up: this node is now listening on ${formatAddress(address)}`;
 }

@@ -43,7 +43,10 @@ export interface NodeOptions {
   readonly dataDir: string;
   /** True unless `dataDir` is the default directory, in which commands find the node. */
   readonly hasCustomDataDir: boolean;
-  /** The IP address to bind, or null for all interfaces (0.0.0.0). */
+  /**
+   * The IP address to bind, or null for all IPv4 interfaces (0.0.0.0). The node talks to its peers
+   * only in the family of this address.
+   */
   readonly listen: string | null;
   /**
    * The UDP port on which the node listens for other nodes and for clients.

@@ -17,7 +17,7 @@ declare const RAFT_COMMIT: string | undefined;
 export const BUILD_COMMIT = typeof RAFT_COMMIT === "string" ? RAFT_COMMIT : null;
 
 /**
- * The hidden command-line argument that makes the raft executable print the IPv4 addresses of the
+ * The hidden command-line argument that makes the raft executable print the IP addresses of the
  * host name in the next argument, separated by spaces, or nothing if the name is unknown.
  */
 export const LOOKUP_ARGUMENT = "_lookup";

@@ -107,7 +107,7 @@ export const FLAGS = {
   ),
   peers: valueFlag(
     "HOST,...",
-    "Nodes to contact directly if multicast discovery cannot reach them, each as HOST, HOST:PORT or ID=HOST:PORT",
+    "Nodes to contact directly if multicast discovery cannot reach them, each as HOST, HOST:PORT or ID=HOST:PORT. Write an IPv6 address as [2001:db8::7]:7401",
     "none",
   ),
   timeout: valueFlag(
@@ -147,7 +147,11 @@ export const FLAGS = {
     "IDs of the voters in a new cluster, such as 1,2,5. Used only at bootstrap",
     "the IDs 1 to N, where N is --size; without --size, this node and its --peers, if each has an ID and they are at least three nodes",
   ),
-  listen: valueFlag("HOST", "IPv4 address or host name to listen on", "all addresses"),
+  listen: valueFlag(
+    "HOST",
+    "IP address or host name to listen on. '::' or an IPv6 address makes the node use IPv6 instead of IPv4",
+    "all IPv4 addresses",
+  ),
   port: valueFlag(
     "PORT",
     "UDP port to listen on",

@@ -3,6 +3,7 @@
  * that `raft status` would print first.
  */
 
+import type { IpFamily } from "../../base/hosts.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import {
@@ -47,7 +48,7 @@ import { diagnoseFromThisMachine, type DiagnosingClient } from "../output/status
 export function explainClientError(
   error: unknown,
   context: CommandContext,
-  commandClient: DiagnosingClient,
+  commandClient: DiagnosingClient & { readonly expectedFamily: () => IpFamily },
   targetNodeId: NodeId | null,
   includeAdvice: boolean,
 ): unknown {
@@ -68,7 +69,9 @@ export function explainClientError(
   }
   const message = lines(
     includeAdvice ? formatClientError(error, suggestions) : formatErrorSummary(error, suggestions),
-    ...(cause?.type === "cluster not found" ? formatSearchLimits(cluster, machine) : []),
+    ...(cause?.type === "cluster not found"
+      ? formatSearchLimits(cluster, commandClient.expectedFamily(), machine)
+      : []),
     cause !== null && asSentences(cause.message),
     isClusterReplaced(error) &&
       Boolean(inheritedClusterId(cluster, machine.environment)) &&
@@ -80,12 +83,13 @@ export function explainClientError(
 /** Returns the facts about this machine that may explain why a search has found no cluster. */
 function formatSearchLimits(
   cluster: string,
+  family: IpFamily,
   machine: HostEnvironment,
 ): readonly (string | false)[] {
   return [
     machine.environment[CLUSTER_VARIABLE] === cluster &&
       `${capitalize(formatVariable(CLUSTER_VARIABLE, machine.envFile))} names cluster "${cluster}".`,
-    connectedInterfaces("IPv4").length === 0 && asSentences(describeMissingNetwork("IPv4")),
+    connectedInterfaces(family).length === 0 && asSentences(describeMissingNetwork(family)),
   ];
 }
 

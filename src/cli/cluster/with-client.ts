@@ -1,7 +1,9 @@
 /** Opens a client for the duration of one command, configured from the command's options. */
 
 import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
-import { parsePeers } from "../../base/peer-spec.ts";
+import { formatAddress, type IpFamily } from "../../base/hosts.ts";
+import { PARENT_VARIABLE } from "../../network/service/child.ts";
+import { namesIpv6Address, parsePeers } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, CHANGE_TIMEOUT_MS } from "../../client/timeouts.ts";
@@ -57,6 +59,7 @@ export interface CommandClient {
   readonly timeoutMs: number;
   /** True if the user set the timeout with --timeout or RAFT_TIMEOUT. */
   readonly isTimeoutSpecified: boolean;
+  readonly expectedFamily: ClientSettings["expectedFamily"];
   /**
    * Converts a `RaftError` to the `CommandError` that ends the command, and returns any other error
    * unchanged. Set `includeAdvice` to false if the failed request is only one of several, because
@@ -98,14 +101,14 @@ export async function withClient<Code extends number = ExitCode>(
   options: WithClientOptions = {},
 ): Promise<Code> {
   const { targetNodeId = null, reportsLongWait = options.isForAllClusters !== true } = options;
-  const { target, timeoutMs, connect } = readClientSettings(args, context, options);
+  const { target, timeoutMs, expectedFamily, connect } = readClientSettings(args, context, options);
   const { cluster, key, keyPath, suggestions } = target;
   const client = await connect(options.clusterId);
   const explain = (error: unknown, includeAdvice = true): unknown =>
     explainClientError(
       error,
       context,
-      { client, cluster, suggestions },
+      { client, cluster, suggestions, expectedFamily },
       targetNodeId,
       includeAdvice,
     );
@@ -124,6 +127,7 @@ export async function withClient<Code extends number = ExitCode>(
       suggestions,
       timeoutMs,
       isTimeoutSpecified,
+      expectedFamily,
       explain,
     });
   } catch (error) {
@@ -139,6 +143,11 @@ export interface ClientSettings {
   readonly target: ClusterTarget;
   /** The timeout for one request, in milliseconds. */
   readonly timeoutMs: number;
+  /**
+   * Returns the IP family that the cluster probably uses, for messages about this machine's
+   * network. It is IPv6 only if `--peers` or the data of a local node has such an address.
+   */
+  readonly expectedFamily: () => IpFamily;
   /** Opens a client, which the caller must close. See {@link WithClientOptions.clusterId}. */
   readonly connect: (clusterId?: string) => Promise<RaftClient>;
 }
@@ -193,10 +202,16 @@ export function readClientSettings(
       }),
       multicastPort,
       loopbackOnly: args.loopbackOnly(),
+      // The service of an IPv4 node must not appear on a global IPv6 address.
+      ...(context.machine.environment[PARENT_VARIABLE] !== undefined && { isIpv4Default: true }),
       userHost: userAtHost(),
     });
   };
-  return { target, timeoutMs, connect };
+  const expectedFamily = (): IpFamily => {
+    const saved = savedPeerAddresses(readOwnNodes(context.machine), cluster).map(formatAddress);
+    return namesIpv6Address([...peers, ...saved]) ? "IPv6" : "IPv4";
+  };
+  return { target, timeoutMs, expectedFamily, connect };
 }
 
 /**

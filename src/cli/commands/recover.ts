@@ -22,6 +22,7 @@ import {
 import { absolutePath } from "../../client/lookup/paths.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
+import { familyOf } from "../../base/hosts.ts";
 import {
   connectedInterfaces,
   describeMissingNetwork,
@@ -170,8 +171,8 @@ function createHost(
     limits: LOG_LIMITS,
     findSurvivors: (status) => findSurvivors(cluster, dataDir, status, context),
     network: () => ({
-      localAddresses: interfaceAddresses("IPv4").map(({ address }) => address),
-      connected: connectedInterfaces("IPv4"),
+      localAddresses: interfaceAddresses("both").map(({ address }) => address),
+      connected: connectedInterfaces("both"),
     }),
     onVerifying(remaining) {
       for (const line of formatRemainingNodes(remaining, commandClient))
@@ -347,7 +348,7 @@ function offNetworkError(
   const others = `the other members (${hosts.join(", ")})`;
   const problem =
     addresses.length === 0
-      ? `${describeMissingNetwork("IPv4")}, so it cannot reach ${others}`
+      ? `${describeMissingNetwork(familyOf(hosts[0]!))}, so it cannot reach ${others}`
       : `this machine (${addresses.join(", ")}) is not on the same network as ${others}`;
   const lines = [
     `cannot recover: ${problem}`,

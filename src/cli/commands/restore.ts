@@ -1,5 +1,6 @@
 /** `raft restore` creates a new one-node cluster from a backup or from a stopped node's log. */
 
+import type { IpFamily } from "../../base/hosts.ts";
 import { formatList } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
@@ -153,7 +154,7 @@ export const restoreCommand: RaftCommand = {
 async function restoreCluster(
   { id, to }: { readonly id: NodeId; readonly to: LogIndex | null },
   args: ArgumentReader,
-  { client, cluster, keyPath, target, suggestions }: CommandClient,
+  { client, cluster, keyPath, target, suggestions, expectedFamily }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, clock, terminal } = context;
@@ -165,7 +166,7 @@ async function restoreCluster(
     if (to !== null) checkBackupReaches(from, to, context);
     throw nameInUseError(cluster, sameNameClusters, suggestions);
   }
-  if (!args.loopbackOnly()) warnIfOffline(cluster, context);
+  if (!args.loopbackOnly()) warnIfOffline(cluster, expectedFamily(), context);
   const directory =
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
@@ -226,14 +227,16 @@ async function restoreCluster(
 }
 
 /** Warns if this machine has no network on which to look for the original cluster. */
-function warnIfOffline(cluster: string, { terminal }: CommandContext): void {
-  if (connectedInterfaces("IPv4").length === 0)
-    terminal.printMessage(
-      labeled(
-        "warning",
-        `${describeMissingNetwork("IPv4")}, so it cannot check whether cluster "${cluster}" is still running elsewhere\nIf that cluster is running, do not start the restored node on its network.`,
-      ),
-    );
+function warnIfOffline(cluster: string, family: IpFamily, { terminal }: CommandContext): void {
+  if (connectedInterfaces(family).length > 0) return;
+  // A backup does not record its cluster's family, so `family` may be only the default.
+  const where = connectedInterfaces("both").length > 0 ? `on ${family}` : "elsewhere";
+  terminal.printMessage(
+    labeled(
+      "warning",
+      `${describeMissingNetwork(family)}, so it cannot check whether cluster "${cluster}" is still running ${where}\nIf that cluster is running, do not start the restored node on its network.`,
+    ),
+  );
 }
 
 /**

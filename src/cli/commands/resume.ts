@@ -11,6 +11,7 @@ import type { Survey, SurveyedNode } from "../../client/survey.ts";
 import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../base/os/clock.ts";
+import { familyOfNode } from "../../network/protocol/hello.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
 import type { Response } from "../../network/protocol/responses.ts";
 import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
@@ -86,9 +87,10 @@ async function resume(
   terminal.printMessage(
     `In cluster "${cluster}", ${nodes} stopped voting because a restored or recovered cluster (ID ${successorIds}) replaced theirs. No node of that new cluster responds. Resuming makes the original nodes vote again.`,
   );
-  if (!isLoopbackOnly && connectedInterfaces("IPv4").length === 0)
+  const family = familyOfNode(waiting[0]!.hello);
+  if (!isLoopbackOnly && connectedInterfaces(family).length === 0)
     terminal.printMessage(
-      labeled("warning", `${describeMissingNetwork("IPv4")}, so other machines were not checked`),
+      labeled("warning", `${describeMissingNetwork(family)}, so other machines were not checked`),
     );
   for (const risk of RISKS) terminal.printMessage(`  ${risk}`);
   if (

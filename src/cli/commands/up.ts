@@ -4,7 +4,7 @@
  */
 
 import { spawn } from "node:child_process";
-import { formatAddress } from "../../base/hosts.ts";
+import { isWildcard, formatAddress } from "../../base/hosts.ts";
 import { messageOf, printable, shellQuote } from "../../base/text.ts";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
@@ -28,6 +28,7 @@ import {
 } from "../../base/os/file-system.ts";
 import { DETACHED_VARIABLE } from "../../base/os/signals.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
+import { socketHostsOf } from "../../node/data-socket.ts";
 import { resolveListen } from "../up/listen-address.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
@@ -275,7 +276,10 @@ async function runNode(
   if (options.hasCustomDataDir && service === null)
     recordCustomDirectory(context.machine, options.dataDir);
   const { peers, listen, loopbackOnly } = options;
-  const ownAddress = formatAddress({ host: listen ?? "127.0.0.1", port: node.address.port });
+  // An IPv6 address among their peers makes the services use IPv6 too.
+  const ownHost =
+    listen === "::" ? "::1" : listen === null || isWildcard(listen) ? "127.0.0.1" : listen;
+  const ownAddress = formatAddress({ host: ownHost, port: node.address.port });
   const inherited = { keys, peers: [ownAddress, ...peers], loopbackOnly, logLevel };
   starting = services.start(settings.services, inherited, node).then(() => (starting = null));
   const watching = new AbortController();
@@ -462,13 +466,13 @@ async function detach(
 }
 
 function formatDetached(
-  { nodes: [{ id, key, loopbackOnly }], isParent, suggestions }: UpSettings,
+  { nodes: [{ id, key, listen, loopbackOnly }], isParent, suggestions }: UpSettings,
   pid: number,
   location: string,
 ): string {
   return lines(
     `${isParent ? "" : `node ${id} of `}cluster "${key.cluster}" is running in the background as process ${pid}`,
-    key.auth === "none" && formatMissingKeyRisk(loopbackOnly),
+    key.auth === "none" && formatMissingKeyRisk(socketHostsOf({ listen, loopbackOnly }).host),
     location,
     advice("To stop it:", suggestions.command(`stop ${isParent ? "all" : id}`)),
   );

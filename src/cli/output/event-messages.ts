@@ -1,6 +1,6 @@
 /** Turns the events of a node into log records: a stable name, a message and structured fields. */
 
-import { formatAddress, isLoopback } from "../../base/hosts.ts";
+import { familyOf, formatAddress, isLoopback } from "../../base/hosts.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type {
   ClusterId,
@@ -410,7 +410,7 @@ function describeStart(event: EventOf<"started">, isLocal: boolean): readonly Lo
     `Data directory: ${directory} (${formatExistingData(event, isLocal)})`,
     event.auth === "key"
       ? "Nodes and clients authenticate with a cluster key."
-      : formatMissingKeyRisk(isLoopback(event.address.host)),
+      : formatMissingKeyRisk(event.address.host),
   );
   const records = [
     record("node.started", banner, {
@@ -465,9 +465,10 @@ function formatExistingData({ existingState }: EventOf<"started">, isLocal: bool
   return `${formatEntryCount(existingState.entries)}, ${created}, last used ${formatDayAndTime(existingState.lastUsedMs)}`;
 }
 
-/** Says who can access a node that has no cluster key. */
-export function formatMissingKeyRisk(isLoopbackOnly: boolean): string {
-  return `No cluster key: anyone on this ${isLoopbackOnly ? "machine" : "network"} can read, write or falsify the data.`;
+/** Says who can access a node that has no cluster key and listens on the IP address `host`. */
+export function formatMissingKeyRisk(host: string): string {
+  const network = familyOf(host) === "IPv6" ? "network, and perhaps on the internet," : "network";
+  return `No cluster key: anyone on this ${isLoopback(host) ? "machine" : network} can read, write or falsify the data.`;
 }
 
 function describeUncleanShutdown(event: EventOf<"unclean shutdown">): LogMessage {

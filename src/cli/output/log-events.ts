@@ -76,6 +76,7 @@ export const EVENT_LEVELS = {
   "peer.undiscovered": "warn",
   "peer.duplicate_id": "warn",
   "peer.version_mismatch": "warn",
+  "peer.family_mismatch": "warn",
   "peer.key_mismatch": "warn",
   "peer.timing_mismatch": "warn",
   "peer.other_cluster": "warn",
@@ -189,6 +190,8 @@ export type EventName = keyof typeof EVENT_LEVELS;
 export const DIAGNOSTIC_EVENTS: Readonly<
   Record<Diagnostic["type"], readonly [start: EventName, end: EventName | null]>
 > = {
+  "family mismatch": ["peer.family_mismatch", "diagnostic.cleared"],
+  "unusable peer": ["peer.family_mismatch", "diagnostic.cleared"],
   "version mismatch": ["peer.version_mismatch", "diagnostic.cleared"],
   "key mismatch": ["peer.key_mismatch", "diagnostic.cleared"],
   "key file rejected": ["key.file_rejected", "diagnostic.cleared"],

@@ -3,7 +3,7 @@
  * as suspended nodes and a missing network connection, to the cluster's status.
  */
 
-import { isLoopback } from "../../base/hosts.ts";
+import { familyOf, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { diagnoseStatus } from "../../client/diagnosis.ts";
@@ -90,8 +90,9 @@ export function diagnoseFromThisMachine(
 function diagnoseNetwork({ nodes }: ClusterStatus): readonly Diagnosis[] {
   const isRemote = ({ role, address }: NodeStatus): boolean =>
     role === "unreachable" && address !== null && !isLoopback(address.host);
-  if (!nodes.some(isRemote) || connectedInterfaces("IPv4").length > 0) return [];
-  const message = `${describeMissingNetwork("IPv4")}\nThe nodes on other machines may be running normally.\nCheck this machine's network cable or Wi-Fi.`;
+  const host = nodes.find(isRemote)?.address?.host;
+  if (host === undefined || connectedInterfaces(familyOf(host)).length > 0) return [];
+  const message = `${describeMissingNetwork(familyOf(host))}\nThe nodes on other machines may be running normally.\nCheck this machine's network cable or Wi-Fi.`;
   return [{ type: "no network", message }];
 }
 

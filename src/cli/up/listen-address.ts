@@ -1,6 +1,7 @@
-/** Turns a host name in `--listen` into the IPv4 address on which the node listens. */
+/** Turns the value of `--listen` into the IP address on which the node listens. */
 
-import { isIpv4, isLoopback } from "../../base/hosts.ts";
+import { familyOf, isLoopback, parseIp } from "../../base/hosts.ts";
+import { needsZone, NO_ZONES } from "../../base/peer-spec.ts";
 import { formatList } from "../../base/lists.ts";
 import { quoted } from "../../base/text.ts";
 import { systemResolve } from "../../network/discovery/resolver.ts";
@@ -8,17 +9,24 @@ import { localHosts } from "../../base/os/host.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**
- * Returns the IPv4 address for a value of `--listen`.
+ * Returns the IP address for a value of `--listen`. A host name stands only for its IPv4 addresses,
+ * because a name that gained or lost a record would move the node to the other family.
  *
- * @throws {UsageError} If the value has a port, or is a URL.
+ * @throws {UsageError} If the value has a port, is a URL, or is an IPv6 address that is of no use.
  * @throws {CommandError} If a host name does not stand for exactly one suitable address.
  */
 export async function resolveListen(name: string, signal: AbortSignal): Promise<string> {
-  if (isIpv4(name)) return name;
-  if (/[:/]/.test(name))
-    throw new UsageError(
-      `invalid value ${quoted(name)} for --listen: expected an IPv4 address or a host name\nTo choose a port, use --port.`,
-    );
+  const host = parseIp(name);
+  if (host !== null && host !== "::1") return host;
+  if (/[:/]/.test(name)) {
+    const reason =
+      host === "::1"
+        ? "commands could not find a node there\nTo keep the node on this machine, use --listen 127.0.0.1."
+        : needsZone(name)
+          ? NO_ZONES
+          : "expected an IP address or a host name\nTo choose a port, use --port.";
+    throw new UsageError(`invalid value ${quoted(name)} for --listen: ${reason}`);
+  }
   const resolved = await systemResolve(name, signal);
   signal.throwIfAborted();
   return chooseListenAddress(name, resolved, localHosts("IPv4"));
@@ -36,7 +44,12 @@ export function chooseListenAddress(
   resolved: readonly string[],
   ownHosts: readonly string[],
 ): string {
-  const hosts = [...new Set(resolved)];
+  const hosts = [...new Set(resolved)].filter((host) => familyOf(host) === "IPv4");
+  if (hosts.length === 0 && resolved.length > 0)
+    throw new CommandError(
+      `cannot listen on ${quoted(name)}, because it has only IPv6 addresses, and a name never chooses IPv6\nGive --listen the address itself, such as ${resolved[0]}.`,
+      EXIT.rejected,
+    );
   // Debian maps the machine's own name to 127.0.1.1, where no other machine could reach the node.
   const usable =
     name.toLowerCase() === "localhost" ? hosts : hosts.filter((host) => !isLoopback(host));
@@ -52,7 +65,7 @@ export function chooseListenAddress(
         ? `${found}, which other machines cannot reach`
         : `${found}, of which this machine has ${candidates.length === 0 ? "none" : "several"}`;
   throw new CommandError(
-    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IPv4 address of this machine, or omit it to listen on all addresses.`,
+    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IP address of this machine, or omit it to listen on all addresses.`,
     EXIT.rejected,
   );
 }

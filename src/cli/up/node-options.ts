@@ -365,7 +365,7 @@ function readNodeFlags(reader: ArgumentReader) {
       "--print-systemd-unit cannot be used with --detach, because systemd runs the node in the background",
     );
   if (listen === "")
-    reader.problems.push("--listen is empty; specify an IPv4 address of this machine");
+    reader.problems.push("--listen is empty; specify an IP address of this machine");
   return {
     hasExplicitVoters: reader.isSpecified("size") || reader.isSpecified("voters"),
     peers: reader.read("peers", parsePeers, []),

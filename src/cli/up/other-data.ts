@@ -145,6 +145,9 @@ function describeStored(
   const keyFile = args.isOnCommandLine("key-file") ? args.text("key-file") : null;
   const keyFlag =
     keyFile === null ? "" : ` --key-file ${shellQuote(absolutePath(machine, keyFile))}`;
+  // Without this option, the member would start in another IP family than the user has chosen.
+  const listen = args.isOnCommandLine("listen") ? args.text("listen") : null;
+  const listenFlag = listen === null ? "" : ` --listen ${shellQuote(listen)}`;
   const size = readInitialVoters(directory)?.length;
   const parentFlag = dataDir === null ? "" : ` --data-dir ${shellQuote(dirname(dataDir))}`;
   const startCommand =
@@ -152,7 +155,7 @@ function describeStored(
     readLocalIdentity(directory)?.isLocal === true &&
     args.isSpecified("local")
       ? `${executable} up --local ${size} --cluster ${cluster}${parentFlag}${keyFlag}`
-      : `${executable} up ${formatNodeFlags(node)}${keyFlag}`;
+      : `${executable} up ${formatNodeFlags(node)}${keyFlag}${listenFlag}`;
   return { id, startCommand, wipeCommand };
 }
 

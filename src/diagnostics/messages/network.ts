@@ -2,6 +2,7 @@
  * Diagnostics for nodes that cannot find or reach each other, or that have incompatible settings.
  */
 
+import { familyOf } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { RelativeVersion } from "../../network/discovery/beacon.ts";
@@ -16,6 +17,8 @@ import { formatKeyCopyAdvice } from "./keys.ts";
 export type NetworkDiagnostic =
   | VersionMismatchDiagnostic
   | KeyMismatchDiagnostic
+  | FamilyMismatchDiagnostic
+  | UnusablePeerDiagnostic
   | MulticastBlockedDiagnostic
   | DiscoveryFailedDiagnostic
   | PeerBlockedDiagnostic
@@ -53,6 +56,20 @@ export interface KeyMismatchDiagnostic {
     fingerprint: string;
     hasLeader: boolean;
   }>[];
+}
+
+/** Reports that the running nodes of one cluster use different IP families. */
+export interface FamilyMismatchDiagnostic {
+  readonly type: "family mismatch";
+  readonly ipv4Ids: readonly NodeId[];
+  readonly ipv6Ids: readonly NodeId[];
+}
+
+/** Reports that the local node cannot contact a peer, whose address is in the other IP family. */
+export interface UnusablePeerDiagnostic {
+  readonly type: "unusable peer";
+  /** The peer's address, from `--peers` or from an earlier run of the node. */
+  readonly host: string;
 }
 
 /**
@@ -146,6 +163,10 @@ const FIREWALL_SECTION = "firewalls-and-networks-without-multicast";
 const NEVER_MET_ADVICE =
   "If they have never been in contact, as behind NAT or in containers, add the address of one to --peers of the other.";
 
+/** The end of a sentence that tells the user of an IPv4 node how to choose IPv6. */
+export const IPV6_REMEDY =
+  "start every node with --listen :: and a cluster key, because the internet may be able to reach an IPv6 address.";
+
 /** The function that formats the message of each network diagnostic. */
 export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
   "version mismatch": ({ host, version }) =>
@@ -184,6 +205,24 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         );
     }
   },
+
+  "family mismatch": ({ ipv4Ids, ipv6Ids }, { suggestions }) =>
+    lines(
+      `the nodes use different IP families: IPv6 on ${formatNodes(ipv6Ids)}, and IPv4 on ${formatNodes(ipv4Ids)}`,
+      "A node talks only to the nodes of its own family, which --listen chooses.",
+      `Start every node with --listen ::, or none of them. See ${guide(suggestions, "ipv6", "getting-started")}.`,
+    ),
+
+  "unusable peer": ({ host }, { self }) =>
+    familyOf(host) === "IPv6"
+      ? lines(
+          `node ${self} uses IPv4, so it cannot contact its peer at ${host}`,
+          `If the cluster should use IPv6, ${IPV6_REMEDY}`,
+        )
+      : lines(
+          `node ${self} uses IPv6 because of --listen, so it cannot contact its peer at ${host}`,
+          "Start every node with --listen ::, and name only IPv6 addresses in --peers.",
+        ),
 
   "multicast blocked": ({ interface: address, suggestedHost }, { machine, self, suggestions }) =>
     lines(
@@ -232,7 +271,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
     const { nodes, they, is } = wordsFor(ids);
     return lines(
       `no response from ${nodes} for ${formatDuration(durationSeconds * 1_000)}`,
-      `If ${they} ${is} running, the network has no multicast, or a firewall blocks ${PORTS}.`,
+      `If ${they} ${is} running${familyOf(localHost) === "IPv6" ? " with --listen ::" : ""}, the network has no multicast, or a firewall blocks ${PORTS}.`,
       `Restart node ${self} with --peers and the address of one other node (its own is ${localHost}). The others need no restart.`,
     );
   },

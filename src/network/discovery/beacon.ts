@@ -83,7 +83,10 @@ export type Beacon = ValueOf<typeof beaconSchema>;
 const querySchema = struct({
   /** A random ID of the sending process, by which the process recognizes its own queries. */
   senderId: id16,
-  /** The address of the interface on which the query was sent, or 0.0.0.0 for a unicast query. */
+  /**
+   * The IPv4 address of the interface on which the query was sent, or 0.0.0.0 for a unicast query
+   * and for every query in IPv6.
+   */
   interface: ipv4,
   /**
    * How the query was sent. A process that receives its own multicast query knows that multicast

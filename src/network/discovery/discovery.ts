@@ -6,7 +6,14 @@
  * only after a handshake.
  */
 
-import { type Address, formatAddress, isIpv4 } from "../../base/hosts.ts";
+import {
+  type Address,
+  familyOf,
+  formatAddress,
+  isIp,
+  isLoopback,
+  isWildcard,
+} from "../../base/hosts.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { type Entropy, randomId } from "../../base/os/entropy.ts";
 import {
@@ -51,12 +58,19 @@ export interface DiscoveryReport {
    * port that cannot be opened.
    */
   readonly problems: readonly string[];
+  /**
+   * The address of a specified or remembered peer that has none in an IP family of this process, or
+   * null if there is no such peer.
+   */
+  readonly otherFamilyPeer: string | null;
 }
 
 /** The addresses, callbacks and timers that discovery uses. */
 export interface DiscoveryOptions {
-  /** The local address that the data socket listens on, or 0.0.0.0 for all interfaces. */
+  /** The local address that the data socket listens on, or 0.0.0.0 or :: for all interfaces. */
   readonly host: string;
+  /** The data socket's address in the other family, if it has one. */
+  readonly secondHost?: string | undefined;
   /** The values of `--peers`. A host without a port stands for the ports 7401 to 7409. */
   readonly peers: readonly string[];
   /** The addresses at which nodes were reached earlier. */
@@ -158,6 +172,7 @@ export class Discovery {
     const discovery = new Discovery(options, env);
     discovery.#lan = await env.openLan({
       host: options.host,
+      secondHost: options.secondHost,
       port: options.multicastPort,
       now: options.now,
       after: options.after,
@@ -215,7 +230,8 @@ export class Discovery {
     }
     const { query } = decoded;
     if (query.senderId === this.#senderId) {
-      if (query.method === "multicast") this.#multicastProbe.recordEcho(query.interface);
+      const sentOn = familyOf(from.host) === "IPv6" ? from.host : query.interface;
+      if (query.method === "multicast") this.#multicastProbe.recordEcho(sentOn);
       return null;
     }
     if (query.beacon !== null) this.#handleBeacon(query.beacon, from);
@@ -232,6 +248,10 @@ export class Discovery {
     const problem = this.#lan?.problem ?? null;
     const lookups = [...this.#lookups].map(([name, { hosts }]) => ({ name, hosts }));
     const unresolved = lookups.filter(({ hosts }) => hosts.length === 0);
+    const usable = lookups.map(({ name, hosts }) => ({
+      name,
+      hosts: hosts.filter(this.#canReach),
+    }));
     return {
       interfaces,
       methods: (["multicast", "broadcast", "peers", "remembered"] as const).filter((method) =>
@@ -240,13 +260,30 @@ export class Discovery {
       discovered: this.#discovered.list(nowMs, interfaces),
       multicastBlocked:
         problem === null ? this.#multicastProbe.blockedInterfaces(interfaces, nowMs) : [],
-      resolved: lookups.filter(({ hosts }) => hosts.length > 0),
+      resolved: usable.filter(({ hosts }) => hosts.length > 0),
       problems: [
         ...(problem === null ? [] : [problem]),
         ...this.#specifiedPeers.problems,
-        ...unresolved.map(({ name }) => `cannot resolve the peer "${name}" to an IPv4 address`),
+        ...unresolved.map(({ name }) => `cannot resolve the peer "${name}" to an IP address`),
       ],
+      otherFamilyPeer: this.#findOtherFamilyPeer(),
     };
+  }
+
+  /** Reports whether the data socket has an address from which it can send to `host`. */
+  readonly #canReach = (host: string): boolean => {
+    const { host: first, secondHost: second } = this.#options;
+    if (familyOf(host) === familyOf(first)) return true;
+    return second !== undefined && (isWildcard(second) || isLoopback(host));
+  };
+
+  #findOtherFamilyPeer(): string | null {
+    const peers = [...this.#specifiedPeers.peers, ...this.#options.remembered];
+    const hostsOf = (host: string) => (isIp(host) ? [host] : this.#lookups.get(host)?.hosts) ?? [];
+    const unusable = peers
+      .map(({ host }) => hostsOf(host))
+      .filter((hosts) => !hosts.some(this.#canReach));
+    return unusable.flat()[0] ?? null;
   }
 
   /** Closes the sockets and cancels any pending broadcast. */
@@ -272,7 +309,7 @@ export class Discovery {
   #encodeQuery(method: QueryMethod, address: string): Uint8Array {
     const query: Query = {
       senderId: this.#senderId,
-      interface: address,
+      interface: familyOf(address) === "IPv4" ? address : "0.0.0.0",
       method,
       beacon: this.#options.beacon?.() ?? null,
     };
@@ -303,7 +340,7 @@ export class Discovery {
     if (this.#options.remembered.length > 0) this.#methods.add("remembered");
     this.#queryByUnicast([...this.#addresses.values()]);
     for (const peer of this.#specifiedPeers.peers) {
-      if (isIpv4(peer.host)) this.#addAddresses(expandPeer(peer, peer.host));
+      if (isIp(peer.host)) this.#addAddresses(expandPeer(peer, peer.host));
       else this.#maybeResolve(peer.host);
     }
     this.#addAddresses(this.#options.remembered);
@@ -327,7 +364,9 @@ export class Discovery {
    * Stores the addresses that are new, reports them through `onAddress`, and sends a query to each.
    */
   #addAddresses(addresses: readonly Address[]): void {
-    const fresh = addresses.filter((address) => !this.#addresses.has(formatAddress(address)));
+    const fresh = addresses.filter(
+      (address) => this.#canReach(address.host) && !this.#addresses.has(formatAddress(address)),
+    );
     for (const address of fresh) {
       this.#addresses.set(formatAddress(address), address);
       evictOldest(this.#addresses, MAX_UNICAST_ADDRESSES);

@@ -1,5 +1,5 @@
 /**
- * Manages the sockets that discovery uses.
+ * Manages the sockets that discovery uses. Each IP family in use has the following ones.
  *
  * - One listening socket is bound to the discovery port and joins the multicast group on every
  *   interface. All processes on a host share that port (`reuseAddr`). Each of them receives every
@@ -8,22 +8,25 @@
  *   interface. Replies return to that socket by unicast.
  * - One more socket sends unicast queries, for which the kernel chooses the interface.
  *
- * Interfaces are always identified by IPv4 address, because a name would silently join the group on
- * the wrong interface.
+ * An interface is identified by its address. In IPv4, a name would silently join the group on the
+ * wrong interface. In IPv6, the system wants a name, but the senders are still bound to addresses,
+ * because their source would otherwise be link-local.
  */
 
 import type { Socket } from "node:dgram";
-import { type Address, isLoopback } from "../../base/hosts.ts";
+import { type Address, familyOf, isLoopback, isWildcard, WILDCARD_HOST } from "../../base/hosts.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { interfaceAddresses } from "../../base/os/host.ts";
 import { socketErrorCode, createUdpSocket, sendDatagram } from "../transport/udp-socket.ts";
 
-/** The IPv4 multicast group to which queries and announcements are sent. */
-export const MULTICAST_GROUP = "239.255.82.70";
+/**
+ * The multicast groups to which queries and announcements are sent. That of IPv6 is a transient
+ * group of link scope (RFC 4291 §2.7), whose last 32 bits are those of the IPv4 group.
+ */
+export const MULTICAST_GROUPS = { IPv4: "239.255.82.70", IPv6: "ff12::efff:5246" } as const;
 /** The maximum number of interfaces to use. The kernel allows 20 group memberships per socket. */
 const MAX_INTERFACES = 20;
 const MULTICAST_TTL = 1;
-const ANY_ADDRESS = "0.0.0.0";
 /** The interval between checks for network interfaces that have appeared or disappeared. */
 export const SCAN_INTERVAL_MS = 5_000;
 /**
@@ -35,10 +38,12 @@ export const REJOIN_INTERVAL_MS = 120_000;
 /** The addresses, callbacks and timers for the discovery sockets. */
 export interface LanOptions {
   /**
-   * The address of the node's data socket, or 0.0.0.0 for all interfaces. Discovery datagrams are
-   * sent from this address, because receivers take their source as the node's address.
+   * The address of the node's data socket, or 0.0.0.0 or :: for all interfaces. Discovery datagrams
+   * are sent from this address, because receivers take their source as the node's address.
    */
   readonly host: string;
+  /** The data socket's address in the other family, if it has one. */
+  readonly secondHost?: string | undefined;
   /** The discovery port, which is 7400 except in tests. */
   readonly port: number;
   /**
@@ -86,32 +91,59 @@ export interface Lan {
  * instead of failing, because sending queries still works.
  */
 export async function openLan(options: LanOptions): Promise<Lan> {
-  const lan = new InterfaceSockets(options);
-  await lan.open();
-  return lan;
+  const { host, secondHost } = options;
+  const first = new InterfaceSockets(options);
+  const second =
+    secondHost === undefined ? null : new InterfaceSockets({ ...options, host: secondHost });
+  await Promise.all([first.open(), second?.open()]);
+  if (second === null) return first;
+  const lanOf = (address: string): Lan => (familyOf(address) === familyOf(host) ? first : second);
+  return {
+    // The second family is optional, so its absence is no problem.
+    problem: first.problem,
+    interfaces: () => [...first.interfaces(), ...second.interfaces()].sort(byLoopbackLast),
+    multicast: (address, datagram, onSent) => lanOf(address).multicast(address, datagram, onSent),
+    broadcast: (address, datagram) => lanOf(address).broadcast(address, datagram),
+    unicast: (datagram, to) => lanOf(to.host).unicast(datagram, to),
+    close: async () => void (await Promise.all([first.close(), second.close()])),
+  };
+}
+
+function byLoopbackLast(a: string, b: string): number {
+  return Number(isLoopback(a)) - Number(isLoopback(b));
 }
 
 interface NetworkInterface {
   readonly address: string;
+  /** The text by which the multicast options of a socket select this interface. */
+  readonly selector: string;
   readonly broadcast: string | null;
 }
 
-/** Returns the network interfaces to use for a node that listens on `host`, with loopback last. */
+/**
+ * Returns the network interfaces to use for a node that listens on `host`, with loopback last.
+ * Loopback has multicast only in IPv4, and only IPv4 has broadcast.
+ */
 function listInterfaces(host: string): readonly NetworkInterface[] {
-  const all = interfaceAddresses("IPv4");
-  const usesAllInterfaces = host === ANY_ADDRESS;
+  const all = interfaceAddresses(familyOf(host));
+  const usesAllInterfaces = isWildcard(host);
+  const others = all
+    .filter(({ address, internal }) => !internal && (usesAllInterfaces || address === host))
+    .slice(0, MAX_INTERFACES - 1);
+  if (familyOf(host) === "IPv6")
+    return others.map(({ address, name }) => ({
+      address,
+      selector: `::%${name}`,
+      broadcast: null,
+    }));
   const loopback = all.filter(
     ({ address }) => isLoopback(address) && (usesAllInterfaces || isLoopback(host)),
   );
-  const others = all.filter(
-    ({ address, internal }) => !internal && (usesAllInterfaces || address === host),
-  );
-  return [...others.slice(0, MAX_INTERFACES - 1), ...loopback.slice(0, 1)].map(
-    ({ address, netmask, internal }) => ({
-      address,
-      broadcast: internal ? null : broadcastOf(address, netmask),
-    }),
-  );
+  return [...others, ...loopback.slice(0, 1)].map(({ address, netmask, internal }) => ({
+    address,
+    selector: address,
+    broadcast: internal ? null : broadcastOf(address, netmask),
+  }));
 }
 
 /**
@@ -131,6 +163,8 @@ class InterfaceSockets implements Lan {
     string,
     { readonly socket: Socket; readonly broadcast: string | null }
   >();
+  readonly #group: string;
+  /** The selectors of the interfaces on which the listener has joined the group. */
   readonly #joined = new Set<string>();
   #listener: Socket | null = null;
   #unicastSocket: Socket | null = null;
@@ -141,11 +175,12 @@ class InterfaceSockets implements Lan {
 
   constructor(options: LanOptions) {
     this.#options = options;
+    this.#group = MULTICAST_GROUPS[familyOf(options.host)];
   }
 
   async open(): Promise<void> {
     const { port, host } = this.#options;
-    const listener = await this.#bind(ANY_ADDRESS, port, true);
+    const listener = await this.#bind(WILDCARD_HOST[familyOf(host)], port, true);
     if (typeof listener === "string") {
       this.problem =
         `cannot open UDP port ${port} for discovery (${listener})\n` +
@@ -159,13 +194,13 @@ class InterfaceSockets implements Lan {
   }
 
   interfaces(): readonly string[] {
-    return [...this.#senders.keys()].sort((a, b) => Number(isLoopback(a)) - Number(isLoopback(b)));
+    return [...this.#senders.keys()].sort(byLoopbackLast);
   }
 
   multicast(address: string, datagram: Uint8Array, onSent: () => void): void {
     const sender = this.#senders.get(address);
     if (sender === undefined) return;
-    const to = { host: MULTICAST_GROUP, port: this.#options.port };
+    const to = { host: this.#group, port: this.#options.port };
     // The send fails if the interface has lost its address. Rescan immediately, because the host
     // may have a new address.
     sendDatagram(sender.socket, datagram, to, (code) =>
@@ -209,7 +244,10 @@ class InterfaceSockets implements Lan {
       this.#senders.delete(address);
       void closeSocket(socket);
     }
-    this.#join(addresses, now());
+    this.#join(
+      found.map(({ selector }) => selector),
+      now(),
+    );
     await Promise.all(
       found.filter(({ address }) => !this.#senders.has(address)).map((nic) => this.#addSender(nic)),
     );
@@ -221,30 +259,30 @@ class InterfaceSockets implements Lan {
     if (!this.#closed) this.#cancelScan = this.#options.after(delayMs, () => void this.#scan());
   }
 
-  #join(addresses: readonly string[], nowMs: MonotonicMs): void {
+  #join(selectors: readonly string[], nowMs: MonotonicMs): void {
     const isRejoinDue = nowMs - this.#joinedMs >= REJOIN_INTERVAL_MS;
     if (isRejoinDue) this.#joinedMs = nowMs;
-    for (const address of this.#joined) {
-      if (!isRejoinDue && addresses.includes(address)) continue;
-      tryCall(() => this.#listener?.dropMembership(MULTICAST_GROUP, address));
-      this.#joined.delete(address);
+    for (const selector of this.#joined) {
+      if (!isRejoinDue && selectors.includes(selector)) continue;
+      tryCall(() => this.#listener?.dropMembership(this.#group, selector));
+      this.#joined.delete(selector);
     }
-    for (const address of addresses) {
-      if (this.#joined.has(address)) continue;
-      if (tryCall(() => this.#listener?.addMembership(MULTICAST_GROUP, address)))
-        this.#joined.add(address);
+    for (const selector of selectors) {
+      if (this.#joined.has(selector)) continue;
+      if (tryCall(() => this.#listener?.addMembership(this.#group, selector)))
+        this.#joined.add(selector);
     }
   }
 
   async #addSender(nic: NetworkInterface): Promise<void> {
     const { host } = this.#options;
-    const socket = await this.#bind(host === ANY_ADDRESS ? nic.address : host, 0, false);
+    const socket = await this.#bind(isWildcard(host) ? nic.address : host, 0, false);
     if (typeof socket === "string") return;
     if (this.#closed || this.#senders.has(nic.address)) return closeSocket(socket);
     // Continue if the system rejects an option. For example, broadcast can work without multicast.
     tryCall(() => socket.setMulticastTTL(MULTICAST_TTL));
     tryCall(() => socket.setMulticastLoopback(true));
-    tryCall(() => socket.setMulticastInterface(nic.address));
+    tryCall(() => socket.setMulticastInterface(nic.selector));
     if (nic.broadcast !== null) tryCall(() => socket.setBroadcast(true));
     this.#senders.set(nic.address, { socket, broadcast: nic.broadcast });
     this.#options.onInterface(nic.address);
@@ -255,11 +293,15 @@ class InterfaceSockets implements Lan {
    */
   #bind(address: string, port: number, shared: boolean): Promise<Socket | string> {
     const { host, onDatagram } = this.#options;
-    const socket = createUdpSocket((datagram, from) => {
-      if (this.#closed || (isLoopback(host) && !isLoopback(from.host))) return;
-      const replySocket = shared && host !== ANY_ADDRESS ? (this.#unicastSocket ?? socket) : socket;
-      onDatagram(datagram, from, (reply) => sendDatagram(replySocket, reply, from, ignoreResult));
-    }, shared);
+    const socket = createUdpSocket(
+      familyOf(host),
+      (datagram, from) => {
+        if (this.#closed || (isLoopback(host) && !isLoopback(from.host))) return;
+        const replySocket = shared && !isWildcard(host) ? (this.#unicastSocket ?? socket) : socket;
+        onDatagram(datagram, from, (reply) => sendDatagram(replySocket, reply, from, ignoreResult));
+      },
+      shared,
+    );
     return new Promise((resolve) => {
       let isBound = false;
       const fail = (code: string): void => {

@@ -27,7 +27,7 @@ export function parsePeers(texts: readonly string[]): {
 }
 
 /**
- * Returns the addresses to try for a peer, given the IPv4 address `host` that its name resolved to.
+ * Returns the addresses to try for a peer, given the IP address `host` that its name resolved to.
  */
 export function expandPeer(peer: PeerSpec, host: string): readonly Address[] {
   const ports = peer.port === null ? BARE_HOST_IDS.map((id) => defaultPort(id)) : [peer.port];

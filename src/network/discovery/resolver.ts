@@ -3,10 +3,10 @@
 import { execFile } from "node:child_process";
 import { lookup } from "node:dns/promises";
 import { BUILD_COMMIT, LOOKUP_ARGUMENT, ownExecutable } from "../../base/os/same-build.ts";
-import { isIpv4 } from "../../base/hosts.ts";
+import { parseIp } from "../../base/hosts.ts";
 
 /**
- * A function that resolves a host name to all of its IPv4 addresses, or to none if the lookup
+ * A function that resolves a host name to all of its IP addresses, or to none if the lookup
  * fails. It may take several seconds. After `signal` is aborted, the result is no longer needed.
  */
 export type Resolve = (name: string, signal: AbortSignal) => Promise<readonly string[]>;
@@ -21,7 +21,7 @@ const TRIMMED_EXIT_CODE = 70;
  * The script that resolves the name in its first argument. A child process runs it if this code is
  * part of a user's program or runs from source, where {@link LOOKUP_ARGUMENT} means nothing.
  */
-const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { family: 4, all: true },
+const LOOKUP_SCRIPT = `require("node:dns").lookup(process.argv[1], { all: true },
   (_, results = []) => process.stdout.write(results.map(({ address }) => address).join(" ")));`;
 
 /**
@@ -37,10 +37,10 @@ export function systemResolve(name: string, signal: AbortSignal): Promise<readon
   return resolveInThisProcess(name);
 }
 
-/** Resolves a host name to all of its IPv4 addresses. The lookup cannot be canceled. */
+/** Resolves a host name to all of its IP addresses. The lookup cannot be canceled. */
 export function resolveInThisProcess(name: string): Promise<readonly string[]> {
-  return lookup(name, { family: 4, all: true }).then(
-    (results) => results.map(({ address }) => address),
+  return lookup(name, { all: true }).then(
+    (results) => results.flatMap(({ address }) => parseIp(address) ?? []),
     () => [],
   );
 }
@@ -62,7 +62,7 @@ function resolveInChildProcess(name: string, signal: AbortSignal): Promise<reado
     };
     execFile(ownExecutable(), args, options, (error, output) => {
       if (error?.code === TRIMMED_EXIT_CODE) resolve(resolveInThisProcess(name));
-      else resolve(output.split(" ").filter(isIpv4));
+      else resolve(output.split(" ").flatMap((address) => parseIp(address) ?? []));
     });
   });
 }

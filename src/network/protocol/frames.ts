@@ -25,7 +25,7 @@ import { type Packed } from "../../base/msgpack.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import { peerInfoSchema } from "./hello.ts";
 
-/** The largest UDP payload that IPv4 can carry. */
+/** The largest UDP payload that IPv4 can carry. IPv6 allows 20 bytes more. */
 export const MAX_DATAGRAM_BYTES = 65_507;
 
 /**

@@ -6,9 +6,11 @@
  * must be added at the end.
  */
 
-import { ipv4Number } from "../../base/hosts.ts";
+import { familyOf, ipBytes, type IpFamily, ipv4Number, parseIp } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import {
+  DecodeError,
+  type Schema,
   transform,
   uint,
   bool,
@@ -33,6 +35,8 @@ import { printable } from "../../base/text.ts";
 import type { BootId } from "../../base/types.ts";
 
 const MAX_HELLO_ADDRESSES = 4;
+/** The number of IPv6 addresses that a node lists. A fourth could exceed a 1,200-byte datagram. */
+const MAX_HELLO_IPV6_ADDRESSES = 3;
 /** The maximum length of the data directory path in a hello. A longer path is omitted. */
 const MAX_DIRECTORY_BYTES = 128;
 /**
@@ -43,12 +47,19 @@ const MAX_MEMBERS_WITH_DIRECTORY = 24;
 
 const timingMs = transform(integer(1, 600_000), (ms) => ms, Math.round);
 
-/** The schema of an IPv4 address that is encoded as one 32-bit integer. */
-const ipv4AsNumber = transform(
-  u32,
-  (host) => [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join("."),
-  ipv4Number,
-);
+/** The schema of an IP address that is encoded as a 32-bit integer, or in IPv6 as 16 bytes. */
+const packedHost: Schema<string> = {
+  write: (host) => (familyOf(host) === "IPv4" ? ipv4Number(host) : ipBytes(host)),
+  read(input) {
+    if (input instanceof Uint8Array && input.length === 16) {
+      const groups = Buffer.from(input).toString("hex").match(/.{4}/g)!;
+      return parseIp(groups.join(":")) ?? new DecodeError("not a usable IPv6 address");
+    }
+    const host = u32.read(input);
+    if (host instanceof DecodeError) return host;
+    return [24, 16, 8, 0].map((shift) => (host >>> shift) & 255).join(".");
+  },
+};
 
 /**
  * The schema of a data directory path. Users paste the path into commands, so a path that cannot be
@@ -92,8 +103,8 @@ const helloFields = struct(
     /** The initial members with which the node has completed a handshake. */
     connectedMembers: list(struct(memberFields), MAX_MEMBERS),
     version: text(32),
-    /** The addresses at which the node says that it can be reached. */
-    addresses: list(struct({ host: ipv4AsNumber, port: integer(1, 65_535) }), MAX_HELLO_ADDRESSES),
+    /** The addresses at which the node says that it can be reached, all in the node's family. */
+    addresses: list(struct({ host: packedHost, port: integer(1, 65_535) }), MAX_HELLO_ADDRESSES),
     /** The user and host name of the process, such as "ana@lab-07". */
     userHost: text(64),
     /** The time since the process started. */
@@ -137,17 +148,30 @@ export const peerInfoSchema = transform(
     hello: nullable(helloFields),
   }),
   ({ hello, ...process }) => ({ ...process, hello: hello && { ...hello, ...process } }),
-  ({ hello, ...process }) => ({ ...process, hello: hello && omitDirectoryIfTooLarge(hello) }),
+  ({ hello, ...process }) => ({ ...process, hello: hello && fitIntoDatagram(hello) }),
 );
 /**
  * The description of a node or client: its boot ID, its receive buffer size, and a node's hello.
  */
 export type PeerInfo = ValueOf<typeof peerInfoSchema>;
 
-function omitDirectoryIfTooLarge(hello: NodeHello): NodeHello {
-  const memberCount =
-    (hello.bootstrapRecord?.initialMembers.length ?? 0) + hello.connectedMembers.length;
-  return memberCount > MAX_MEMBERS_WITH_DIRECTORY ? { ...hello, dataDir: null } : hello;
+/** Omits the directory and the addresses for which the largest hello has no room. */
+function fitIntoDatagram(hello: NodeHello): NodeHello {
+  const { addresses, bootstrapRecord, connectedMembers, dataDir } = hello;
+  const memberCount = (bootstrapRecord?.initialMembers.length ?? 0) + connectedMembers.length;
+  const isIpv6 = familyOfNode(hello) === "IPv6";
+  // A gap is about as long as a member. Beside IPv4 addresses, there is room for all gaps.
+  const gapCount = isIpv6 ? (bootstrapRecord?.predecessor?.earlierGaps.length ?? 0) : 0;
+  return {
+    ...hello,
+    addresses: isIpv6 ? addresses.slice(0, MAX_HELLO_IPV6_ADDRESSES) : addresses,
+    dataDir: memberCount + gapCount > MAX_MEMBERS_WITH_DIRECTORY ? null : dataDir,
+  };
+}
+
+/** Returns the family in which a node talks to its peers. An IPv4 node lists no IPv6 address. */
+export function familyOfNode({ addresses }: Pick<NodeHello, "addresses">): IpFamily {
+  return addresses.some(({ host }) => familyOf(host) === "IPv6") ? "IPv6" : "IPv4";
 }
 
 /**

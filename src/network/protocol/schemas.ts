@@ -7,7 +7,7 @@ import {
   clusterName,
   id16,
   integer,
-  ipv4,
+  ipAddress,
   list,
   nodeId,
   nullable,
@@ -28,8 +28,8 @@ export const MAX_EARLIER_GAPS = 28;
 /** The schema of `IndexGap`. */
 export const indexGap = struct({ from: uint, to: uint });
 
-/** An IPv4 address and a port. */
-export const address = struct({ host: ipv4, port: integer(1, 65_535) });
+/** An IP address and a port. */
+export const address = struct({ host: ipAddress, port: integer(1, 65_535) });
 
 /** The fields that identify a member: its node ID and the random ID of its data directory. */
 export const memberFields = { id: nodeId, incarnation: id16 };

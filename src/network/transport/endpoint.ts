@@ -10,7 +10,7 @@ import type { BootId, ClusterId, MonotonicMs, NodeId } from "../../base/types.ts
 import { MAINTENANCE_SLACK_MS } from "../../base/os/clock.ts";
 import { randomId } from "../../base/os/entropy.ts";
 import type { Frame, OutgoingFrame, WireFrame } from "../protocol/frames.ts";
-import { type PeerInfo, isSameHello } from "../protocol/hello.ts";
+import { type PeerInfo, familyOfNode, isSameHello } from "../protocol/hello.ts";
 import { acquireBuffer, freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import { decodeBody, decodeLargeFrame } from "./codec.ts";
 import { ConnectionTable, type NodePredicate, MAX_NODE_CONNECTIONS } from "./connection-table.ts";
@@ -384,6 +384,12 @@ export class Endpoint {
     if (bootId === this.#bootId || isEarlierBoot) {
       this.#handshake.discard(session);
       return this.#countDrop(isEarlierBoot ? "earlier boot" : "connection to self");
+    }
+    // Only the nodes of one machine can get this far, because all of them answer at 127.0.0.1.
+    const ownHello = hello === null ? null : this.#options.hello?.();
+    if (hello && ownHello && familyOfNode(hello) !== familyOfNode(ownHello)) {
+      this.#handshake.discard(session);
+      return this.#countDrop("other IP family");
     }
     if (!session.parameters.isInitiator) this.#handshake.sendResponse(session);
     const existing = this.#table.peers.get(bootId);

@@ -8,7 +8,7 @@
  * - The kernel silently limits the buffer size to `net.core.rmem_max`, so we read back the size
  *   that it granted. That size includes the kernel's overhead, and is about twice the payload for
  *   small datagrams.
- * - Addresses are always IPv4 literals, so we bypass the resolver. A lookup would cost as much as
+ * - Addresses are always literals, so we bypass the resolver. A lookup would cost as much as
  *   the send, and would delay the datagram until after the current event loop iteration.
  * - Bun delivers up to 256 datagrams before it runs timers, so a flood of large datagrams would
  *   delay heartbeats. After a time limit, we queue further datagrams until the timers have run.
@@ -17,10 +17,19 @@
  * - A batch of datagrams takes one system call where Linux can split it (UDP segmentation offload).
  *   Some drivers and routes reject that. The batch is then lost, and we decline batches for a
  *   while.
+ * - Each family has its own socket. Whether an IPv6 socket also carries IPv4 would depend on the
+ *   runtime and on `net.ipv6.bindv6only`, and would give each IPv4 address a second spelling.
  */
 
 import { type Socket, type SocketOptions, createSocket } from "node:dgram";
-import { type Address, isIpv4 } from "../../base/hosts.ts";
+import {
+  type Address,
+  familyOf,
+  formatAddress,
+  type IpFamily,
+  isIpv4,
+  isLinkLocal,
+} from "../../base/hosts.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { systemClock } from "../../base/os/clock.ts";
 import { setSegmentSize } from "../../base/os/udp-offload.ts";
@@ -74,8 +83,13 @@ const OFFLOAD_ERRORS = new Set(["EIO", "EINVAL", "EMSGSIZE"]);
 
 /** The address and the receive callback of a socket. */
 export interface UdpSocketOptions {
-  /** The IPv4 address of a local interface, or 0.0.0.0 for all interfaces. */
+  /** The IP address of a local interface, or 0.0.0.0 or :: for all interfaces of that family. */
   readonly host: string;
+  /**
+   * An address in the other family, at which the socket also sends and receives. It is left out if
+   * this machine cannot provide it, as with IPv6 switched off.
+   */
+  readonly secondHost?: string | undefined;
   /** The UDP port, or 0 to let the kernel choose a free port. */
   readonly port: number;
   /** Called for each received datagram. The bytes are valid only during the call. */
@@ -92,10 +106,37 @@ export type OpenUdpResult =
  * Opens and binds a UDP socket. If binding fails, for example because the port is in use, the
  * failure is returned rather than thrown.
  */
-export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult> {
-  const { host, port, onDatagram } = options;
+export async function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult> {
+  const { host, secondHost } = options;
+  const first = await openInOneFamily(options);
+  if (!first.ok || secondHost === undefined) return first;
+  const { port } = first.socket.address;
+  // The replies to a client go to the source of its requests, so its two ports need not be equal.
+  const isClient = options.port === 0 && familyOf(host) === "IPv4";
+  const second = await openInOneFamily({ ...options, host: secondHost, port: isClient ? 0 : port });
+  if (second.ok) return { ok: true, socket: combine(first.socket, second.socket) };
+  if (second.code !== "EADDRINUSE") return first;
+  await first.socket.close();
+  return second;
+}
+
+/** Joins the sockets of the two families into one, which has the address of the first. */
+function combine(first: UdpSocket, second: UdpSocket): UdpSocket {
+  const firstFamily = familyOf(first.address.host);
+  const socketFor = ({ host }: Address) => (familyOf(host) === firstFamily ? first : second);
+  return {
+    address: first.address,
+    receiveBufferBytes: first.receiveBufferBytes,
+    queueDrops: () => (first.queueDrops?.() ?? 0) + (second.queueDrops?.() ?? 0),
+    send: (datagram, to) => socketFor(to).send(datagram, to),
+    sendBatch: (batch, to) => socketFor(to).sendBatch?.(batch, to) ?? false,
+    close: async () => void (await Promise.all([first.close(), second.close()])),
+  };
+}
+
+function openInOneFamily({ host, port, onDatagram }: UdpSocketOptions): Promise<OpenUdpResult> {
   let queueDrops = 0;
-  const socket = createUdpSocket(onDatagram, false, () => (queueDrops += 1));
+  const socket = createUdpSocket(familyOf(host), onDatagram, false, () => (queueDrops += 1));
   return new Promise((resolve) => {
     let opened = false;
     socket.on("error", (error) => {
@@ -103,7 +144,11 @@ export function openUdpSocket(options: UdpSocketOptions): Promise<OpenUdpResult>
       // tolerates.
       if (opened) return;
       const code = socketErrorCode(error);
-      resolve({ ok: false, code, reason: `cannot listen on ${host}:${port}: ${code}` });
+      resolve({
+        ok: false,
+        code,
+        reason: `cannot listen on ${formatAddress({ host, port })}: ${code}`,
+      });
       socket.close();
     });
     socket.bind({ address: host, port, exclusive: true }, () => {
@@ -120,18 +165,25 @@ interface QueuedDatagram {
 }
 
 /**
- * Creates an unbound IPv4 socket that lets timers run even during a flood of datagrams.
+ * Creates an unbound socket that lets timers run even during a flood of datagrams.
  *
  * @param onDatagram - Receives each datagram. The bytes are valid only during the call.
  * @param shared - Whether other sockets may bind the same port.
  * @param onDrop - Called for each received datagram that is dropped because of overload.
  */
 export function createUdpSocket(
+  family: IpFamily,
   onDatagram: (datagram: Uint8Array, from: Address) => void,
   shared = false,
   onDrop: () => void = () => {},
 ): Socket {
-  const socket = createSocket({ type: "udp4", reuseAddr: shared, lookup: lookupLiteralOnly });
+  const isIpv6 = family === "IPv6";
+  const socket = createSocket({
+    type: isIpv6 ? "udp6" : "udp4",
+    ipv6Only: isIpv6,
+    reuseAddr: shared,
+    lookup: lookupLiteralOnly,
+  });
   /** The datagrams that arrived after the current burst reached its time limit, oldest first. */
   const queue: QueuedDatagram[] = [];
   let queuedBytes = 0;
@@ -170,6 +222,8 @@ export function createUdpSocket(
     queue.splice(0, next);
   };
   socket.on("message", (datagram, { address, port }) => {
+    // No message or file can hold such a source, and one like ::ffff:127.0.0.1 is forged.
+    if (isIpv6 && (isLinkLocal(address) || address.includes("."))) return freeMemory(datagram);
     const from = { host: address, port };
     if (!isBurstExhausted) return deliver(datagram, from);
     if (queuedBytes >= MAX_QUEUED_BYTES) return drop(datagram);
@@ -181,8 +235,9 @@ export function createUdpSocket(
 }
 
 const lookupLiteralOnly: NonNullable<SocketOptions["lookup"]> = (host, _options, done) => {
-  if (isIpv4(host)) done(null, host, 4);
-  else done(Object.assign(new Error(`not an IPv4 address: ${host}`), { code: "ENOTFOUND" }), "", 4);
+  if (familyOf(host) === "IPv6") done(null, host, 6);
+  else if (isIpv4(host)) done(null, host, 4);
+  else done(Object.assign(new Error(`not an IP address: ${host}`), { code: "ENOTFOUND" }), "", 4);
 };
 
 class DgramSocket implements UdpSocket {

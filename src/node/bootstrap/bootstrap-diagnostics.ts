@@ -112,6 +112,12 @@ export function diagnoseBootstrap(
       return false;
     return mismatches.length === 0 || !SUGGESTS_NEW_CLUSTER.has(diagnostic.type);
   });
+  const host = discovery.otherFamilyPeer;
+  // A node without a network in its family has already given the same advice.
+  const unusable =
+    host === null || localHost === null ? [] : [{ type: "unusable peer", host } as const];
+  if (host !== null && isIsolated && (waitingFor.length > 0 || hellos.length === 0))
+    return [...unusable, ...mismatches, ...fromPeers];
   if (phase === "member" || waitingFor.length === 0) return [...mismatches, ...fromPeers];
   const diagnostics = [
     ...fromPeers,

@@ -10,7 +10,7 @@ import {
   finiteNumber,
   fromJson,
   id16,
-  ipv4,
+  ipAddress,
   list,
   nullable,
   optional,
@@ -47,7 +47,7 @@ export const holderFields = struct({
    * The values with which another machine checks whether the holder still runs: the boot ID in the
    * node's beacons, and its further IP addresses. They are missing while `address` is empty.
    */
-  node: optional(struct({ bootId: id16, otherHosts: list(ipv4, MAX_OTHER_HOSTS) })),
+  node: optional(struct({ bootId: id16, otherHosts: list(ipAddress, MAX_OTHER_HOSTS) })),
 });
 
 type HolderFields = ValueOf<typeof holderFields>;

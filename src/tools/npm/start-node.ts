@@ -1,7 +1,7 @@
 /** Provides the library's public `startNode`, which validates its options and applies defaults. */
 
 import { resolve } from "node:path";
-import { DISCOVERY_PORT, isIpv4 } from "../../base/hosts.ts";
+import { DISCOVERY_PORT, parseIp } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
 import { defaultVoters } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -43,7 +43,8 @@ export interface StartOptions {
   /** Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
    *  or ID=HOST:PORT. */
   readonly peers?: readonly string[];
-  /** The local IPv4 address to listen on. By default, the node listens on all interfaces. */
+  /** The local IP address to listen on. By default, the node listens on all IPv4 addresses. With
+   *  `"::"` or an IPv6 address, it talks to its peers in IPv6, as all nodes of the cluster must. */
   readonly listen?: string | null;
   /** The UDP port, or 0 to let the operating system choose. By default, the node uses 7400 plus
    *  its ID. If that port is taken, it picks a free one from 7401 to 7499 and keeps it. */
@@ -95,7 +96,7 @@ function withDefaults(options: StartOptions): ProgramSettings {
     dataDir: resolve(options.dataDir),
     initialVoters: initialVotersOf(options),
     peers: options.peers ?? [],
-    listen: options.listen ?? null,
+    listen: parseIp(options.listen ?? ""),
     port: options.port ?? null,
     loopbackOnly: options.loopbackOnly ?? false,
     mtuBytes: options.mtuBytes ?? null,
@@ -142,7 +143,13 @@ const START_OPTION_RULES: Rules<StartOptions> = {
   dataDir: required(stringWhere("a path", (text) => text !== "")),
   initialVoters: VOTER_IDS,
   peers: RULES.peers,
-  listen: orValue(stringWhere("an IPv4 address", isIpv4), null),
+  listen: orValue(
+    stringWhere(
+      "an IP address other than ::1 or a link-local one",
+      (text) => ![null, "::1"].includes(parseIp(text)),
+    ),
+    null,
+  ),
   port: orValue(RULES.port, null),
   loopbackOnly: RULES.boolean,
   mtuBytes: orValue(integerBetween(MIN_MTU_BYTES, MAX_DATAGRAM_BYTES), null),

@@ -1,6 +1,6 @@
 /** The checks that decide whether a recovery may proceed. None of them changes anything. */
 
-import { type Address, isLoopback, parseAddress } from "../../base/hosts.ts";
+import { type Address, familyOf, ipBytes, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
@@ -53,19 +53,17 @@ export function checkNetwork(
   const isOnLink = (host: string): boolean =>
     connected.some(({ address, netmask }) => isSameSubnet(host, address, netmask));
   if (hosts.length === 0 || hosts.some(isOnLink)) return null;
-  const addresses = connected.map(({ address }) => address);
+  const addresses = connected
+    .map(({ address }) => address)
+    .filter((address) => hosts.some((host) => familyOf(host) === familyOf(address)));
   return { type: "off network", hosts: [...new Set(hosts)], addresses };
 }
 
-/** Reports whether two IPv4 addresses are in the same subnet. */
+/** Reports whether two IP addresses are in the same subnet, which implies the same family. */
 function isSameSubnet(first: string, second: string, netmask: string): boolean {
-  const mask = netmask.split(".").map(Number);
-  const subnetOf = (address: string): string =>
-    address
-      .split(".")
-      .map((octet, index) => Number(octet) & (mask[index] ?? 0))
-      .join(".");
-  return subnetOf(first) === subnetOf(second);
+  if (familyOf(first) !== familyOf(second)) return false;
+  const [a, b] = [ipBytes(first), ipBytes(second)];
+  return ipBytes(netmask).every((mask, at) => (a[at]! & mask) === (b[at]! & mask));
 }
 
 /**

@@ -41,7 +41,7 @@ export interface RecoveryHost<Node> {
   ): Promise<T>;
 }
 
-/** The current IPv4 addresses of a machine. */
+/** The current IP addresses of a machine. */
 export interface HostNetwork {
   readonly localAddresses: readonly string[];
   /** The interfaces that can reach other machines. */

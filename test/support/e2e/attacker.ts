@@ -6,7 +6,7 @@ import {
   encodeBeacon,
   encodeQuery,
 } from "../../../src/network/discovery/beacon.ts";
-import { MULTICAST_GROUP } from "../../../src/network/discovery/multicast-socket.ts";
+import { MULTICAST_GROUPS } from "../../../src/network/discovery/multicast-socket.ts";
 import { randomId, systemEntropy } from "../../../src/base/os/entropy.ts";
 import { MESSAGE_TYPE } from "../../../src/network/transport/datagram.ts";
 import { boundSocket } from "../sockets.ts";
@@ -51,7 +51,7 @@ export class AttackerSocket {
   static async joinMulticast(port: number): Promise<AttackerSocket> {
     const socket = createSocket({ type: "udp4", reuseAddr: true });
     await new Promise<void>((resolve) => socket.bind(port, () => resolve()));
-    socket.addMembership(MULTICAST_GROUP, "127.0.0.1");
+    socket.addMembership(MULTICAST_GROUPS.IPv4, "127.0.0.1");
     return new AttackerSocket(socket);
   }
 

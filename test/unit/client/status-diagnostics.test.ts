@@ -8,6 +8,7 @@ import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { localTime, nodeStatus, clusterStatus } from "../../support/cli/sample-data.ts";
 
+const address = { host: "10.0.0.7", port: 7_401 };
 const voters = [nodeStatus(1, {}), nodeStatus(2, { role: "leader" }), nodeStatus(3, {})];
 
 function nonMemberRow(id: number, changes: Partial<NodeStatus> = {}): NodeStatus {
@@ -131,9 +132,23 @@ describe("diagnoseCluster", () => {
     ]);
   });
 
+  it("names the IP families of a mixed cluster, and omits what the nodes suspect instead", () => {
+    const warnings = ["peer blocked", "clock skew"].map((type) => ({ type, text: type }));
+    const reports = [address, { ...address, host: "fd00::8" }, address].map((each, at) => ({
+      id: at + 1,
+      address: each,
+      warnings,
+    })) as unknown as ClusterStatus["reports"];
+    expect(diagnoseCluster(clusterStatus(voters, { reports }))).toMatchObject([
+      { type: "family mismatch", ipv4Ids: [1, 3], ipv6Ids: [2] },
+      { reportedType: "clock skew" },
+    ]);
+  });
+
   it("quotes only one node if several report the same type of problem", () => {
     const reports = [1, 2].map((id) => ({
       id,
+      address,
       warnings: [{ type: "key mismatch", text: `seen by ${id}` }],
     }));
     const withWarnings = clusterStatus(voters, {
@@ -157,7 +172,7 @@ describe("diagnoseCluster", () => {
       { type: "initial members mismatch", groups },
     ]);
     const warnings = ["shared id", "peer blocked"].map((type) => ({ type, text: type }));
-    const reports = [{ id: 1, warnings }] as unknown as ClusterStatus["reports"];
+    const reports = [{ id: 1, address, warnings }] as unknown as ClusterStatus["reports"];
     expect(diagnose({ disagreement: groups, reports })).toMatchObject([
       { type: "node warning", reportedType: "shared id" },
       { type: "initial members mismatch" },

@@ -77,6 +77,9 @@ function otherClusters(
 
 /** One example for each variant of each diagnostic. messages.txt shows the resulting messages. */
 const EXAMPLES: readonly Diagnostic[] = [
+  { type: "family mismatch", ipv4Ids: [2, 3], ipv6Ids: [1] },
+  { type: "unusable peer", host: "2001:db8::7" },
+  { type: "unusable peer", host },
   { type: "version mismatch", host, version: "older" },
   { type: "version mismatch", host, version: "newer" },
   { type: "key mismatch", host, cause: "different keys" },
@@ -90,7 +93,7 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "key mismatch", host, cause: "no remote key" },
   { type: "key mismatch", host, cause: "client key rejected" },
   { type: "multicast blocked", interface: "10.0.0.7", suggestedHost: null },
-  { type: "discovery failed", text: 'cannot resolve the peer "lab-8" to an IPv4 address' },
+  { type: "discovery failed", text: 'cannot resolve the peer "lab-8" to an IP address' },
   { type: "peer blocked", reachableFrom: 2, blockedId: 3 },
   { type: "not bootstrapped", ids: [3] },
   { type: "not bootstrapped", ids: [2, 3, 4, 5] },
@@ -410,7 +413,7 @@ describe("formatDiagnostic (the text for a cluster problem)", () => {
 
   it("names only sections that the guides have", async () => {
     const text = EXAMPLES.map((diagnostic) => format(diagnostic)).join("\n");
-    const references = [...text.matchAll(/raft help ([a-z-]+) ([a-z-]+)/g)];
+    const references = [...text.matchAll(/raft help ([a-z\d-]+) ([a-z\d-]+)/g)];
     expect(references.length).toBeGreaterThan(10);
     for (const [, guide = "", section] of references)
       expect(await formatGuide(guide, "raft", section)).not.toBeNull();

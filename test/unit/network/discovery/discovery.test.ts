@@ -138,7 +138,7 @@ describe("Discovery with --peers and remembered addresses", () => {
     expect(reported[0]).toEqual(remembered[0]);
     expect(reported.at(-1)).toEqual({ host: "10.0.0.7", port: 7_409 });
     const unresolved = (name: string): string =>
-      `cannot resolve the peer "${name}" to an IPv4 address`;
+      `cannot resolve the peer "${name}" to an IP address`;
     expect(discovery.report().problems).toEqual([
       expect.stringContaining('invalid peer "a b": expected HOST'),
       unresolved("lab-08"),
@@ -158,6 +158,24 @@ describe("Discovery with --peers and remembered addresses", () => {
     await finishLookup("lab-08", "10.0.0.18");
     discovery.query();
     expect(reported.slice(12).map(({ host }) => host)).toEqual(["10.0.0.18", "10.0.0.18"]);
+  });
+
+  it("contacts only the addresses of its family, and reports a peer that has none", async () => {
+    const contact = async (...peers: string[]) => {
+      const hosts = new Set<string>();
+      const { discovery } = await openForTest(await freePort(), null, {
+        peers,
+        onAddress: ({ host }) => hosts.add(host),
+        after: runIfUndelayed,
+        resolve: async (name) => (name === "both" ? ["fd00::8", "10.0.0.8"] : ["fd00::9"]),
+      });
+      discovery.query();
+      await Bun.sleep(0);
+      return [[...hosts], discovery.report().otherFamilyPeer];
+    };
+    expect(await contact("both")).toEqual([["10.0.0.8"], null]);
+    expect(await contact("only-aaaa")).toEqual([[], "fd00::9"]);
+    expect(await contact("10.0.0.7", "fd00::7")).toEqual([["10.0.0.7"], "fd00::7"]);
   });
 
   it("resolves at most eight host names at a time", async () => {

@@ -14,6 +14,10 @@ describe("parsing of --peers", () => {
     ["lab-08", { id: null, host: "lab-08", port: null }],
     [" lab-08.example.org:7402 ", { id: null, host: "lab-08.example.org", port: 7402 }],
     ["2=10.0.0.8:7500", { id: 2, host: "10.0.0.8", port: 7500 }],
+    ["2001:DB8:0::8", { id: null, host: "2001:db8::8", port: null }],
+    ["2001:db8::8:7402", { id: null, host: "2001:db8::8:7402", port: null }],
+    ["[2001:db8::8]", { id: null, host: "2001:db8::8", port: null }],
+    ["2=[2001:db8::8]:7500", { id: 2, host: "2001:db8::8", port: 7500 }],
     ["2=lab-08", { id: 2, host: "lab-08", port: 7402 }],
   ])("accepts a host with an optional node ID and port: %s", (text, spec) => {
     expect(parsePeer(text)).toEqual(spec);
@@ -21,7 +25,15 @@ describe("parsing of --peers", () => {
 
   it.each([
     ...["", "lab 08", "-lab", "fe80::1", "10.0.0", "10.0.0.256:7401", "lab:0", "lab:65536", "lab:"],
-    ...["0=lab:1", "1000=lab:1", "=lab:1", "1=2=lab:1"],
+    ...[
+      "0=lab:1",
+      "1000=lab:1",
+      "=lab:1",
+      "1=2=lab:1",
+      "[lab]:1",
+      "[fd00::1%eth0]:1",
+      "[fd00::1]:",
+    ],
   ])("rejects a malformed peer address: %j", (text) => {
     expect(parsePeer(text)).toBeNull();
   });

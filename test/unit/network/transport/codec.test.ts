@@ -79,7 +79,7 @@ describe("encoding of a node's metadata in a handshake", () => {
         timings: { heartbeatMs: 5_000, electionMinMs: 60_000, electionMaxMs: 60_000 },
         connectedMembers: members,
         version: "1".repeat(32),
-        addresses: members.slice(0, 4).map(() => ({ host: "255.255.255.255", port: 65_535 })),
+        addresses: Array.from({ length: 4 }, () => ({ host: "255.255.255.255", port: 65_535 })),
         receiveWindowBytes: 0xffff_ffff,
         userHost: "x".repeat(64),
         uptimeMs: big,
@@ -87,14 +87,18 @@ describe("encoding of a node's metadata in a handshake", () => {
         successors: [],
         mtuBytes: 1_200,
       };
-      const encoded = encodeFrame({
-        type: "peerInfo",
-        sequence: big,
-        peerInfo: peerInfoOf(hello),
-      });
-      expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThanOrEqual(1_200 - 84);
-      const read = decode(peerInfoSchema, encode(peerInfoSchema, peerInfoOf(hello)));
-      expect(read).toEqual(peerInfoOf({ ...hello, dataDir: expectedDataDir }));
+      const inIpv6 = [1, 2, 3, 4].map((last) => ({ host: `2001:db8::${last}`, port: 65_535 }));
+      for (const [addresses, listed, dataDir] of [
+        [hello.addresses, hello.addresses, expectedDataDir],
+        [inIpv6, inIpv6.slice(0, 3), count === 1 ? null : expectedDataDir],
+      ] as const) {
+        const peerInfo = peerInfoOf({ ...hello, addresses });
+        const encoded = encodeFrame({ type: "peerInfo", sequence: big, peerInfo });
+        expect(pack([0xffff_ffff, 0xffff_ffff, encoded]).length).toBeLessThanOrEqual(1_200 - 84);
+        expect(decode(peerInfoSchema, encode(peerInfoSchema, peerInfo))).toEqual(
+          peerInfoOf({ ...hello, addresses: listed, dataDir }),
+        );
+      }
     },
   );
 });

@@ -109,7 +109,15 @@ function setUp(
   };
   const diagnose = (...discovered: readonly DiscoveredNode[]) =>
     bootstrapper.diagnose(
-      { interfaces: [], methods: [], discovered, multicastBlocked: [], resolved: [], problems: [] },
+      {
+        interfaces: [],
+        methods: [],
+        discovered,
+        multicastBlocked: [],
+        resolved: [],
+        problems: [],
+        otherFamilyPeer: null,
+      },
       time.iterationMs,
     );
   return {

@@ -25,6 +25,7 @@ const EMPTY_REPORT: DiscoveryReport = {
   multicastBlocked: [],
   resolved: [],
   problems: [],
+  otherFamilyPeer: null,
 };
 
 function reportOf(...discovered: readonly DiscoveredNode[]): DiscoveryReport {
@@ -165,5 +166,24 @@ describe("diagnoseTimings", () => {
       const others = nodes.filter((node) => node !== self);
       expect(diagnoseTimings(self, others)).toMatchObject([{ ids: [1], otherIds: [2, 3] }]);
     }
+  });
+});
+
+describe("diagnoseBootstrap with a peer in the other IP family", () => {
+  const report = { ...EMPTY_REPORT, otherFamilyPeer: "fd00::8" };
+
+  it("names that peer instead of suspecting a firewall", () => {
+    expect(diagnose(newNode(1), report)).toEqual([{ type: "unusable peer", host: "fd00::8" }]);
+  });
+
+  it("adds nothing to the warning of a node that has no network in its own family", () => {
+    const context = {
+      discovery: report,
+      key: KEY,
+      localHost: null,
+      cluster: null,
+      unconnected: [],
+    };
+    expect(diagnoseBootstrap(newNode(1), context)).toEqual([]);
   });
 });
