@@ -91,6 +91,11 @@ export function isIpv4(text: string): boolean {
   return /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/.test(text);
 }
 
+/** Converts ::ffff:10.0.0.8, which is how a socket on :: reports an IPv4 peer, to 10.0.0.8. */
+export function unmapIpv4(host: string): string {
+  return host.replace(/^::ffff:(?=\d+\.)/, "");
+}
+
 /** Returns the family of an IP address. A host name counts as IPv4. */
 export function familyOf(host: string): IpFamily {
   return host.includes(":") ? "IPv6" : "IPv4";

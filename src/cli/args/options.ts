@@ -159,7 +159,7 @@ export const FLAGS = {
   ),
   http: valueFlag(
     "[HOST:]PORT",
-    "Serve the HTTP API on this port. Without HOST, only this machine can connect. HOST is the address to listen on, such as 0.0.0.0. Other machines can then read /status and the metrics; to let them access the log too, add --http-token-file",
+    "Serve the HTTP API on this port. Without HOST, only this machine can connect. HOST is the address to listen on, such as 0.0.0.0, or [::] for both IPv6 and IPv4. Other machines can then read /status and the metrics; to let them access the log too, add --http-token-file",
     "none",
   ),
   "http-token-file": valueFlag(
@@ -172,7 +172,7 @@ export const FLAGS = {
   ),
   etcd: valueFlag(
     "[HOST:]PORT",
-    `Open this port for etcd clients. Without a value, it is ${DEFAULT_ETCD_PORT}; 0 means any free port. Without HOST, only this machine can connect, in plain text. With a HOST such as 0.0.0.0, the port requires mutual TLS`,
+    `Open this port for etcd clients. Without a value, it is ${DEFAULT_ETCD_PORT}; 0 means any free port. Without HOST, only this machine can connect, in plain text. With a HOST such as 0.0.0.0, or [::] for both IPv6 and IPv4, the port requires mutual TLS`,
     "none",
   ),
   "etcd-advertise": valueFlag(

@@ -1,9 +1,10 @@
 /** Parsers for the values of options and positional arguments. */
 
-import { type Address, parseAddress } from "../../base/hosts.ts";
+import { type Address, formatAddress, parseAddress } from "../../base/hosts.ts";
 import { isClusterName, MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseInteger, parseFailure } from "../../base/parse.ts";
+import { needsZone, NO_ZONES } from "../../base/peer-spec.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { OFF } from "../../client/lookup/variables.ts";
@@ -105,7 +106,15 @@ export function parseHttpAddress(text: string): Parsed<Address> {
     return parseFailure(
       `expected HOST:PORT, not a URL\nUse '${authority}'. By default, only an etcd port on the network uses TLS.`,
     );
-  return parseFailure("expected PORT or HOST:PORT, where HOST is an IPv4 address of this machine");
+  if (needsZone(authority ?? text)) return parseFailure(NO_ZONES);
+  const bracketed = parseAddress(text.replace(/^(.*):/, "[$1]:"));
+  if (bracketed !== null)
+    return parseFailure(
+      `an IPv6 address needs brackets, followed by the port\nIf the port is ${bracketed.port}, use '${formatAddress(bracketed)}'.`,
+    );
+  return parseFailure(
+    "expected PORT or HOST:PORT, where HOST is an IP address of this machine, as in 10.0.0.7:8080 or '[2001:db8::7]:8080'",
+  );
 }
 
 /** Parses `[HOST:]PORT` of the etcd server. Port 0 is any free port, and "on" is the default. */
@@ -126,8 +135,11 @@ export function parseAdvertisedUrls(text: string): Parsed<readonly string[]> {
   const urls = text.split(",").map((url) => url.trim().replace(/\/$/, "").toLowerCase());
   if (urls.length > MAX_ADVERTISED_URLS)
     return parseFailure(`expected at most ${MAX_ADVERTISED_URLS} URLs`);
+  if (urls.some((url) => needsZone(url.replace(/^https?:\/\//, "")))) return parseFailure(NO_ZONES);
   if (!urls.every((url) => ADVERTISED_URL.test(url) && URL.canParse(url)))
-    return parseFailure("expected a URL with a port and no path, such as https://etcd1:2379");
+    return parseFailure(
+      "expected a URL with a port and no path, such as https://etcd1:2379 or 'https://[2001:db8::7]:2379'",
+    );
   if (urls.some((url) => ["0.0.0.0", "[::]"].includes(new URL(url).hostname)))
     return parseFailure("expected a name or address to which clients can connect");
   return { ok: true, value: urls };

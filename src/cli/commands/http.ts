@@ -1,7 +1,13 @@
 /** `raft http PORT`: serves the log over HTTP. `raft up --http` runs this command as a child
  *  process (see up/services.ts). */
 
-import { type Address, formatAddress, isLoopback } from "../../base/hosts.ts";
+import {
+  type Address,
+  formatAddress,
+  formatHost,
+  isLoopback,
+  isWildcard,
+} from "../../base/hosts.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../../tools/http/gateway.ts";
@@ -9,7 +15,7 @@ import type { ParentNode, ParentStatus } from "../../tools/http/parent-node.ts";
 import { Problem } from "../../tools/http/problem.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { type ParentLink, runService } from "../../network/service/child.ts";
-import { endpointUrls } from "../../network/service/endpoint.ts";
+import { endpointUrls, listeningHosts } from "../../network/service/endpoint.ts";
 import { type ServiceStatus, servingAt, withFindings } from "../../network/service/service.ts";
 import { pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
 import { parseHttpAddress } from "../args/values.ts";
@@ -26,7 +32,7 @@ export const httpCommand: RaftCommand = {
   name: "http",
   overview: [
     "Runs an HTTP gateway until you press Ctrl-C. This machine needs no node. To start a gateway together with a node, use `raft up --http`.",
-    "HOST is the IPv4 address to listen on. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
+    "HOST is the IP address to listen on, in brackets if it is IPv6, as in '[::]:8080'. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
     "With neither of those options, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
   ],
   positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
@@ -67,10 +73,10 @@ export const httpCommand: RaftCommand = {
       );
       const gateway = await openGateway(address, { client, node, token, tls, version, clock });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
-      const tlsUrls = () => endpointUrls(address, true, localHosts("IPv4"));
+      const tlsUrls = () => endpointUrls(address, true, localHosts("both"));
       const messages =
         tls === null
-          ? formatAddresses(subject, address, token !== null, localHosts("IPv4"))
+          ? formatAddresses(subject, address, token !== null, localHosts("both"))
           : tlsUrls().map((url) => `serving ${subject} at ${url}/log`);
       for (const message of messages)
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
@@ -126,7 +132,7 @@ function toParentNode(parent: ParentLink): ParentNode | null {
 /**
  * Returns the startup lines, which name only URLs that the gateway will serve.
  *
- * @param machineHosts - The IPv4 addresses of this machine.
+ * @param machineHosts - The addresses of this machine in both families.
  */
 export function formatAddresses(
   subject: string,
@@ -134,9 +140,10 @@ export function formatAddresses(
   hasToken: boolean,
   machineHosts: readonly string[],
 ): readonly string[] {
-  const hosts = host === "0.0.0.0" ? [...new Set(["127.0.0.1", ...machineHosts])] : [host];
+  const listening = listeningHosts(host, machineHosts);
+  const hosts = isWildcard(host) ? [...new Set(["127.0.0.1", ...listening])] : listening;
   const urls = (urlHosts: readonly string[], path: string): string =>
-    urlHosts.map((urlHost) => `http://${urlHost}:${port}${path}`).join(" and ");
+    urlHosts.map((urlHost) => `http://${formatHost(urlHost)}:${port}${path}`).join(" and ");
   if (hasToken)
     return [`serving ${subject} at ${urls(hosts, "/log")} (requests need the bearer token)`];
   const local = hosts.filter(isLoopback);

@@ -3,6 +3,7 @@
  * the help and the shell completion leave it out.
  */
 
+import { formatAddress } from "../../base/hosts.ts";
 import { assert } from "../../base/assert.ts";
 import type { PortSharing } from "../../kv/etcd/port.ts";
 import type { StoreEvent } from "../../kv/run.ts";
@@ -165,7 +166,11 @@ class EventReporter {
     const { host, security } = this.#port!;
     const { key } = this.#target;
     const message = `serving the key-value store to etcd clients at ${urls.join(" and ")}`;
-    this.#log({ event: "kv.listening", message, fields: { address: `${host}:${port}` } });
+    this.#log({
+      event: "kv.listening",
+      message,
+      fields: { address: formatAddress({ host, port }) },
+    });
     if (security === "insecure")
       this.#log({
         event: "kv.insecure",

@@ -4,7 +4,7 @@
  * each of these setups, so none fails the check.
  */
 
-import { isLoopback } from "../../base/hosts.ts";
+import { isLoopback, parseIp } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import { listServices, type ServiceRow } from "../../client/status-services.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
@@ -69,7 +69,7 @@ export function notePublicMetrics(reports: readonly NodeReport[]): readonly Diag
 
 function isPlainHttpOnNetwork({ kind, access, address }: ServiceRow): boolean {
   if (kind !== "http" || (access !== "token" && access !== "local")) return false;
-  return !isLoopback(URL.parse(address ?? "")?.hostname ?? "");
+  return !isLoopback(parseIp(URL.parse(address ?? "")?.hostname ?? "") ?? "");
 }
 
 /** Returns a text such as "the etcd port of nodes 1, 2 and the HTTP port of node 1". */

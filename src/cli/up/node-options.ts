@@ -330,7 +330,7 @@ function storeService(
   const chosenPort = isShared && etcd.port === 0 ? readChosenPort(localDirectory) : null;
   const port = { ...etcd, port: chosenPort ?? etcd.port };
   const lockArgs = isShared ? [`--port-lock=${portLockPath(localDirectory, etcd.port)}`] : [];
-  const address = endpointUrls(port, port.security === "tls", localHosts("IPv4"))[0]!;
+  const address = endpointUrls(port, port.security === "tls", localHosts("both"))[0]!;
   return {
     kind: "store",
     address,

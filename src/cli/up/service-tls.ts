@@ -60,7 +60,7 @@ function chooseSource(port: PortSettings, target: ClusterTarget, log: Logger): C
   if (port.files !== null) return fileCredentials(port.files);
   let { key } = target;
   const currentKey = () => (key = target.reloadKey() ?? key);
-  const currentHosts = () => certificateHosts(port, hostname(), localHosts("IPv4"));
+  const currentHosts = () => certificateHosts(port, hostname(), localHosts("both"));
   const issued = issuedCredentials(currentKey, currentHosts);
   let isInsecure = port.security === "insecure";
   return async () => {

@@ -6,13 +6,21 @@
 import type { X509Certificate } from "node:crypto";
 import { lookup, lookupService } from "node:dns/promises";
 import { hostname } from "node:os";
-import { isIpv4, isLoopback, isLoopbackHost } from "../../base/hosts.ts";
+import {
+  formatHost,
+  isIpv4,
+  isLoopback,
+  isLoopbackHost,
+  isWildcard,
+  parseIp,
+} from "../../base/hosts.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { localHosts } from "../../base/os/host.ts";
 import {
-  ALL_ADDRESSES,
   endpointUrls,
   hostOfUrl,
+  listeningHosts,
+  reachableHosts,
   type ServiceEndpoint,
 } from "../../network/service/endpoint.ts";
 import type { Finding } from "../../network/service/service.ts";
@@ -25,11 +33,11 @@ const MAX_NAMES = 64;
 /** What a server can find out about its machine. A lookup that fails returns an empty list. */
 export interface Machine {
   hostname(): string;
-  /** Returns the machine's addresses, in the order of `localHosts`. */
+  /** Returns the machine's addresses in both families, in the order of `localHosts`. */
   addresses(): readonly string[];
-  /** Returns the IPv4 addresses of a host name. */
+  /** Returns the addresses of a host name. For a port on IPv4, these are only IPv4 addresses. */
   resolve(name: string): Promise<readonly string[]>;
-  /** Returns the host names of an IPv4 address. */
+  /** Returns the host names of an IP address. */
   reverse(address: string): Promise<readonly string[]>;
 }
 
@@ -58,12 +66,15 @@ export async function chooseVerifiableUrls(
       text: `etcd's member list leaves out ${url}, because the file of --tls-cert does not name that host\nCorrect --etcd-advertise, or replace the certificate.`,
     }));
   const own = endpointUrls({ ...endpoint, advertised: [] }, true, addresses);
-  for (const urls of [advertised, own])
+  const toUrl = (host: string): string => `https://${formatHost(host)}:${endpoint.port}`;
+  // For a port on ::, these include the IPv4 addresses, which `own` may leave out.
+  const reachable = reachableHosts(endpoint.host, addresses);
+  for (const urls of [advertised, own, reachable.map(toUrl)])
     if (urls.some(isCovered)) return { urls: urls.filter(isCovered), findings };
-  const toUrl = (host: string): string => `https://${host}:${endpoint.port}`;
-  const name = await findOwnName(endpoint.host, own.map(hostOfUrl), certificate, machine);
+  const name = await findOwnName(endpoint.host, reachable, certificate, machine);
   if (name !== undefined) return { urls: [toUrl(name)], findings };
-  const loopback = endpoint.host === ALL_ADDRESSES ? ["127.0.0.1", "localhost"] : [];
+  const ipv6Loopback = listeningHosts(endpoint.host, addresses).filter((host) => host === "::1");
+  const loopback = isWildcard(endpoint.host) ? ["127.0.0.1", "localhost", ...ipv6Loopback] : [];
   const urls = loopback.map(toUrl).filter(isCovered).slice(0, 1);
   // If the certificate is only for this machine, no client is left without a URL.
   if (urls.length > 0 && hostsOf(certificate).every(isLoopbackHost)) return { urls, findings };
@@ -74,8 +85,11 @@ export async function chooseVerifiableUrls(
 /**
  * Returns the real machine. It remembers each lookup for 10 s, and keeps the previous result if a
  * lookup fails, so that an outage of the name server does not empty the member list.
+ *
+ * @param listenHost - The address of the port.
  */
-export function systemMachine(clock: Clock): Machine {
+export function systemMachine(clock: Clock, listenHost: string): Machine {
+  const family = isIpv4(listenHost) ? 4 : 0;
   const cached = (query: (key: string) => Promise<readonly string[]>) => {
     const results = new Map<string, { values: readonly string[]; untilMs: number }>();
     return async (key: string): Promise<readonly string[]> => {
@@ -88,9 +102,9 @@ export function systemMachine(clock: Clock): Machine {
   };
   return {
     hostname,
-    addresses: () => localHosts("IPv4"),
+    addresses: () => localHosts("both"),
     resolve: cached(async (name) =>
-      (await lookup(name, { family: 4, all: true })).map(({ address }) => address),
+      (await lookup(name, { family, all: true })).map(({ address }) => address),
     ),
     reverse: cached(async (address) => [(await lookupService(address, 0)).hostname]),
   };
@@ -99,7 +113,7 @@ export function systemMachine(clock: Clock): Machine {
 /** Returns the name in a certificate that most certainly leads to the port on `listenHost`. */
 async function findOwnName(
   listenHost: string,
-  reachableHosts: readonly string[],
+  ownHosts: readonly string[],
   certificate: X509Certificate,
   machine: Machine,
 ): Promise<string | undefined> {
@@ -107,7 +121,7 @@ async function findOwnName(
   const fullName = machine.hostname().toLowerCase();
   // A wildcard does not say which name this machine has, so guess it and ask the name server.
   const wildcards = listed.filter((name) => name.startsWith("*."));
-  const reversed = wildcards.length === 0 ? [] : reachableHosts.map((to) => machine.reverse(to));
+  const reversed = wildcards.length === 0 ? [] : ownHosts.map((to) => machine.reverse(to));
   const guesses = [
     fullName,
     ...wildcards.map((name) => name.replace("*", fullName.split(".")[0]!)),
@@ -117,12 +131,12 @@ async function findOwnName(
     .filter((name) => !name.includes("*") && !isLoopbackHost(name) && covers(certificate, name))
     .slice(0, MAX_NAMES);
   const resolved = await Promise.all(names.map((name) => machine.resolve(name)));
-  const isReachable = (address: string) => !isLoopback(address) && reachableHosts.includes(address);
+  const isReachable = (address: string) => !isLoopback(address) && ownHosts.includes(address);
   const preferences: readonly ((addresses: readonly string[]) => boolean)[] = [
     (addresses) => addresses.every(isReachable),
     // Many systems resolve their own name to a loopback address, unlike the name server.
     (addresses) =>
-      listenHost === ALL_ADDRESSES && addresses.every((to) => isLoopback(to) || isReachable(to)),
+      isWildcard(listenHost) && addresses.every((to) => isLoopback(to) || isReachable(to)),
     // A name for several servers also leads to this one.
     (addresses) => addresses.some(isReachable),
   ];
@@ -136,7 +150,7 @@ function hostsOf({ subjectAltName, subject }: X509Certificate): readonly string[
   const hosts = subjectAltName
     ? subjectAltName.match(/(?<=(^|, )(DNS|IP Address):)[\w.*:-]+/g)
     : subject?.match(/(?<=^CN=)[\w.*-]+$/m);
-  return (hosts ?? []).map((host) => host.toLowerCase().replace(/^(0:){7}1$/, "::1"));
+  return (hosts ?? []).map((host) => parseIp(host) ?? host.toLowerCase());
 }
 
 /** Reports whether a client that connects to `host` accepts the certificate (RFC 9525 §6). */

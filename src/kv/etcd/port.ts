@@ -13,7 +13,7 @@ import { localHosts } from "../../base/os/host.ts";
 import {
   type ServiceEndpoint,
   endpointUrls,
-  findLostAddress,
+  findAddressProblems,
 } from "../../network/service/endpoint.ts";
 import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../network/service/hang-detector.ts";
 import { ListenError } from "../../network/service/listen.ts";
@@ -90,7 +90,7 @@ export class EtcdPort {
 
   constructor(options: PortOptions) {
     this.#options = options;
-    this.#machine = systemMachine(options.clock);
+    this.#machine = systemMachine(options.clock, options.endpoint.host);
   }
 
   /** The URL that this service serves or fails to open. Null while another one has the port. */
@@ -103,7 +103,7 @@ export class EtcdPort {
   findings(): readonly Finding[] {
     return [
       ...(this.#error === null ? [] : [{ isFailure: true, text: this.#error.message }]),
-      ...findLostAddress(this.#options.endpoint.host, localHosts("IPv4")),
+      ...findAddressProblems(this.#options.endpoint.host, localHosts("both")),
       ...(this.#options.tls?.findings() ?? []),
       ...(this.#listener?.findings() ?? []),
       ...(this.#verifiable?.findings ?? []),
@@ -124,7 +124,8 @@ export class EtcdPort {
   clientUrls(): readonly string[] {
     const { sharing, endpoint, tls } = this.#options;
     if (sharing === null && this.#listener === null) return [];
-    if (findLostAddress(endpoint.host, localHosts("IPv4")).length > 0) return [];
+    const problems = findAddressProblems(endpoint.host, localHosts("both"));
+    if (problems.some(({ isFailure }) => isFailure)) return [];
     if (tls === null || tls.isPlain) return this.#urls();
     if (tls.problem !== null) return [];
     return tls.operatorCertificate === null ? this.#urls() : (this.#verifiable?.urls ?? []);
@@ -159,7 +160,7 @@ export class EtcdPort {
   }
 
   #urls(): readonly string[] {
-    return endpointUrls(this.#endpoint, this.#options.tls?.isPlain === false, localHosts("IPv4"));
+    return endpointUrls(this.#endpoint, this.#options.tls?.isPlain === false, localHosts("both"));
   }
 
   /** Returns the URLs for messages. There is at least one, even if no client can verify it. */

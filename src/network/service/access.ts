@@ -36,7 +36,7 @@ export function checkLocalRequest(
 ): string | null {
   if (!isLoopback(remoteHost) || isForwardedForRemoteClient(headers)) return REMOTE_DENIAL;
   if (!namesThisMachine(headers.get("host"), hostname))
-    return "Access is denied, because the Host header does not name the server's machine. This check prevents DNS rebinding attacks by web pages. Use 127.0.0.1 or localhost in the URL.";
+    return `Access is denied, because the Host header does not name the server's machine. This check prevents DNS rebinding attacks by web pages. Use ${isIpv4(remoteHost) ? "127.0.0.1" : "[::1]"} or localhost in the URL.`;
   return isFromAnotherSite(headers, "http") ? CROSS_SITE_DENIAL : null;
 }
 

@@ -1,11 +1,18 @@
 /** Determines the URLs and host names by which clients reach a service. */
 
-import { type Address, isLoopback } from "../../base/hosts.ts";
+import {
+  type Address,
+  familyOf,
+  formatAddress,
+  formatHost,
+  isIpv4,
+  isLoopback,
+  isWildcard,
+  WILDCARD_HOST,
+} from "../../base/hosts.ts";
 import { isOnHostOnlyBridge } from "../../base/os/host.ts";
 import type { Finding } from "./service.ts";
 
-/** The address with which a port listens on all addresses of its machine. */
-export const ALL_ADDRESSES = "0.0.0.0";
 /** Matches a name that a certificate can contain. A machine's own name may be any text. */
 const HOST_NAME = /^[\w-]+(\.[\w-]+)*$/;
 
@@ -16,9 +23,11 @@ export interface ServiceEndpoint extends Address {
 }
 
 /**
- * Returns the URLs to give to clients. There is at least one.
+ * Returns the URLs to give to clients. There is at least one. A port on :: has IPv4 URLs only if
+ * other machines cannot reach it over IPv6.
  *
- * @param machineHosts - The addresses of this machine, in the order of `localHosts`.
+ * @param machineHosts - The addresses of this machine in both families, in the order of
+ * `localHosts`.
  */
 export function endpointUrls(
   { host, port, advertised }: ServiceEndpoint,
@@ -29,8 +38,11 @@ export function endpointUrls(
   // `http:` URL before the cluster had a key, when the port was still plain.
   const scheme = hasTls ? "https" : "http";
   if (advertised.length > 0) return advertised.map((url) => url.replace(/^https?/, scheme));
-  const hosts = host === ALL_ADDRESSES ? mostReachableHosts(machineHosts) : [host];
-  return hosts.map((name) => `${scheme}://${name}:${port}`);
+  const hosts = reachableHosts(host, machineHosts);
+  const preferred = hosts.filter((other) => familyOf(other) === familyOf(host));
+  return (preferred.length > 0 ? preferred : hosts).map(
+    (other) => `${scheme}://${formatAddress({ host: other, port })}`,
+  );
 }
 
 /** Returns the names and addresses for a server's certificate, including those for SSH tunnels. */
@@ -43,10 +55,10 @@ export function certificateHosts(
   const shortName = fullName.split(".")[0]!;
   const hosts = [
     ...advertised.map(hostOfUrl),
-    ...(host === ALL_ADDRESSES ? machineHosts : [host]),
+    ...listeningHosts(host, machineHosts),
     ...[fullName, shortName, `${shortName}.local`].filter((name) => HOST_NAME.test(name)),
   ];
-  return [...new Set([...hosts, "localhost", "127.0.0.1"])];
+  return [...new Set([...hosts, "localhost", "127.0.0.1", ...(isIpv4(host) ? [] : ["::1"])])];
 }
 
 /** Returns the host name or the IP address in a URL, without the brackets of an IPv6 address. */
@@ -54,18 +66,42 @@ export function hostOfUrl(url: string): string {
   return new URL(url).hostname.replace(/^\[|\]$/g, "");
 }
 
-/** Returns a failure if a port listens on one address, which this machine no longer has. */
-export function findLostAddress(host: string, machineHosts: readonly string[]): readonly Finding[] {
-  if (host === ALL_ADDRESSES || isLoopback(host) || machineHosts.includes(host)) return [];
-  if (isOnHostOnlyBridge(host)) return [];
-  const text = `its port accepts no connections, because its machine no longer has the address ${host}\nRestore the address or its network link, or restart the node with the address 0.0.0.0 for this port.`;
-  return [{ isFailure: true, text }];
+/** Returns those addresses of this machine at which a port on `host` accepts connections. */
+export function listeningHosts(host: string, machineHosts: readonly string[]): readonly string[] {
+  if (!isWildcard(host)) return [host];
+  // A port on :: also accepts IPv4.
+  return host === WILDCARD_HOST.IPv6 ? machineHosts : machineHosts.filter(isIpv4);
 }
 
-/** Returns the addresses for other machines, or else those for containers, or else loopback. */
-function mostReachableHosts(machineHosts: readonly string[]): readonly string[] {
-  const firstLoopback = machineHosts.findIndex(isLoopback);
-  if (firstLoopback > 0) return machineHosts.slice(0, firstLoopback);
-  const others = machineHosts.filter((host) => !isLoopback(host));
+/**
+ * Returns the addresses of a port for other machines, or else those for containers, or else its
+ * loopback addresses. There is at least one.
+ */
+export function reachableHosts(host: string, machineHosts: readonly string[]): readonly string[] {
+  const hosts = listeningHosts(host, machineHosts);
+  const firstLoopback = hosts.findIndex(isLoopback);
+  if (firstLoopback > 0) return hosts.slice(0, firstLoopback);
+  if (!isWildcard(host)) return hosts;
+  const others = hosts.filter((other) => !isLoopback(other));
   return others.length > 0 ? others : ["127.0.0.1"];
+}
+
+/**
+ * Returns a failure if a port listens on one address, which this machine no longer has. Returns a
+ * warning if it listens on 0.0.0.0, and the network of this machine has only IPv6.
+ */
+export function findAddressProblems(
+  host: string,
+  machineHosts: readonly string[],
+): readonly Finding[] {
+  if (host === WILDCARD_HOST.IPv4) {
+    if (reachableHosts(WILDCARD_HOST.IPv6, machineHosts).some(isIpv4)) return [];
+    const text =
+      "other machines cannot reach its port, because 0.0.0.0 accepts only IPv4, and its machine has only IPv6 addresses on its network\nRestart the node with the address [::] for this port.";
+    return [{ isFailure: false, text }];
+  }
+  if (isWildcard(host) || isLoopback(host) || machineHosts.includes(host)) return [];
+  if (isIpv4(host) && isOnHostOnlyBridge(host)) return [];
+  const text = `its port accepts no connections, because its machine no longer has the address ${host}\nRestore the address or its network link, or restart the node with the address ${formatHost(WILDCARD_HOST[familyOf(host)])} for this port.`;
+  return [{ isFailure: true, text }];
 }

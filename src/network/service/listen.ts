@@ -1,7 +1,14 @@
 /** Opens the TCP port of a service, and explains a failure. */
 
 import type { AddressInfo, Server, Socket } from "node:net";
-import { type Address, formatAddress } from "../../base/hosts.ts";
+import {
+  type Address,
+  familyOf,
+  formatAddress,
+  formatHost,
+  unmapIpv4,
+  WILDCARD_HOST,
+} from "../../base/hosts.ts";
 
 /**
  * The number of connections that may wait in the kernel until the service accepts them. Bun 1.5.0
@@ -14,15 +21,15 @@ const BACKLOG = 4_096;
  */
 const KEEPALIVE_DELAY_MS = 300_000;
 
-/** The cause of each common failure to listen, and what to do about it. */
-const REASONS: Readonly<Record<string, string>> = {
+/** Returns the cause of each common failure to listen on `host`, and what to do about it. */
+const reasonsFor = (host: string): Readonly<Record<string, string>> => ({
   EADDRINUSE:
     "the port is already in use (EADDRINUSE)\nStop the program that uses the port, or choose another port.",
-  EADDRNOTAVAIL:
-    "this machine does not have that IP address (EADDRNOTAVAIL)\nUse one of this machine's addresses, or 0.0.0.0 for all of them.",
+  EADDRNOTAVAIL: `this machine does not have that IP address (EADDRNOTAVAIL)\nUse one of this machine's addresses, or ${formatHost(WILDCARD_HOST[familyOf(host)])} for all of them.`,
+  EAFNOSUPPORT: `${familyOf(host)} is switched off on this machine, or for this process (EAFNOSUPPORT)\nSwitch it on, or use an address of the other IP version.`,
   EACCES:
     "permission denied (EACCES)\nPorts below 1024 usually require root. Choose a higher port.",
-};
+});
 
 /** The failure to listen on a port. Its message is for the user, and ends with the remedy. */
 export class ListenError extends Error {
@@ -32,13 +39,16 @@ export class ListenError extends Error {
 
   /** @param title - The name of the server in the message, such as "the HTTP gateway". */
   constructor(title: string, address: Address, code: string) {
-    super(`cannot start ${title} on ${formatAddress(address)}: ${REASONS[code] ?? code}`);
+    super(
+      `cannot start ${title} on ${formatAddress(address)}: ${reasonsFor(address.host)[code] ?? code}`,
+    );
     this.code = code;
   }
 }
 
 /**
- * Listens on `address`, and calls `accept` for each connection.
+ * Listens on `address`, and calls `accept` for each connection. A port on :: also accepts IPv4,
+ * and the socket of such a connection has plain IPv4 addresses.
  *
  * @throws {ListenError} If the operating system refuses the address.
  */
@@ -52,10 +62,14 @@ export function listenTcp(
   return new Promise((resolve, reject) => {
     // Nagle's algorithm would delay a response until the previous one has been acknowledged.
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_DELAY_MS };
-    const server = createServer(options, accept);
-    const shown = { host: host.includes(":") ? `[${host}]` : host, port };
+    const server = createServer(options, (socket) => {
+      if (host === WILDCARD_HOST.IPv6)
+        for (const name of ["remoteAddress", "localAddress"] as const)
+          Object.defineProperty(socket, name, { value: socket[name] && unmapIpv4(socket[name]) });
+      accept(socket);
+    });
     server.on("error", (error: NodeJS.ErrnoException) =>
-      reject(new ListenError(title, shown, error.code ?? error.message)),
+      reject(new ListenError(title, { host, port }, error.code ?? error.message)),
     );
     server.listen({ host, port, backlog: BACKLOG }, () => resolve(server));
   });

@@ -4,13 +4,13 @@
  */
 
 import { hostname } from "node:os";
-import { type Address, isLoopback } from "../../base/hosts.ts";
+import { type Address, isLoopback, unmapIpv4 } from "../../base/hosts.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { DescriptorGuard } from "../../network/service/descriptors.ts";
-import { findLostAddress } from "../../network/service/endpoint.ts";
+import { findAddressProblems } from "../../network/service/endpoint.ts";
 import { listen } from "../../network/service/listen.ts";
 import type { Finding } from "../../network/service/service.ts";
 import { openRelay, type Relay } from "../../network/service/tls/relay.ts";
@@ -101,7 +101,7 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
           throw new Problem(503, TOO_MANY_CONNECTIONS, {}, { connection: "close" });
         // Skip the address lookup on a loopback socket, because all its clients are local.
         const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
-        return handle(request, remoteHost, {
+        return handle(request, unmapIpv4(remoteHost), {
           isActive: () => server.requestIP(request) !== null,
           setIdleTimeout: (seconds) => server.timeout(request, seconds),
         });
@@ -130,7 +130,7 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
   return {
     outOfMemory: outOfMemory.promise,
     findings: () => [
-      ...findLostAddress(address.host, localHosts("IPv4")),
+      ...findAddressProblems(address.host, localHosts("both")),
       ...(tls?.findings() ?? []),
       ...guard.findings(),
     ],

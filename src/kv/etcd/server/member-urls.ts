@@ -4,7 +4,7 @@
  * client asks for the list shows where that client is.
  */
 
-import { isIpv4, isLoopbackHost, nearestHosts } from "../../../base/hosts.ts";
+import { isIp, isLoopbackHost, nearestHosts } from "../../../base/hosts.ts";
 import type { MemberRegistration } from "../../../network/protocol/kv/members.ts";
 
 type Server = Pick<MemberRegistration, "loopbackId" | "clientUrls">;
@@ -35,7 +35,7 @@ export function urlsForClient(
   const urls = member.clientUrls.filter(
     (url) => url.startsWith(`${scheme}:`) && (isLocal || !isLoopbackHost(hostOf(url))),
   );
-  if (route.hasAdvertisedUrls || urls.length < 2 || !urls.map(hostOf).every(isIpv4)) return urls;
+  if (route.hasAdvertisedUrls || urls.length < 2 || !urls.map(hostOf).every(isIp)) return urls;
   const hosts = ownAddresses(member, members);
   // A client on the server's machine reaches the other machines as their servers do.
   const references = server.clientUrls.map(hostOf).includes(serverHost)
@@ -57,7 +57,7 @@ function ownAddresses(member: Server, members: readonly Server[]): string[] {
     .flatMap(({ clientUrls }) => clientUrls.map(hostOf));
   return member.clientUrls
     .map(hostOf)
-    .filter((host) => isIpv4(host) && !isLoopbackHost(host) && !foreign.includes(host));
+    .filter((host) => isIp(host) && !isLoopbackHost(host) && !foreign.includes(host));
 }
 
 /** Returns the host in a URL. It never throws, because a registration may contain any text. */

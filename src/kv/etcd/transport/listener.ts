@@ -48,7 +48,7 @@ const MAX_PORT_ATTEMPTS = 10;
 export interface ListenOptions {
   /** The TCP port, or 0 for any free port. */
   readonly port: number;
-  /** The IPv4 address to listen on. The default is 127.0.0.1. */
+  /** The IP address to listen on. The default is 127.0.0.1. */
   readonly host?: string;
   /** The terminator that each connection must pass first. Without one, the port is plain. */
   readonly tls?: TlsTerminator | null;

@@ -5,7 +5,9 @@ import { parseDuration, parseTimeout, type Parsed } from "../../../../src/base/p
 import { parsePeers } from "../../../../src/base/peer-spec.ts";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import {
+  parseAdvertisedUrls,
   parseClusterName,
+  parseEtcdAddress,
   parseHttpAddress,
   parseNodeId,
   parseVoters,
@@ -50,6 +52,8 @@ describe("option values", () => {
     [parsePeers, "0=host", null],
     [parseHttpAddress, "8080", { host: "127.0.0.1", port: 8_080 }],
     [parseHttpAddress, "0.0.0.0:8080", { host: "0.0.0.0", port: 8_080 }],
+    [parseHttpAddress, "[FD00:0::1]:8080", { host: "fd00::1", port: 8_080 }],
+    [parseEtcdAddress, "[::]:0", { host: "::", port: 0 }],
     [parseHttpAddress, ":8080", null],
     [parseHttpAddress, "80x", null],
   ];
@@ -60,6 +64,18 @@ describe("option values", () => {
       expect(parsed.ok ? parsed.value : null).toEqual(value);
     },
   );
+
+  it.each<[string, (text: string) => Parsed<unknown>, string]>([
+    [":::8080", parseHttpAddress, "use '[::]:8080'"],
+    ["2001:db8::1:8080", parseHttpAddress, "use '[2001:db8::1]:8080'"],
+    ["2001:db8::1", parseEtcdAddress, "'[2001:db8::7]:8080'"],
+    ["[fe80::1]:8080", parseHttpAddress, "link-local"],
+    ["[fd00::1%eth0]:0", parseEtcdAddress, "zones"],
+    ["https://[fe80::1]:2379", parseAdvertisedUrls, "link-local"],
+    ["https://fd00::1:2379", parseAdvertisedUrls, "'https://[2001:db8::7]:2379'"],
+  ])("explains the mistake in the IPv6 address %s", (text, parse, expected) => {
+    expect(parse(text)).toEqual({ ok: false, rule: expect.stringContaining(expected) });
+  });
 
   it("prefers the option to the environment variable, and treats an empty variable as unset", () => {
     const read = (args: object, environment: object): number =>

@@ -13,10 +13,17 @@ describe("formatAddresses", () => {
     [LAN, true, [`${LAN}:80/log`]],
     ["0.0.0.0", false, [`${LOOPBACK}:80/log`, `${LAN}:80/metrics`]],
     ["0.0.0.0", true, [`${LOOPBACK}:80/log`, `${LAN}:80/log`]],
+    ["::1", false, ["[::1]:80/log"]],
+    [
+      "::",
+      false,
+      [`${LOOPBACK}:80/log`, "[::1]:80/log", `${LAN}:80/metrics`, "[fd00::9]:80/metrics"],
+    ],
   ])(
     "lists the URLs at which clients can use the HTTP gateway (listen address: %s, has a token: %s)",
     (host, hasToken, urls) => {
-      const lines = formatAddresses("the log", { host, port: 80 }, hasToken, [LAN, LOOPBACK]);
+      const machineHosts = [LAN, "fd00::9", LOOPBACK, "::1"];
+      const lines = formatAddresses("the log", { host, port: 80 }, hasToken, machineHosts);
       expect(lines.join("\n").match(/(?<=http:\/\/)\S+/g)).toEqual(urls);
     },
   );

@@ -42,6 +42,8 @@ describe("notePublicMetrics", () => {
     [["http", "token", "0.0.0.0"], /^anyone .* \/status and \/metrics$/],
     [["http", "certificate", "0.0.0.0"], /^$/],
     [["http", "token"], /^$/],
+    [["http", "token", "[::]"], /^anyone /],
+    [["http", "token", "[::1]"], /^$/],
   ])("describes the port %j", (port, expected) => {
     expect(format(["key"], port, notePublicMetrics)).toMatch(expected);
   });

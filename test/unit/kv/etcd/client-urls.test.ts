@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { chooseVerifiableUrls, type Machine } from "../../../../src/kv/etcd/client-urls.ts";
 import { urlsForClient } from "../../../../src/kv/etcd/server/member-urls.ts";
-import { endpointUrls } from "../../../../src/network/service/endpoint.ts";
+import { endpointUrls, findAddressProblems } from "../../../../src/network/service/endpoint.ts";
 import { certify } from "../../../support/service/certificates.ts";
 
 const NAMES: Readonly<Record<string, string[]>> = {
@@ -12,11 +12,12 @@ const NAMES: Readonly<Record<string, string[]>> = {
   "one.lab.test": ["10.0.0.1"],
   "two.lab.test": ["10.0.0.2"],
   "bridge.lab.test": ["172.17.0.1"],
+  "six.lab.test": ["fd00::1"],
   "db.hosts.lab.test": ["127.0.1.1"],
 };
 const MACHINE: Machine = {
   hostname: () => "db",
-  addresses: () => ["10.0.0.1", "127.0.0.1", "172.17.0.1"],
+  addresses: () => ["10.0.0.1", "fd00::1", "127.0.0.1", "::1", "172.17.0.1"],
   resolve: (name) => Promise.resolve(NAMES[name] ?? []),
   reverse: () => Promise.resolve(["one.lab.test"]),
 };
@@ -35,6 +36,12 @@ describe("chooseVerifiableUrls", () => {
     ["0.0.0.0", "*.nat.test 10.0.0.1", "a.nat.test a.b.nat.test", "a.nat.test", 1],
     ["0.0.0.0", "one.lab.test", "10.0.0.1", "one.lab.test", 1],
     ["0.0.0.0", "", "", "one.lab.test", 0],
+    ["0.0.0.0", "fd00::1 six.lab.test ::1", "", "", 1],
+    ["::", "10.0.0.1 fd00::1", "", "[fd00::1]", 0],
+    ["::", "10.0.0.1 fd00::2", "", "10.0.0.1", 0],
+    ["::", "two.lab.test six.lab.test", "", "six.lab.test", 0],
+    ["::", "two.lab.test one.lab.test", "", "one.lab.test", 0],
+    ["::", "::1", "", "[::1]", 0],
   ])("on %s with a certificate for '%s', given '%s', lists '%s'", async (...row) => {
     const [host, certified, advertised, listed, warnings] = row;
     const words = (text: string) => text.split(" ").filter(Boolean);
@@ -54,6 +61,20 @@ describe("endpointUrls", () => {
   });
 });
 
+describe("findAddressProblems", () => {
+  it.each([
+    ["0.0.0.0", "10.0.0.1 fd00::1 127.0.0.1", /^$/],
+    ["0.0.0.0", "127.0.0.1 ::1", /^$/],
+    ["0.0.0.0", "fd00::1 127.0.0.1 172.17.0.1", /^false .* only IPv4[^]* \[::\] /],
+    ["::", "10.0.0.1 127.0.0.1", /^$/],
+    ["fd00::1", "fd00::1 ::1", /^$/],
+    ["fd00::1", "fd00::2 ::1", /^true .* no longer has the address fd00::1\n.* \[::\] /],
+  ])("judges a port on %s if the machine has %s", (host, hosts, expected) => {
+    const problems = findAddressProblems(host, hosts.split(" "));
+    expect(problems.map(({ isFailure, text }) => `${isFailure} ${text}`).join()).toMatch(expected);
+  });
+});
+
 describe("urlsForClient", () => {
   const serverAt = (loopbackId: string, ...hosts: string[]) => ({
     loopbackId,
@@ -70,6 +91,13 @@ describe("urlsForClient", () => {
     ["127.0.0.1", "192.168.1.12"],
   ])("gives a client of %s the nearest address of another machine", (serverHost, expected) => {
     expect(select(second, first, serverHost)).toEqual([`https://${expected}:1`]);
+  });
+
+  it("gives a client the nearest IPv6 address of another machine", () => {
+    const server = serverAt("a", "[fd00:1::1]", "[fd00:2::1]");
+    const member = serverAt("b", "[fd00:1::2]", "[fd00:2::2]");
+    const route = { server, serverHost: "fd00:2::1", hasAdvertisedUrls: false };
+    expect(urlsForClient(member, [server, member], route)).toEqual(["https://[fd00:2::2]:1"]);
   });
 
   it("keeps all URLs that the operator has chosen", () => {

@@ -1,9 +1,9 @@
-/** Tests the options of the connections that a service accepts. */
+/** Tests the options of the connections that a service accepts, and the errors of its port. */
 
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { listenTcp } from "../../../../src/network/service/listen.ts";
+import { ListenError, listenTcp } from "../../../../src/network/service/listen.ts";
 
 describe("listenTcp", () => {
   it.runIf(process.platform === "linux")("makes the kernel probe a silent client", async () => {
@@ -20,5 +20,15 @@ describe("listenTcp", () => {
     const secondsUntilProbe = (): number =>
       Number.parseInt(row.exec(readFileSync("/proc/net/tcp", "utf8"))?.[1] ?? "", 16) / 100;
     await expect.poll(secondsUntilProbe, { timeout: 10_000 }).toBeLessThanOrEqual(300);
+  });
+});
+
+describe("ListenError", () => {
+  it.each([
+    ["::", "EAFNOSUPPORT", /on \[::\]:80: IPv6 is switched off/],
+    ["fd00::1", "EADDRNOTAVAIL", /on \[fd00::1\]:80: [^]* or \[::\] for all/],
+    ["10.0.0.1", "EADDRNOTAVAIL", /on 10\.0\.0\.1:80: [^]* or 0\.0\.0\.0 for all/],
+  ])("gives advice for the family of %s after %s", (host, code, expected) => {
+    expect(new ListenError("the server", { host, port: 80 }, code).message).toMatch(expected);
   });
 });

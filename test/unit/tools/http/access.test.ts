@@ -102,6 +102,9 @@ describe("checkAccess of the HTTP gateway", () => {
     [{ forwarded: 'for="[::1]:4711";proto=http, for=127.0.0.1' }, null],
     [{ "x-forwarded-for": "127.0.0.1, 10.0.0.9" }, 403],
     [{ "x-forwarded-for": "::10" }, 403],
+    [{ "x-forwarded-for": "::1, ::ffff:127.0.0.1" }, null],
+    [{ "x-forwarded-for": "2001:db8::1" }, 403],
+    [{ forwarded: 'for="[::1:2]:4711"' }, 403],
     [{ "x-real-ip": "10.0.0.9" }, 403],
     [{ forwarded: "proto=http;For=10.0.0.9" }, 403],
   ])(

@@ -593,6 +593,28 @@ describe("the names of a port", () => {
     expect(endpointUrls(endpoint, true, hosts.split(" "))).toEqual([url]);
   });
 
+  const dualStack = "10.0.0.1 fd00::1 127.0.0.1 ::1";
+
+  it.each([
+    ["0.0.0.0", dualStack, "10.0.0.1"],
+    ["0.0.0.0", "fd00::1 127.0.0.1 ::1", "127.0.0.1"],
+    ["::", dualStack, "[fd00::1]"],
+    ["::", "10.0.0.1 127.0.0.1 ::1 fd00:d::1", "10.0.0.1"],
+    ["::1", dualStack, "[::1]"],
+  ])("prefer the family of the port (%s on %s)", (host, hosts, expected) => {
+    const urls = endpointUrls({ ...endpoint, host }, true, hosts.split(" "));
+    expect(urls).toEqual([`https://${expected}:2379`]);
+  });
+
+  it.each([
+    ["0.0.0.0", "10.0.0.1 127.0.0.1 localhost"],
+    ["::", `${dualStack} localhost`],
+    ["fd00::1", "fd00::1 localhost 127.0.0.1 ::1"],
+  ])("cover each family that a port on %s accepts", (host, expected) => {
+    const hosts = certificateHosts({ ...endpoint, host }, "", dualStack.split(" "));
+    expect(hosts.join(" ")).toBe(expected);
+  });
+
   it("include the advertised hosts, but no invalid host name", () => {
     const advertised = ["https://etcd:1", "https://[fd00::1]:1"];
     expect(certificateHosts({ ...endpoint, advertised }, "Ana's PC", ["10.0.0.1"]).join(" ")).toBe(
