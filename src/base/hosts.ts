@@ -32,6 +32,10 @@ export function fallbackPorts(seed: number): readonly number[] {
 /** A version of the Internet Protocol. */
 export type IpFamily = "IPv4" | "IPv6";
 
+/** The length of the prefix of an IPv6 link (RFC 4291 §2.5.1), whatever a machine's netmask
+ *  says. */
+export const IPV6_LINK_BITS = 64;
+
 /** The address that stands for all interfaces, in each family. */
 export const WILDCARD_HOST = { IPv4: "0.0.0.0", IPv6: "::" } as const;
 
@@ -47,7 +51,7 @@ export function isSameAddress(a: Address, b: Address): boolean {
 }
 
 /** Formats a host for use before a port or in a URL, where an IPv6 address needs brackets. */
-export function formatHost(host: string): string {
+export function formatUrlHost(host: string): string {
   return familyOf(host) === "IPv6" ? `[${host}]` : host;
 }
 
@@ -56,7 +60,7 @@ export function formatHost(host: string): string {
  * use this form.
  */
 export function formatAddress({ host, port }: Address): string {
-  return `${formatHost(host)}:${port}`;
+  return `${formatUrlHost(host)}:${port}`;
 }
 
 /** Parses the form of {@link formatAddress}. Returns null if the text is not a valid address. */
@@ -123,8 +127,7 @@ export function isLoopbackHost(host: string): boolean {
 
 /**
  * Returns the address at which other machines can reach a node. This differs from the observed
- * address if the node runs on this machine and connected through loopback or a local bridge, or if
- * a router has translated between the families (NAT64).
+ * address if the node runs on this machine and connected through loopback or a local bridge.
  *
  * @param observed - The address from which this process receives the node's datagrams.
  * @param advertised - The node's own list of addresses, most useful first. The loopback address and
@@ -141,8 +144,7 @@ export function externalAddress(
   const isHostOnly =
     firstLoopback > 0 && advertised.slice(firstLoopback).some(({ host }) => host === observed.host);
   const isLocal = isLoopback(observed.host) || isHostOnly || localHosts.includes(observed.host);
-  const [declared = observed] = advertised;
-  return isLocal || familyOf(declared.host) !== familyOf(observed.host) ? declared : observed;
+  return isLocal ? (advertised[0] ?? observed) : observed;
 }
 
 /**

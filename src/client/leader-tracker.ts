@@ -224,6 +224,10 @@ export class LeaderTracker {
    * which the client has reached it, because `reported` may be only the node's own guess.
    */
   addressOf({ remote }: NodeConnection, reported: Address | null): Address {
+    // Behind a router that translates between the families (NAT64), the address would suggest a
+    // mix.
+    if (reported !== null && familyOf(reported.host) !== familyOf(remote.address.host))
+      return reported;
     const advertised = [reported ?? remote.address, ...remote.hello.addresses];
     return externalAddress(remote.address, advertised, this.#localHosts);
   }

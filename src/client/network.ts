@@ -55,7 +55,7 @@ async function openNetwork(
   // Drop datagrams until the endpoint exists. None are expected, because no node knows the new port
   // yet.
   let receive = (_datagram: Uint8Array, _from: Address): void => undefined;
-  const hosts = socketHostsOf(options);
+  const hosts = clientHostsOf(options);
   const opened = await dependencies.openUdpSocket({
     ...hosts,
     port: 0,
@@ -117,9 +117,11 @@ async function openNetwork(
   return assembleNetwork(endpoint, driver, discovery, filter, { clock, socket });
 }
 
-/** Returns the client's local addresses. It cannot know the family of its cluster, so it has
- *  two. */
-function socketHostsOf({
+/**
+ * Returns the client's local addresses. It cannot know the family of its cluster, so it has one in
+ * each. A client on loopback and a node's service use IPv6 only for an IPv6 address in `peers`.
+ */
+function clientHostsOf({
   loopbackOnly = false,
   isIpv4Default = loopbackOnly,
   peers = [],

@@ -34,7 +34,7 @@ import type { DataDirectory } from "./data-directory.ts";
 export interface AddressHintsDependencies {
   /** The boot ID of this process. */
   readonly bootId: BootId;
-  /** Returns the IP addresses of this machine. */
+  /** Returns the IP addresses at which this node listens. */
   readonly localHosts: () => readonly string[];
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "dial">;
   readonly directory: Pick<DataDirectory, "clusterId">;

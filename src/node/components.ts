@@ -19,7 +19,7 @@ import { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import { SupersededReport } from "./recovery/superseded.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import { listeningHosts } from "./data-socket.ts";
+import { nodeHostsOf } from "./data-socket.ts";
 import { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import type { NodeEnvironment } from "./environment.ts";
@@ -105,7 +105,7 @@ function createFoundation(
   const { id, key, timings } = options;
   const { identity } = directory;
   const receiveWindowBytes = Math.floor(socket.receiveBufferBytes / 2);
-  const localHosts = () => listeningHosts(env, options);
+  const localHosts = () => nodeHostsOf(env, options);
   const endpoint = new Endpoint({
     key,
     self: { kind: "node", identity: self },

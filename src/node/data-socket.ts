@@ -47,7 +47,7 @@ export function socketHostsOf({
 
 /** Returns the addresses at which the node can be reached, all in its family, the best one
  *  first. */
-export function listeningHosts(env: NodeEnvironment, options: NodeOptions): readonly string[] {
+export function nodeHostsOf(env: NodeEnvironment, options: NodeOptions): readonly string[] {
   const { host } = socketHostsOf(options);
   if (!isWildcard(host)) return [host];
   const hosts = env.localHosts(familyOf(host));
@@ -85,7 +85,8 @@ export async function openDataSocket(
       return openDeferredSocket(env, socketOptions);
     if (opened.code === "EAFNOSUPPORT" && familyOf(host) === "IPv6") {
       const summary = `cannot listen on ${host}, because IPv6 is switched off on this machine (EAFNOSUPPORT)`;
-      throw new StartError("PORT_UNAVAILABLE", summary);
+      const message = `${summary}\nSwitch it on, or start every node without --listen to use IPv4.`;
+      throw new StartError("PORT_UNAVAILABLE", summary, { message });
     }
     if (opened.code !== "EADDRINUSE")
       throw new StartError(

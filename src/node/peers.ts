@@ -68,7 +68,7 @@ export interface PeersDependencies {
   readonly options: NodeOptions;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
-  /** Returns the IP addresses of this machine, the most useful one first. */
+  /** Returns the IP addresses at which this node listens, the most useful one first. */
   readonly localHosts: () => readonly string[];
   readonly socket: Pick<UdpSocket, "address">;
   readonly endpoint: Pick<Endpoint, "nodes" | "nodeConnection">;
@@ -433,7 +433,7 @@ export class Peers {
     return externalAddress(address, hello.addresses, this.#deps.localHosts());
   }
 
-  /** Returns all IP addresses of this machine, starting with {@link reachableHosts}. */
+  /** Returns all IP addresses at which this node listens, starting with {@link reachableHosts}. */
   advertisedHosts(): readonly string[] {
     return [...new Set([...this.reachableHosts(), ...this.#deps.localHosts()])];
   }

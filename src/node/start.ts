@@ -10,7 +10,7 @@ import { randomId } from "../base/os/entropy.ts";
 import { type DataDirectory, openDataDirectory } from "./data-directory.ts";
 import {
   describeNetworkProblem,
-  listeningHosts,
+  nodeHostsOf,
   openDataSocket,
   type DataSocket,
   socketHostsOf,
@@ -72,7 +72,7 @@ export async function startNodeIn(
     const node = new RaftNode(options, { env, directory, socket, self, emit });
     running = node;
     const { address } = node;
-    const otherHosts = listeningHosts(env, options).filter((host) => host !== address.host);
+    const otherHosts = nodeHostsOf(env, options).filter((host) => host !== address.host);
     directory.recordAddressInLock(address, otherHosts, bootId);
     emit(startedEvent(options, directory, dataSocket, node));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });

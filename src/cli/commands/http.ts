@@ -4,7 +4,7 @@
 import {
   type Address,
   formatAddress,
-  formatHost,
+  formatUrlHost,
   isLoopback,
   isWildcard,
 } from "../../base/hosts.ts";
@@ -143,7 +143,7 @@ export function formatAddresses(
   const listening = listeningHosts(host, machineHosts);
   const hosts = isWildcard(host) ? [...new Set(["127.0.0.1", ...listening])] : listening;
   const urls = (urlHosts: readonly string[], path: string): string =>
-    urlHosts.map((urlHost) => `http://${formatHost(urlHost)}:${port}${path}`).join(" and ");
+    urlHosts.map((urlHost) => `http://${formatUrlHost(urlHost)}:${port}${path}`).join(" and ");
   if (hasToken)
     return [`serving ${subject} at ${urls(hosts, "/log")} (requests need the bearer token)`];
   const local = hosts.filter(isLoopback);

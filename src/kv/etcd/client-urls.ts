@@ -7,7 +7,7 @@ import type { X509Certificate } from "node:crypto";
 import { lookup, lookupService } from "node:dns/promises";
 import { hostname } from "node:os";
 import {
-  formatHost,
+  formatUrlHost,
   isIpv4,
   isLoopback,
   isLoopbackHost,
@@ -66,7 +66,7 @@ export async function chooseVerifiableUrls(
       text: `etcd's member list leaves out ${url}, because the file of --tls-cert does not name that host\nCorrect --etcd-advertise, or replace the certificate.`,
     }));
   const own = endpointUrls({ ...endpoint, advertised: [] }, true, addresses);
-  const toUrl = (host: string): string => `https://${formatHost(host)}:${endpoint.port}`;
+  const toUrl = (host: string): string => `https://${formatUrlHost(host)}:${endpoint.port}`;
   // For a port on ::, these include the IPv4 addresses, which `own` may leave out.
   const reachable = reachableHosts(endpoint.host, addresses);
   for (const urls of [advertised, own, reachable.map(toUrl)])

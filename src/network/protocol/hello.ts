@@ -160,7 +160,7 @@ function fitIntoDatagram(hello: NodeHello): NodeHello {
   const { addresses, bootstrapRecord, connectedMembers, dataDir } = hello;
   const memberCount = (bootstrapRecord?.initialMembers.length ?? 0) + connectedMembers.length;
   const isIpv6 = familyOfNode(hello) === "IPv6";
-  // A gap is about as long as a member. Beside IPv4 addresses, there is room for all gaps.
+  // IPv6 addresses leave less room, so each gap then counts like a member, which is about as long.
   const gapCount = isIpv6 ? (bootstrapRecord?.predecessor?.earlierGaps.length ?? 0) : 0;
   return {
     ...hello,

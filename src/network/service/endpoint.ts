@@ -4,7 +4,7 @@ import {
   type Address,
   familyOf,
   formatAddress,
-  formatHost,
+  formatUrlHost,
   isIpv4,
   isLoopback,
   isWildcard,
@@ -102,6 +102,6 @@ export function findAddressProblems(
   }
   if (isWildcard(host) || isLoopback(host) || machineHosts.includes(host)) return [];
   if (isIpv4(host) && isOnHostOnlyBridge(host)) return [];
-  const text = `its port accepts no connections, because its machine no longer has the address ${host}\nRestore the address or its network link, or restart the node with the address ${formatHost(WILDCARD_HOST[familyOf(host)])} for this port.`;
+  const text = `its port accepts no connections, because its machine no longer has the address ${host}\nRestore the address or its network link, or restart the node with the address ${formatUrlHost(WILDCARD_HOST[familyOf(host)])} for this port.`;
   return [{ isFailure: true, text }];
 }

@@ -5,7 +5,7 @@ import {
   type Address,
   familyOf,
   formatAddress,
-  formatHost,
+  formatUrlHost,
   unmapIpv4,
   WILDCARD_HOST,
 } from "../../base/hosts.ts";
@@ -25,7 +25,7 @@ const KEEPALIVE_DELAY_MS = 300_000;
 const reasonsFor = (host: string): Readonly<Record<string, string>> => ({
   EADDRINUSE:
     "the port is already in use (EADDRINUSE)\nStop the program that uses the port, or choose another port.",
-  EADDRNOTAVAIL: `this machine does not have that IP address (EADDRNOTAVAIL)\nUse one of this machine's addresses, or ${formatHost(WILDCARD_HOST[familyOf(host)])} for all of them.`,
+  EADDRNOTAVAIL: `this machine does not have that IP address (EADDRNOTAVAIL)\nUse one of this machine's addresses, or ${formatUrlHost(WILDCARD_HOST[familyOf(host)])} for all of them.`,
   EAFNOSUPPORT: `${familyOf(host)} is switched off on this machine, or for this process (EAFNOSUPPORT)\nSwitch it on, or use an address of the other IP version.`,
   EACCES:
     "permission denied (EACCES)\nPorts below 1024 usually require root. Choose a higher port.",

@@ -385,7 +385,7 @@ export class Endpoint {
       this.#handshake.discard(session);
       return this.#countDrop(isEarlierBoot ? "earlier boot" : "connection to self");
     }
-    // Only the nodes of one machine can get this far, because all of them answer at 127.0.0.1.
+    // Nodes of different IP families must not connect. They can meet on one machine, at 127.0.0.1.
     const ownHello = hello === null ? null : this.#options.hello?.();
     if (hello && ownHello && familyOfNode(hello) !== familyOfNode(ownHello)) {
       this.#handshake.discard(session);
