@@ -1,6 +1,13 @@
 /** The checks that decide whether a recovery may proceed. None of them changes anything. */
 
-import { type Address, familyOf, ipBytes, isLoopback, parseAddress } from "../../base/hosts.ts";
+import {
+  type Address,
+  familyOf,
+  ipBytes,
+  IPV6_LINK_BITS,
+  isLoopback,
+  parseAddress,
+} from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
@@ -59,11 +66,16 @@ export function checkNetwork(
   return { type: "off network", hosts: [...new Set(hosts)], addresses };
 }
 
-/** Reports whether two IP addresses are in the same subnet, which implies the same family. */
+/**
+ * Reports whether two IP addresses are in the same subnet, which implies the same family. DHCPv6
+ * assigns addresses with a netmask of 128 bits, so only the bits of the link count.
+ */
 function isSameSubnet(first: string, second: string, netmask: string): boolean {
   if (familyOf(first) !== familyOf(second)) return false;
   const [a, b] = [ipBytes(first), ipBytes(second)];
-  return ipBytes(netmask).every((mask, at) => (a[at]! & mask) === (b[at]! & mask));
+  return ipBytes(netmask)
+    .subarray(0, IPV6_LINK_BITS / 8)
+    .every((mask, at) => (a[at]! & mask) === (b[at]! & mask));
 }
 
 /**

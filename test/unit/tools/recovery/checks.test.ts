@@ -4,7 +4,12 @@ import { describe, expect, it } from "vitest";
 import { checkNetwork } from "../../../../src/tools/recovery/checks.ts";
 import type { RemainingNodes } from "../../../../src/tools/recovery/types.ts";
 
-const NETMASK = { 24: "255.255.255.0", 60: "ffff:ffff:ffff:fff0::", 64: "ffff:ffff:ffff:ffff::" };
+const NETMASK = {
+  128: "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff",
+  24: "255.255.255.0",
+  60: "ffff:ffff:ffff:fff0::",
+  64: "ffff:ffff:ffff:ffff::",
+};
 
 describe("checkNetwork", () => {
   it.each([
@@ -13,6 +18,7 @@ describe("checkNetwork", () => {
     ["[2001:db8::8]:7402", "2001:db8::7", 64, false],
     ["[2001:db8::8]:7402", "2001:db8:0:1::7", 64, true],
     ["[2001:db8::8]:7402", "2001:db8:0:1::7", 60, false],
+    ["[2001:db8::8]:7402", "2001:db8::7", 128, false],
     // The first three bytes of these two addresses are the same.
     ["[2001:db8::8]:7402", "32.1.13.7", 24, true],
     ["10.0.0.8:7402", "a00:8::7", 64, true],
