@@ -27,8 +27,8 @@ const INTERFACES_DIRECTORY = "/sys/class/net";
 
 /** One address of a network interface. An interface often has several, especially in IPv6. */
 export type InterfaceAddress = NetworkInterfaceInfo & {
-  /** The name of the interface, such as "eth0". */
-  readonly name: string;
+  /** The text after "%" that names the interface in IPv6: "eth0", or its number on Windows. */
+  readonly zone: string;
   /** True for a bridge that leads only to containers or virtual machines on this host. */
   readonly isHostOnly: boolean;
 };
@@ -59,7 +59,10 @@ export function interfaceAddresses(
           .filter(({ address }) => isIp(address))
           .map((entry) => ({
             ...entry,
-            name,
+            zone:
+              process.platform === "win32"
+                ? `${entries.find(({ scopeid }) => scopeid)?.scopeid}`
+                : name,
             isHostOnly: !entry.internal && isHostOnlyBridge(name),
           })),
       )

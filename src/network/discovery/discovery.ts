@@ -8,11 +8,12 @@
 
 import {
   type Address,
+  commonPrefixBits,
   familyOf,
   formatAddress,
+  IPV6_LINK_BITS,
   isIp,
   isLoopback,
-  isWildcard,
 } from "../../base/hosts.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { type Entropy, randomId } from "../../base/os/entropy.ts";
@@ -59,8 +60,8 @@ export interface DiscoveryReport {
    */
   readonly problems: readonly string[];
   /**
-   * The address of a specified or remembered peer that has none in an IP family of this process, or
-   * null if there is no such peer.
+   * The address of a peer from `--peers` whose addresses are all in an IP family that this process
+   * does not use, or null if there is no such peer.
    */
   readonly otherFamilyPeer: string | null;
 }
@@ -252,6 +253,9 @@ export class Discovery {
       name,
       hosts: hosts.filter(this.#canReach),
     }));
+    // On a machine with both families, a firewall that blocks only IPv6 rarely is a client's
+    // problem.
+    const probed = interfaces.filter((address) => familyOf(address) === familyOf(interfaces[0]!));
     return {
       interfaces,
       methods: (["multicast", "broadcast", "peers", "remembered"] as const).filter((method) =>
@@ -259,7 +263,7 @@ export class Discovery {
       ),
       discovered: this.#discovered.list(nowMs, interfaces),
       multicastBlocked:
-        problem === null ? this.#multicastProbe.blockedInterfaces(interfaces, nowMs) : [],
+        problem === null ? this.#multicastProbe.blockedInterfaces(probed, nowMs) : [],
       resolved: usable.filter(({ hosts }) => hosts.length > 0),
       problems: [
         ...(problem === null ? [] : [problem]),
@@ -270,20 +274,35 @@ export class Discovery {
     };
   }
 
-  /** Reports whether the data socket has an address from which it can send to `host`. */
+  /**
+   * Reports whether the data socket has an address from which it can send to `host`. A node's
+   * second address is only for its own machine.
+   */
   readonly #canReach = (host: string): boolean => {
-    const { host: first, secondHost: second } = this.#options;
+    const { host: first, secondHost: second, beacon } = this.#options;
     if (familyOf(host) === familyOf(first)) return true;
-    return second !== undefined && (isWildcard(second) || isLoopback(host));
+    return second !== undefined && (beacon === null || isLoopback(host));
   };
 
   #findOtherFamilyPeer(): string | null {
-    const peers = [...this.#specifiedPeers.peers, ...this.#options.remembered];
-    const hostsOf = (host: string) => (isIp(host) ? [host] : this.#lookups.get(host)?.hosts) ?? [];
-    const unusable = peers
-      .map(({ host }) => hostsOf(host))
+    const unusable = this.#specifiedPeers.peers
+      .map(({ host }) => (isIp(host) ? [host] : (this.#lookups.get(host)?.hosts ?? [])))
       .filter((hosts) => !hosts.some(this.#canReach));
     return unusable.flat()[0] ?? null;
+  }
+
+  /**
+   * Reports whether a client must ignore a beacon, because it comes from an IPv6 link that is
+   * neither its own nor that of an address it queries. The user of an IPv4 cluster without a key
+   * relies on a NAT router to keep the internet out, and has not chosen IPv6.
+   */
+  #isUninvited(host: string): boolean {
+    if (this.#options.beacon !== null || familyOf(host) === "IPv4") return false;
+    const known = [
+      ...(this.#lan?.interfaces() ?? []),
+      ...[...this.#addresses.values()].map((to) => to.host),
+    ];
+    return !known.some((other) => commonPrefixBits(host, other) >= IPV6_LINK_BITS);
   }
 
   /** Closes the sockets and cancels any pending broadcast. */
@@ -296,7 +315,7 @@ export class Discovery {
   }
 
   #handleBeacon(beacon: Beacon, from: Address): void {
-    if (beacon.bootId === this.#options.beacon?.().bootId) return;
+    if (beacon.bootId === this.#options.beacon?.().bootId || this.#isUninvited(from.host)) return;
     const node = {
       beacon,
       address: { host: from.host, port: beacon.port },

@@ -131,9 +131,9 @@ function listInterfaces(host: string): readonly NetworkInterface[] {
     .filter(({ address, internal }) => !internal && (usesAllInterfaces || address === host))
     .slice(0, MAX_INTERFACES - 1);
   if (familyOf(host) === "IPv6")
-    return others.map(({ address, name }) => ({
+    return others.map(({ address, zone }) => ({
       address,
-      selector: `::%${name}`,
+      selector: `::%${zone}`,
       broadcast: null,
     }));
   const loopback = all.filter(

@@ -178,6 +178,21 @@ describe("Discovery with --peers and remembered addresses", () => {
     expect(await contact("10.0.0.7", "fd00::7")).toEqual([["10.0.0.7"], "fd00::7"]);
   });
 
+  it("ignores a client's beacons from any IPv6 link but that of a peer", async () => {
+    const client = await openForTest(await freePort(), null, {
+      secondHost: "::1",
+      peers: ["fd00::7"],
+    });
+    client.discovery.query();
+    for (const [id, host] of [
+      [2, "2001:db8::8"],
+      [3, "fd00::9"],
+      [4, "192.0.2.9"],
+    ] as const)
+      client.discovery.receive(queryFrom(id), { host, port: 1 });
+    expect(discoveredIds(client)).toEqual([3, 4]);
+  });
+
   it("resolves at most eight host names at a time", async () => {
     const queried: string[] = [];
     let respond = (): void => {};

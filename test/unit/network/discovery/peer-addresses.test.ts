@@ -38,6 +38,12 @@ describe("parsing of --peers", () => {
     expect(parsePeer(text)).toBeNull();
   });
 
+  it("points out an IPv6 address whose last group may be a port", () => {
+    expect(
+      parsePeers(["2=fd00::8:7402", "[fd00::8]:7402", "fd00::7402", "cafe:7402"]).problems,
+    ).toEqual([expect.stringContaining("write [fd00::8]:7402")]);
+  });
+
   it("uses the default ports of nodes 1 to 9 if a peer is given without a port", () => {
     const bare = expandPeer({ id: null, host: "lab", port: null }, "10.0.0.8");
     expect(bare.map(({ port }) => port)).toEqual([
