@@ -4,7 +4,14 @@
  */
 
 import { assert } from "../base/assert.ts";
-import { type Address, formatAddress, parseAddress, splitUserHost } from "../base/hosts.ts";
+import {
+  type Address,
+  familyOf,
+  formatAddress,
+  isLoopback,
+  parseAddress,
+  splitUserHost,
+} from "../base/hosts.ts";
 import { MAX_MEMBERS, MAX_OTHER_HOSTS } from "../base/limits.ts";
 import type { ClusterId, BootstrapRecord, MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import {
@@ -327,12 +334,17 @@ export class DataDirectory {
 
   /**
    * Saves a member's address for the next start. The address is written to disk within about a
-   * second.
+   * second. Addresses of the other IP family are deleted, because the cluster has left that family.
    */
   rememberAddress(id: NodeId, address: Address): void {
     const text = formatAddress(address);
     if (this.#identity.addresses[id] === text) return;
-    this.#identity = { ...this.#identity, addresses: { ...this.#identity.addresses, [id]: text } };
+    const current = Object.entries(this.#identity.addresses).filter(([, saved]) => {
+      const host = parseAddress(saved)?.host ?? address.host;
+      return [host, address.host].some(isLoopback) || familyOf(host) === familyOf(address.host);
+    });
+    const addresses = { ...Object.fromEntries(current), [id]: text };
+    this.#identity = { ...this.#identity, addresses };
     this.#isDirty = true;
   }
 

@@ -116,10 +116,10 @@ export function diagnoseBootstrap(
   // A node without a network in its family has already given the same advice.
   const unusable =
     host === null || localHost === null ? [] : [{ type: "unusable peer", host } as const];
-  if (host !== null && isIsolated && (waitingFor.length > 0 || hellos.length === 0))
-    return [...unusable, ...mismatches, ...fromPeers];
-  if (phase === "member" || waitingFor.length === 0) return [...mismatches, ...fromPeers];
+  if (phase === "member" || waitingFor.length === 0)
+    return [...(isIsolated && hellos.length === 0 ? unusable : []), ...mismatches, ...fromPeers];
   const diagnostics = [
+    ...unusable,
     ...fromPeers,
     ...network,
     ...diagnoseOtherClusters(waitingFor, discovery, key),

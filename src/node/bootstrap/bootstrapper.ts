@@ -5,7 +5,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { isLoopback, splitUserHost } from "../../base/hosts.ts";
+import { familyOf, isLoopback, splitUserHost } from "../../base/hosts.ts";
 import type {
   ClusterId,
   BootstrapRecord,
@@ -82,6 +82,7 @@ export interface BootstrapperDependencies {
     | "identity"
     | "clusterId"
     | "isCopy"
+    | "rememberedAddresses"
     | "writeBootstrapRecord"
     | "writeSuccessorClusters"
     | "becomeMember"
@@ -362,9 +363,14 @@ export class Bootstrapper {
     const discovered = discovery.discovered.filter(
       (node) => hasKeyTag(options.key, node.beacon.keyTag) || !this.#wasConnected(node),
     );
+    // A member of an IPv6 cluster that is restarted without `--listen` may have no `--peers`.
+    const saved = directory
+      .rememberedAddresses()
+      .find(({ host }) => !isLoopback(host) && familyOf(host) !== familyOf(hosts[0] ?? ""));
+    const otherFamilyPeer = discovery.otherFamilyPeer ?? saved?.host ?? null;
     const cluster = this.#observedCluster(discovery);
     const problems = diagnoseBootstrap(bootstrapState, {
-      discovery: { ...discovery, discovered },
+      discovery: { ...discovery, discovered, otherFamilyPeer },
       key: options.key,
       localHost: hosts.every(isLoopback) && !options.loopbackOnly ? null : hosts.join(","),
       cluster,

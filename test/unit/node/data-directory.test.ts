@@ -142,6 +142,18 @@ describe("DataDirectory", () => {
     directory.abandon();
   });
 
+  it("forgets the addresses of the other IP family, but not because of a local peer", () => {
+    const directory = open(new FakeDisk());
+    const hostsAfter = (id: number, host: string) => {
+      directory.rememberAddress(id, { host, port: 7_402 });
+      return directory.rememberedAddresses().map((address) => address.host);
+    };
+    hostsAfter(2, "10.0.0.8");
+    expect(hostsAfter(3, "fd00::9")).toEqual(["fd00::9"]);
+    expect(hostsAfter(4, "127.0.0.1")).toEqual(["fd00::9", "127.0.0.1"]);
+    directory.abandon();
+  });
+
   it("saves a peer's new address without blocking the event loop on a disk sync", async () => {
     const disk = new FakeDisk();
     const directory = open(disk);

@@ -66,6 +66,7 @@ function setUp(
       writeBootstrapRecord: (bootstrapRecord: object, createdAtMs: number) =>
         void Object.assign(identity, { bootstrapRecord, createdAtMs }),
       becomeMember: () => {},
+      rememberedAddresses: () => [],
     },
     endpoint: {
       nodes: () => connected.map((hello) => ({ remote: { kind: "node", hello } })),
