@@ -48,17 +48,30 @@ export function diagnoseCluster(
   suspended: ReadonlyMap<NodeId, string> = new Map(),
 ): readonly Diagnostic[] {
   const diagnostics = diagnoseMembers(status, suspended);
+  const mismatch = diagnoseFamilies(status.reports);
+  if (mismatch === null) return diagnostics;
+  // A stray node of the other family does not explain the problems between the members.
+  if (status.bootstrapped && diagnoseFamilies(memberReports(status.reports)) === null)
+    return [
+      mismatch,
+      ...diagnostics.filter((each) => each.type !== "node warning" || !isSymptom(each)),
+    ];
+  return [mismatch, ...diagnostics.filter((each) => !isSymptom(each))];
+}
+
+/** Reports nodes of both IP families. Only a client can, because each node sees one family. */
+function diagnoseFamilies(reports: readonly NodeReport[]): Diagnostic | null {
   const idsIn = (family: IpFamily): readonly NodeId[] =>
-    status.reports.flatMap(({ id, address }) => (familyOf(address.host) === family ? id : []));
+    reports.flatMap(({ id, address }) => (familyOf(address.host) === family ? id : []));
   const [ipv4Ids, ipv6Ids] = [idsIn("IPv4"), idsIn("IPv6")];
-  if (ipv4Ids.length === 0 || ipv6Ids.length === 0) return diagnostics;
-  // Only a client sees both families. The nodes can only suspect the network.
-  const isSymptom = (each: Diagnostic): boolean =>
-    NETWORK_SYMPTOMS.has((each.type === "node warning" && each.reportedType) || each.type);
-  return [
-    { type: "family mismatch", ipv4Ids, ipv6Ids },
-    ...diagnostics.filter((each) => !isSymptom(each)),
-  ];
+  return ipv4Ids.length > 0 && ipv6Ids.length > 0
+    ? { type: "family mismatch", ipv4Ids, ipv6Ids }
+    : null;
+}
+
+function isSymptom(diagnostic: Diagnostic): boolean {
+  const reported = diagnostic.type === "node warning" ? diagnostic.reportedType : undefined;
+  return NETWORK_SYMPTOMS.has(reported ?? diagnostic.type);
 }
 
 function diagnoseMembers(
