@@ -118,7 +118,7 @@ export const OPTION_GUESSES: Guesses = {
  * followed by such a word.
  */
 const ADVICE: Guesses = {
-  "To listen on only one address of this machine, use '--listen HOST'. By default, a node listens on all of them. To name the other nodes' machines, use '--peers HOST,...'.":
+  "To listen on only one address of this machine, use '--listen HOST'. By default, a node listens on all its IPv4 addresses. To name the other nodes' machines, use '--peers HOST,...'.":
     "up --host, up --hostname, up --bind, up --ip, up --address, up --addr",
   "The address to listen on is part of the argument, as in 'http 0.0.0.0:8080'. To name a node's machine, use '--peers HOST'.":
     "http --host, http --hostname, http --bind, http --ip, http --address, http --addr, http --listen",

@@ -6,27 +6,31 @@ import { formatList } from "../../base/lists.ts";
 import { quoted } from "../../base/text.ts";
 import { systemResolve } from "../../network/discovery/resolver.ts";
 import { localHosts } from "../../base/os/host.ts";
-import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+
+/** Says why a value of `--listen` cannot work on any machine, or returns null if it can. */
+export function checkListen(text: string): string | null {
+  if (text === "") return "--listen is empty; specify an IP address of this machine";
+  const host = parseIp(text);
+  if (host !== "::1" && (host !== null || !/[:/]/.test(text))) return null;
+  const reason =
+    host === "::1"
+      ? "commands could not find a node there\nTo keep the node on this machine, use --listen 127.0.0.1."
+      : needsZone(text)
+        ? NO_ZONES
+        : "expected an IP address or a host name\nTo choose a port, use --port.";
+  return `invalid value ${quoted(text)} for --listen: ${reason}`;
+}
 
 /**
- * Returns the IP address for a value of `--listen`. A host name stands only for its IPv4 addresses,
- * because a name that gained or lost a record would move the node to the other family.
+ * Returns the IP address for a value that {@link checkListen} accepts. A host name stands only for
+ * its IPv4 addresses, because a name that gained or lost a record would change the node's family.
  *
- * @throws {UsageError} If the value has a port, is a URL, or is an IPv6 address that is of no use.
  * @throws {CommandError} If a host name does not stand for exactly one suitable address.
  */
 export async function resolveListen(name: string, signal: AbortSignal): Promise<string> {
   const host = parseIp(name);
-  if (host !== null && host !== "::1") return host;
-  if (/[:/]/.test(name)) {
-    const reason =
-      host === "::1"
-        ? "commands could not find a node there\nTo keep the node on this machine, use --listen 127.0.0.1."
-        : needsZone(name)
-          ? NO_ZONES
-          : "expected an IP address or a host name\nTo choose a port, use --port.";
-    throw new UsageError(`invalid value ${quoted(name)} for --listen: ${reason}`);
-  }
+  if (host !== null) return host;
   const resolved = await systemResolve(name, signal);
   signal.throwIfAborted();
   return chooseListenAddress(name, resolved, localHosts("IPv4"));
@@ -65,7 +69,7 @@ export function chooseListenAddress(
         ? `${found}, which other machines cannot reach`
         : `${found}, of which this machine has ${candidates.length === 0 ? "none" : "several"}`;
   throw new CommandError(
-    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IP address of this machine, or omit it to listen on all addresses.`,
+    `cannot listen on ${quoted(name)}, because ${reason}\nGive --listen one IP address of this machine, or omit it to listen on all IPv4 addresses.`,
     EXIT.rejected,
   );
 }

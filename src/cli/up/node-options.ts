@@ -49,6 +49,7 @@ import {
   readPorts,
   TLS_FILE_FLAGS,
 } from "./port-options.ts";
+import { checkListen } from "./listen-address.ts";
 import type { ServiceSettings } from "./services.ts";
 
 /** The command-line options of `raft up`, in the order of its help. */
@@ -364,8 +365,8 @@ function readNodeFlags(reader: ArgumentReader) {
     reader.problems.push(
       "--print-systemd-unit cannot be used with --detach, because systemd runs the node in the background",
     );
-  if (listen === "")
-    reader.problems.push("--listen is empty; specify an IP address of this machine");
+  const listenProblem = listen === null ? null : checkListen(listen);
+  if (listenProblem !== null) reader.problems.push(listenProblem);
   return {
     hasExplicitVoters: reader.isSpecified("size") || reader.isSpecified("voters"),
     peers: reader.read("peers", parsePeers, []),
