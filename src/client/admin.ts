@@ -218,7 +218,7 @@ export class AdminClient {
       const { nowMs } = this;
       const reports = tracker.reportsSince(startedMs);
       const sinceFirstReportMs = nowMs - Math.min(...reports.map(({ atMs }) => atMs));
-      const hasAllReports = isComplete(reports) && !tracker.hasDiscoveredOutsider(reports);
+      const hasAllReports = isComplete(reports) && !tracker.hasDiscoveredOutsider(reports, nowMs);
       const mustEnd = nowMs >= deadlineMs || this.rpc.isClosed;
       if (hasAllReports || sinceFirstReportMs >= STATUS_GRACE_MS || mustEnd) {
         this.rpc.throwIfUnusable();

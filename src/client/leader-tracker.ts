@@ -266,19 +266,19 @@ export class LeaderTracker {
 
   /**
    * Reports whether discovery has found a node with the same name and key of which the nodes in
-   * `reports` cannot know. It uses the other IP family, or belongs to another cluster to which the
-   * client has no connection yet.
+   * `reports` may not know. It belongs to another cluster to which the client has no connection
+   * yet, or it has just announced itself but has no report, as a node of the other IP family does.
    */
-  hasDiscoveredOutsider(reports: readonly ReceivedReport[]): boolean {
+  hasDiscoveredOutsider(reports: readonly ReceivedReport[], nowMs: MonotonicMs): boolean {
     const connectedIds = [...this.connections(), ...this.unrelatedNodes()].map(
       ({ remote }) => remote.hello.clusterId,
     );
-    const families = reports.map(({ report }) => familyOf(report.address.host));
-    return this.discoveryReport().discovered.some(({ beacon, address: { host } }) => {
-      const { cluster, keyTag, clusterId } = beacon;
+    return this.discoveryReport().discovered.some(({ beacon, receivedMs }) => {
+      const { cluster, keyTag, clusterId, id } = beacon;
       if (cluster !== this.key.cluster || !hasKeyTag(this.key, keyTag)) return false;
-      if (!isLoopback(host) && !families.includes(familyOf(host))) return true;
-      return clusterId !== null && !connectedIds.includes(clusterId);
+      if (clusterId !== null && !connectedIds.includes(clusterId)) return true;
+      const isRecent = nowMs - receivedMs < MIN_DISCOVERY_INTERVAL_MS;
+      return isRecent && !reports.some(({ report }) => report.id === id);
     });
   }
 }
