@@ -218,10 +218,11 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       ? lines(
           `node ${self} uses IPv4, so it cannot contact its peer at ${host}`,
           `If the cluster should use IPv6, ${IPV6_REMEDY}`,
+          "Otherwise, name an IPv4 address of another node in --peers.",
         )
       : lines(
           `node ${self} uses IPv6 because of --listen, so it cannot contact its peer at ${host}`,
-          "Start every node with --listen ::, and name only IPv6 addresses in --peers.",
+          "Every node needs --listen ::. Without multicast, also name an IPv6 address of another node in --peers.",
         ),
 
   "multicast blocked": ({ interface: address, suggestedHost }, { machine, self, suggestions }) =>
