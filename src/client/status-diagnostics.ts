@@ -92,8 +92,14 @@ function diagnoseMembers(
         ),
         { type: "initial members mismatch", groups: disagreement },
       ];
+    const isIpv6 = status.reports.some(({ address }) => familyOf(address.host) === "IPv6");
+    const waiting = {
+      type: "not bootstrapped",
+      ids: waitingFor,
+      ...(isIpv6 && { isIpv6 }),
+    } as const;
     return [
-      ...(waitingFor.length === 0 ? [] : [{ type: "not bootstrapped", ids: waitingFor } as const]),
+      ...(waitingFor.length === 0 ? [] : [waiting]),
       ...(nonMemberIds.length === 0
         ? []
         : [{ type: "not initial member", ids: nonMemberIds, initialVoters } as const]),

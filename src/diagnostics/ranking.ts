@@ -29,6 +29,7 @@ const RANKING = [
   "no network",
 
   // Nodes that are running cannot form one cluster.
+  "family mismatch",
   "id in use",
   "two clusters",
   "successor missing",
@@ -39,7 +40,6 @@ const RANKING = [
   "bootstrap conflict",
   "shared id",
   "initial members mismatch",
-  "family mismatch",
   "unusable peer",
   "version mismatch",
   "key mismatch",

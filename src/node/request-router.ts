@@ -431,7 +431,7 @@ export class RequestRouter {
         const isForeign = remote?.kind === "node" && peers.isForeign(remote.hello);
         const reason = isForeign
           ? "belongs to a different cluster; the log output of that node explains how to make it join this one"
-          : "is not connected to the leader; start the node first. If it is already running, it needs the same cluster key and cluster name as the other nodes; its log output says more";
+          : "is not connected to the leader; start the node first. If it is already running, it needs the same cluster key, cluster name and IP family as the other nodes; its log output says more";
         return respond(rejection("busy", `node ${id} ${reason}`));
       }
       change = { ...change, incarnation };

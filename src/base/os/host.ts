@@ -99,8 +99,9 @@ export function describeMissingNetwork(
     return `this process cannot list the network interfaces (${messageOf(error)})`;
   }
   const [other] = connectedInterfaces("both", query);
+  const orLinkLocal = family === "IPv6" ? ", or only a link-local IPv6 address" : "";
   return other === undefined
-    ? "this machine has no network connection"
+    ? `this machine has no network connection${orLinkLocal}`
     : `this machine has an ${other.family} address, but no ${family} address on its network`;
 }
 

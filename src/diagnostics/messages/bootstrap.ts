@@ -23,6 +23,8 @@ export interface NotBootstrappedDiagnostic {
   readonly type: "not bootstrapped";
   /** The IDs of the initial members that have not connected yet. */
   readonly ids: readonly NodeId[];
+  /** True if the waiting nodes use IPv6, so that a missing one may only lack `--listen`. */
+  readonly isIpv6?: boolean;
 }
 
 /** Reports two nodes that wait for the bootstrap with the same ID, but have not met each other. */
@@ -94,7 +96,7 @@ export interface InitialVotersGroup {
 
 /** The function that formats the message of each bootstrap diagnostic. */
 export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
-  "not bootstrapped": ({ ids }, { self }) => {
+  "not bootstrapped": ({ ids, isIpv6 }, { self }) => {
     const { nodes, they, them, is } = wordsFor(ids);
     const id = ids.length === 1 ? `--id ${ids[0]}` : "its own --id";
     return lines(
@@ -102,7 +104,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       `Start ${ids.length === 1 ? "it" : "each"} on another machine or in another terminal, with the same options but ${id}.`,
       // A node says this only later, with the diagnostic "undiscovered".
       self === 0 &&
-        `If ${they} ${is} already running, restart ${them} with --peers and the address of one other node.`,
+        `If ${they} ${is} already running, restart ${them} with ${isIpv6 === true ? "--listen ::, and without multicast also with " : ""}--peers and the address of one other node.`,
     );
   },
 

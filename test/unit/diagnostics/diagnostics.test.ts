@@ -96,6 +96,7 @@ const EXAMPLES: readonly Diagnostic[] = [
   { type: "discovery failed", text: 'cannot resolve the peer "lab-8" to an IP address' },
   { type: "peer blocked", reachableFrom: 2, blockedId: 3 },
   { type: "not bootstrapped", ids: [3] },
+  { type: "not bootstrapped", ids: [3], isIpv6: true },
   { type: "not bootstrapped", ids: [2, 3, 4, 5] },
   { type: "shared id", first: LAB_NODES[2], second: { ...LAB_NODES[3], id: 2 } },
   {

@@ -253,7 +253,7 @@ describe("RequestRouter with a membership change", () => {
 
   it("tells the user to start the replacement node if that node is not connected to the leader", () => {
     const text =
-      "node 1 is not connected to the leader; start the node first. If it is already running, it needs the same cluster key and cluster name as the other nodes; its log output says more";
+      "node 1 is not connected to the leader; start the node first. If it is already running, it needs the same cluster key, cluster name and IP family as the other nodes; its log output says more";
     expect(requestChange("replace", 1)).toMatchObject({ code: "busy", text });
   });
 
