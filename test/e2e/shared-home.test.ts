@@ -1,31 +1,9 @@
 /** Tests a home directory that several machines share, and whose file locks are local to each. */
-import { randomUUID } from "node:crypto";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
-import type { RunOptions } from "../support/e2e/process-fixture.ts";
-
-const IN_USE = /data directory \S+ is in use on another machine, /;
-
-/**
- * Returns the options with which `visitor` runs a command on the data directories of `owner`. The
- * two machines have the same host name, but different boot IDs.
- */
-function shareHome(owner: LanHost, visitor: LanHost): RunOptions {
-  const bootId = join(visitor.directory, "boot_id");
-  writeFileSync(bootId, randomUUID());
-  const script = 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"';
-  return {
-    env: { XDG_STATE_HOME: owner.env["XDG_STATE_HOME"]! },
-    wrapper: ["sh", "-c", script, bootId],
-  };
-}
-
-/** Hides the lock of a running node from other processes, which now lock a new file. */
-function hideLock(host: LanHost, id: number): void {
-  rmSync(join(host.dataDirOf(id), "lock"));
-}
+import { hideLock, IN_USE, shareHome } from "../support/e2e/shared-home.ts";
 
 function readHolderFile(host: LanHost, id: number): string {
   return readFileSync(join(host.dataDirOf(id), "lock.holder"), "utf8");

@@ -10,7 +10,13 @@ import {
   createFixture,
   type ProcessFixture,
 } from "../support/e2e/cluster-fixture.ts";
-import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import {
+  bootstrapLan,
+  createLan,
+  type LanHost,
+  noLanReason,
+  waitForSavedAddresses,
+} from "../support/e2e/lan-fixture.ts";
 
 /** Raises the default timeout of commands, because a busy machine can exceed it. */
 function allowSlowCommands(...fixtures: ProcessFixture[]): void {
@@ -130,8 +136,7 @@ describe.skipIf(noLanReason !== null)(
       const [stray] = others;
       await leader.mustRun(["send", "shared"]);
       await stray.runUntil(["log", "--stale", "--raw", "--node", `${stray.id}`], /shared/);
-      const identity = join(stray.dataDirOf(stray.id), "identity");
-      await until("addresses are saved", () => readFileSync(identity, "utf8").includes("10.77.0."));
+      await waitForSavedAddresses(stray);
       stray.setLinkUp(false);
       await leader.mustRun(["send", "only in the majority"]);
       await stray.runUntil(["status", "--check"], 4);

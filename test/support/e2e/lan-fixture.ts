@@ -2,17 +2,23 @@
  * Simulates a LAN on one machine. Each host is a network namespace with the address 10.77.0.N, and
  * a bridge connects the hosts.
  *
+ * On an IPv6 LAN, the hosts have the address 2001:db8::N instead, and IPv4 only on loopback. Such a
+ * LAN has the smallest MTU that IPv6 allows, and drops fragments. The methods that simulate
+ * routers, tunnels and further networks work only in IPv4.
+ *
  * Needs root, iproute2 and nftables. Nothing outside the namespaces changes, and the namespaces are
  * removed when the test ends.
  */
 import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
+import { familyOf, type IpFamily } from "../../../src/base/hosts.ts";
 import { onProcessExit, waitForLeader, mustRun, runId, ProcessFixture } from "./process-fixture.ts";
 import { endAll } from "./crashes.ts";
 import { RunningProcess } from "./running-process.ts";
+import { until } from "./wait.ts";
 
 const STATEFUL_FIREWALL_RULES = `table inet stateful {
   chain input {
@@ -21,6 +27,25 @@ const STATEFUL_FIREWALL_RULES = `table inet stateful {
     ct state established,related accept
   }
 }`;
+
+/** The priority puts this chain before the reassembly that connection tracking performs. */
+const NO_FRAGMENTS_RULES = `table ip6 whole {
+  chain prerouting { type filter hook prerouting priority -500; exthdr frag exists drop; }
+}`;
+
+const MIN_IPV6_MTU_BYTES = 1_280;
+
+/** What differs between the families: the start of the addresses, and the syntax of the tools. */
+const FAMILIES = {
+  IPv4: { prefix: "10.77.0.", length: 24, addressFlags: "brd +", nftHeader: "ip" },
+  IPv6: { prefix: "2001:db8::", length: 64, addressFlags: "nodad", nftHeader: "ip6" },
+} as const;
+
+/** A wrapper under which a program sees a kernel without IPv6. Needs python3. */
+export const WITHOUT_IPV6_SOCKETS = [
+  "python3",
+  fileURLToPath(new URL("without-ipv6.py", import.meta.url)),
+] as const;
 
 let lanCount = 0;
 /** The network namespaces that currently exist. They are removed when this process exits. */
@@ -60,7 +85,7 @@ export class LanHost extends ProcessFixture {
   readonly #bridge: string;
   readonly #relays: RunningProcess[] = [];
 
-  constructor(lanName: string, id: number) {
+  constructor(lanName: string, id: number, family: IpFamily = "IPv4") {
     const namespace = `${lanName}-${id}`;
     super({
       cluster: lanName,
@@ -68,12 +93,15 @@ export class LanHost extends ProcessFixture {
       wrapper: ["ip", "netns", "exec", namespace],
     });
     this.id = id;
-    this.address = `10.77.0.${id}`;
+    this.address = `${FAMILIES[family].prefix}${id}`;
     this.#namespace = namespace;
     this.#bridge = `${lanName}-0`;
     addNamespace(namespace);
     ip(namespace, "link set lo up");
     connectToBridge(this.#bridge, namespace, 0, this.address);
+    if (family === "IPv4") return;
+    ip(namespace, `link set eth0 mtu ${MIN_IPV6_MTU_BYTES}`);
+    this.#applyRules(NO_FRAGMENTS_RULES);
   }
 
   override async end(): Promise<void> {
@@ -104,11 +132,15 @@ export class LanHost extends ProcessFixture {
     }`);
   }
 
-  /** Drops incoming multicast and broadcast packets, as cloud networks do. */
+  /**
+   * Drops incoming multicast and broadcast packets, as cloud networks do. The neighbor discovery of
+   * IPv6 keeps working.
+   */
   dropMulticastAndBroadcast(): void {
     this.#applyRules(`table inet cloud {
       chain input {
-        type filter hook input priority 0; iifname "eth0" ip daddr != ${this.address} drop;
+        type filter hook input priority 0;
+        iifname "eth0" ${this.#nftHeader} daddr != ${this.address} meta l4proto != icmpv6 drop;
       }
     }`);
   }
@@ -126,7 +158,7 @@ export class LanHost extends ProcessFixture {
    */
   setPacketLoss(percent: number, from: readonly LanHost[] = []): void {
     const set = `{ ${from.map(({ address }) => address).join(", ")} }`;
-    const source = from.length > 0 ? `ip saddr ${set}` : "";
+    const source = from.length > 0 ? `${this.#nftHeader} saddr ${set}` : "";
     this.#applyRules(`table inet lossy {}
       delete table inet lossy
       table inet lossy { chain input { type filter hook input priority 0;
@@ -181,8 +213,8 @@ export class LanHost extends ProcessFixture {
     this.#applyRules(`table inet cut {}
       delete table inet cut
       table inet cut {
-        set blocked { type ipv4_addr; ${elements} }
-        chain input { type filter hook input priority 0; ip saddr @blocked drop; }
+        set blocked { typeof ${this.#nftHeader} saddr; ${elements} }
+        chain input { type filter hook input priority 0; ${this.#nftHeader} saddr @blocked drop; }
       }`);
   }
 
@@ -213,13 +245,25 @@ export class LanHost extends ProcessFixture {
 
   /** Removes the host's IP address, as an expired DHCP lease does, or assigns it again. */
   setAddressAssigned(isAssigned: boolean): void {
-    ip(this.#namespace, `addr ${isAssigned ? "add" : "del"} ${this.address}/24 dev eth0`);
+    if (isAssigned) this.addAddress(this.address);
+    else ip(this.#namespace, `addr del ${withPrefixLength(this.address)} dev eth0`);
   }
 
   /** Replaces the host's original IP address with `address`, as a new DHCP lease does. */
   changeAddress(address: string): void {
     this.setAddressAssigned(false);
-    ip(this.#namespace, `addr add ${address}/24 brd + dev eth0`);
+    this.addAddress(address);
+  }
+
+  /** Gives the host's interface another address, which may be of the other family. */
+  addAddress(address: string): void {
+    addAddress(this.#namespace, "eth0", address);
+  }
+
+  /** Changes a network setting of this host's kernel, such as `ipv6/bindv6only`. */
+  setKernelOption(path: string, value: number): void {
+    const write = `echo ${value} >/proc/sys/net/${path}`;
+    mustRun("ip", ["netns", "exec", this.#namespace, "sh", "-c", write]);
   }
 
   /** Connects a second interface with the given address to the same LAN. */
@@ -279,7 +323,7 @@ export class LanHost extends ProcessFixture {
     ip(inner, `addr add ${network}.2/24 dev eth0`);
     ip(inner, "link set eth0 up");
     ip(inner, `route add default via ${network}.1`);
-    mustRun("ip", ["netns", "exec", outer, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"]);
+    router.setKernelOption("ipv4/ip_forward", 1);
     router.#applyRules(`table ip hide {
       chain postrouting { type nat hook postrouting priority 100;
         oifname "routed" masquerade random; }
@@ -319,6 +363,10 @@ export class LanHost extends ProcessFixture {
     return () => ip(this.#namespace, "link delete wlan0");
   }
 
+  get #nftHeader(): string {
+    return FAMILIES[familyOf(this.address)].nftHeader;
+  }
+
   #applyRules(rules: string): void {
     applyRules(this.#namespace, rules);
   }
@@ -330,8 +378,8 @@ export interface LanFixture {
   readonly end: () => Promise<void>;
 }
 
-/** Creates a LAN of `count` hosts on one bridge, with addresses starting at 10.77.0.1. */
-export function buildLan(count: number): LanFixture {
+/** Creates a LAN of `count` hosts on one bridge, whose addresses end in their IDs. */
+export function buildLan(count: number, family: IpFamily = "IPv4"): LanFixture {
   onProcessExit(removeAllNamespaces);
   const name = `raft${runId}${(++lanCount).toString(36)}`;
   const bridge = `${name}-0`;
@@ -344,7 +392,7 @@ export function buildLan(count: number): LanFixture {
     // Disable multicast snooping, which would need an IGMP querier to keep groups alive.
     ip(bridge, "link add br0 type bridge mcast_snooping 0 forward_delay 0");
     ip(bridge, "link set br0 up");
-    while (machines.length < count) machines.push(new LanHost(name, machines.length + 1));
+    while (machines.length < count) machines.push(new LanHost(name, machines.length + 1, family));
   } catch (error) {
     void end();
     throw error;
@@ -357,10 +405,26 @@ export function buildLan(count: number): LanFixture {
  *
  * @param whenFinished - A concurrent test must pass the `onTestFinished` of its own context.
  */
-export function createLan(count: number, whenFinished = onTestFinished): LanHost[] {
-  const { machines, end } = buildLan(count);
+export function createLan(
+  count: number,
+  whenFinished = onTestFinished,
+  family: IpFamily = "IPv4",
+): LanHost[] {
+  const { machines, end } = buildLan(count, family);
   whenFinished(end);
   return [...machines];
+}
+
+/** Creates an IPv6 LAN of `count` hosts that is removed when the current test ends. */
+export function createIpv6Lan(count: number): LanHost[] {
+  return createLan(count, onTestFinished, "IPv6");
+}
+
+/** Creates a LAN like `createLan`, whose hosts also have the address 2001:db8::N. */
+export function createDualStackLan(count: number): LanHost[] {
+  const machines = createLan(count);
+  for (const machine of machines) machine.addAddress(`${FAMILIES.IPv6.prefix}${machine.id}`);
+  return machines;
 }
 
 /**
@@ -379,6 +443,13 @@ export async function bootstrapLan(
     (a, b) => Number(b.id === id) - Number(a.id === id),
   );
   return { leader, others } as { leader: LanHost; others: [LanHost, ...LanHost[]] };
+}
+
+/** Waits until the node of a host has saved the addresses of its peers in its data directory. */
+export async function waitForSavedAddresses(host: LanHost): Promise<void> {
+  const identity = join(host.dataDirOf(host.id), "identity");
+  const { prefix } = FAMILIES[familyOf(host.address)];
+  await until("addresses are saved", () => readFileSync(identity, "utf8").includes(prefix));
 }
 
 /**
@@ -414,12 +485,21 @@ function etcOverlayOf(namespace: string): string {
 /** Connects the first or second Ethernet interface of a namespace to the bridge. */
 function connectToBridge(bridge: string, namespace: string, number: 0 | 1, address: string): void {
   const name = `eth${number}`;
-  const port = `p${address.split(".").at(-1)}`;
+  const port = `p${address.split(/[.:]/).at(-1)}`;
   // Use a high interface index, so that a test can add a local bridge with a lower index.
   ip(namespace, `link add ${name} index ${9 + number} type veth peer name ${port} netns ${bridge}`);
   ip(bridge, `link set ${port} master br0 up`);
-  ip(namespace, `addr add ${address}/24 brd + dev ${name}`);
+  addAddress(namespace, name, address);
   ip(namespace, `link set ${name} up`);
+}
+
+function addAddress(namespace: string, device: string, address: string): void {
+  const { addressFlags } = FAMILIES[familyOf(address)];
+  ip(namespace, `addr add ${withPrefixLength(address)} ${addressFlags} dev ${device}`);
+}
+
+function withPrefixLength(address: string): string {
+  return `${address}/${FAMILIES[familyOf(address)].length}`;
 }
 
 function applyRules(namespace: string, rules: string): void {
