@@ -36,6 +36,7 @@ export const GATE_FILES = [
   "test/e2e/etcd-etcdctl.test.ts",
   "test/e2e/etcd-oracle.test.ts",
   "test/e2e/http-failures.test.ts",
+  "test/e2e/ipv6-guards.test.ts",
   "test/e2e/kv.test.ts",
   "test/e2e/limited-certificates{,-model}.test.ts",
   "test/e2e/lock.test.ts",

@@ -6,7 +6,15 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import manifest from "../../package.json";
 import { TARGETS } from "../../src/base/os/npm.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
-import { bootstrapLan, createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
+import {
+  bootstrapLan,
+  createDualStackLan,
+  createIpv6Lan,
+  createLan,
+  type LanHost,
+  noLanReason,
+  WITHOUT_IPV6_SOCKETS,
+} from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
 import { readDocument } from "../support/guides.ts";
 import {
@@ -278,6 +286,39 @@ describe("raft-lan/testing", () => {
     const program = project.start("node", ["loaded/main.cjs", ...ENTRY_POINTS], {});
     expect(await outputOf(program)).toBe("raft-lan/testing");
   });
+});
+
+describe.skipIf(noLanReason !== null)("a Node.js program on another machine", () => {
+  const useIpv6OnlySockets = (machine: LanHost) => machine.setKernelOption("ipv6/bindv6only", 1);
+
+  it.each([
+    { network: "only IPv6", create: createIpv6Lan, listen: "::" },
+    {
+      network: "IPv6 and bindv6only",
+      create: createDualStackLan,
+      listen: "::",
+      prepare: useIpv6OnlySockets,
+    },
+    { network: "IPv4 and bindv6only", create: createDualStackLan, prepare: useIpv6OnlySockets },
+    {
+      network: "disable_ipv6",
+      prepare: (machine: LanHost) => machine.setKernelOption("ipv6/conf/all/disable_ipv6", 1),
+    },
+    { network: "a kernel without IPv6", wrapper: WITHOUT_IPV6_SOCKETS },
+  ])(
+    "finds the cluster and follows a change of leader with $network",
+    async ({ create = createLan, listen = "0.0.0.0", prepare, wrapper = [] }) => {
+      const machines = create(4);
+      const user = machines.pop()!;
+      prepare?.(user);
+      const { leader } = await bootstrapLan(machines, "--listen", listen);
+      const launcher = [...user.wrapper, ...wrapper];
+      const program = project.start("node", ["programs/failover.js"], user.env, launcher);
+      await program.waitForLine(/^appending$/);
+      await leader.node(leader.id).kill();
+      expect(await outputOf(program)).toBe("appending\ndone on node");
+    },
+  );
 });
 
 describe("the key-value store", () => {
