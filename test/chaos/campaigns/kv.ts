@@ -7,9 +7,12 @@
  * Unix sockets, so they keep calling a server that is cut off from the other machines. One native
  * client shares the machine of node 1, and is cut off with it. The other has a fourth machine, from
  * which it reaches both sides of a partition.
+ *
+ * The histories with an even seed run on machines that have only IPv6.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { IpFamily } from "../../../src/base/hosts.ts";
 import { seededRandom } from "../../../src/base/random.ts";
 import { pick, shuffled } from "../../../src/teaching/simulator/random-streams.ts";
 import { endAll } from "../../support/e2e/crashes.ts";
@@ -121,7 +124,8 @@ export async function checkUnderFaults(
   faults: Iterable<KvFault>,
   isSerializable = false,
 ): Promise<KvHistory> {
-  const lan = buildLan(4);
+  const family = chooseFamily(seed);
+  const lan = buildLan(4, family);
   // One fixture starts all nodes, because the faults of the other campaigns expect that.
   const nodes = new ProcessFixture({ env: { RAFT_LOOPBACK: "" } });
   const hosts = lan.machines.slice(0, 3);
@@ -131,6 +135,7 @@ export async function checkUnderFaults(
   try {
     for (const host of hosts) {
       const args = ["up", "--id", String(host.id), "--etcd", String(PORT), ...NODE_FLAGS];
+      if (family === "IPv6") args.push("--listen", "::");
       nodes.start(args, { wrapper: host.wrapper });
       clients.push(new GrpcClient(PORT, await host.relayPort(PORT)));
     }
@@ -163,6 +168,13 @@ export async function checkUnderFaults(
     for (const client of [...clients, ...nativeClients]) client.close();
     await endAll([nodes, lan]);
   }
+}
+
+/** Returns the family in `RAFT_TEST_IP_FAMILY`, or else IPv6 for an even seed. */
+function chooseFamily(seed: number): IpFamily {
+  const family = process.env["RAFT_TEST_IP_FAMILY"] ?? (seed % 2 === 0 ? "IPv6" : "IPv4");
+  if (family === "IPv4" || family === "IPv6") return family;
+  throw new Error(`RAFT_TEST_IP_FAMILY must be IPv4 or IPv6, but is "${family}"`);
 }
 
 function pickServer(context: KvFaultContext): EtcdEndpoint {
