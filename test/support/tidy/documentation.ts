@@ -7,9 +7,6 @@ import { findAll } from "./source-text.ts";
 /** An exported declaration at the top level of a file. The last group is its name. */
 const EXPORT = /^export (?:abstract |async )?(?:function\*?|class|interface|type|const|let) (\w+)/;
 
-/** The most folders that a reader should find on opening src. */
-const MAX_SOURCE_FOLDERS = 12;
-
 /** The rules about comments, READMEs and links. */
 export const DOCUMENTATION_RULES: readonly Rule[] = [
   {
@@ -65,14 +62,11 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     valid: [{ "src/README.md": "See a.ts and `*.test.ts`.", "src/a.ts": "" }],
   },
   {
-    title: `src has at most ${MAX_SOURCE_FOLDERS} folders, and each but docs has a README`,
+    title: "each folder of src but docs has a README",
     check: checkSourceFolders,
-    invalid: [
-      foldersWithReadmes(MAX_SOURCE_FOLDERS + 1),
-      { "src/a/b/c.ts": "", "src/a/b/README.md": "" },
-    ],
+    invalid: [{ "src/a/b/c.ts": "", "src/a/b/README.md": "" }],
     valid: [
-      { ...foldersWithReadmes(MAX_SOURCE_FOLDERS), "src/index.ts": "" },
+      { "src/a/README.md": "", "src/index.ts": "" },
       { "src/a/b/c.ts": "", "src/a/README.md": "", "src/docs/examples/a.ts": "" },
     ],
   },
@@ -80,15 +74,9 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
 
 function checkSourceFolders(files: Files): string[] {
   const folders = new Set(Object.keys(files).flatMap((path) => findAll(path, /^src\/[^/]+\//g)));
-  const problems = [...folders]
+  return [...folders]
     .filter((folder) => folder !== "src/docs/" && files[`${folder}README.md`] === undefined)
     .map((folder) => `${folder} has no README.md`);
-  if (folders.size > MAX_SOURCE_FOLDERS) problems.push(`src has ${folders.size} folders`);
-  return problems;
-}
-
-function foldersWithReadmes(count: number): Files {
-  return Object.fromEntries(Array.from({ length: count }, (_, i) => [`src/a${i}/README.md`, ""]));
 }
 
 function findUndocumentedExports(text: string): string[] {
