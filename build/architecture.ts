@@ -10,7 +10,7 @@ import { readdirSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 import { fileURLToPath } from "node:url";
 
-const FOUNDATION = ["network/protocol/", "network/protocol/trace/", "raft/", "base/os/", "base/"];
+const FOUNDATION = ["formats/", "formats/trace/", "raft/", "base/os/", "base/"];
 const NETWORK = ["network/discovery/", "network/transport/"];
 
 /**
@@ -21,11 +21,11 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "base/": [],
   "base/os/": ["base/"],
   "raft/": ["base/"],
-  "network/protocol/trace/": ["raft/", "base/"],
-  "teaching/trace/": ["network/protocol/trace/", "raft/", "base/"],
-  "teaching/playground/": ["teaching/trace/", "network/protocol/trace/", "base/"],
-  "network/protocol/": ["network/protocol/trace/", "raft/", "base/"],
-  "storage/state/": ["network/protocol/", "raft/", "base/"],
+  "formats/trace/": ["raft/", "base/"],
+  "teaching/trace/": ["formats/trace/", "raft/", "base/"],
+  "teaching/playground/": ["teaching/trace/", "formats/trace/", "base/"],
+  "formats/": ["formats/trace/", "raft/", "base/"],
+  "storage/state/": ["formats/", "raft/", "base/"],
   "storage/": ["storage/state/", ...FOUNDATION],
   "network/transport/": FOUNDATION,
   "network/discovery/": ["network/transport/", ...FOUNDATION],
@@ -34,7 +34,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "docs/": [],
   // The examples import the package by its name, as a user's program does.
   "docs/examples/": [],
-  "kv/": ["network/service/", "network/protocol/", "base/os/", "base/"],
+  "kv/": ["network/service/", "formats/", "base/os/", "base/"],
   "diagnostics/": ["storage/", ...NETWORK, ...FOUNDATION],
   "node/": ["diagnostics/", "storage/", "storage/state/", ...NETWORK, ...FOUNDATION],
   "client/lookup/": ["storage/", "network/transport/", ...FOUNDATION],
@@ -76,7 +76,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     ...FOUNDATION,
   ],
   "teaching/test-cluster/": ["teaching/simulator/", "kv/", "node/", "client/", ...FOUNDATION],
-  "teaching/tester/": ["teaching/trace/", "network/protocol/trace/", "raft/", "base/os/", "base/"],
+  "teaching/tester/": ["teaching/trace/", "formats/trace/", "raft/", "base/os/", "base/"],
   "cli/": [
     ...[
       "teaching/trace/",
@@ -127,11 +127,11 @@ const PURE = [
   "raft/",
   "base/",
   "teaching/trace/",
-  "network/protocol/trace/",
+  "formats/trace/",
   "teaching/playground/",
   "teaching/ui/portable/",
   "kv/store/",
-  "network/protocol/kv/",
+  "formats/kv/",
 ];
 const BROWSER = ["teaching/ui/page/", "teaching/ui/portable/"];
 
@@ -234,11 +234,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "Only etcd's formats may load Protocol Buffers, so that the library stays small.",
-    except: [
-      "kv/etcd/transport/",
-      "network/protocol/kv/proto/",
-      "kv/etcd/snapshot-file/entries.ts",
-    ],
+    except: ["kv/etcd/transport/", "formats/kv/proto/", "kv/etcd/snapshot-file/entries.ts"],
     modules: { regex: "^@bufbuild/|_pb\\.ts$" },
     allowTypeImports: true,
   },
@@ -256,7 +252,7 @@ const RESTRICTIONS: readonly Restriction[] = [
   },
   {
     message: "The core must not import a package.",
-    within: ["raft/", "teaching/trace/", "network/protocol/trace/"],
+    within: ["raft/", "teaching/trace/", "formats/trace/"],
     modules: packagesExcept(),
   },
   {
@@ -274,7 +270,7 @@ const RESTRICTIONS: readonly Restriction[] = [
         ...BROWSER,
         "teaching/playground/",
         "teaching/trace/",
-        "network/protocol/trace/",
+        "formats/trace/",
         "base/",
         "raft/",
       ]),

@@ -7,7 +7,7 @@ import { cpSync, existsSync, readFileSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const root = resolve(import.meta.dir, "..");
-const source = join(root, "src/network/protocol/kv/proto");
+const source = join(root, "src/formats/kv/proto");
 const out = join(root, "build/out/proto");
 const bin = (name: string) => join(root, "node_modules", ".bin", name);
 

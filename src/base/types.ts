@@ -60,7 +60,7 @@ export interface Predecessor {
   /** The checksum of the last inherited record. */
   readonly checksum: number;
   /**
-   * The last index that the cluster skips after `index`. network/protocol/successor.ts explains
+   * The last index that the cluster skips after `index`. formats/successor.ts explains
    * why.
    */
   readonly gapEnd: LogIndex;

@@ -12,11 +12,11 @@ import { formatDiagnostic } from "../diagnostics/diagnostics.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import { formatMemberExists } from "../diagnostics/request-failures.ts";
 import { sleep } from "../base/os/clock.ts";
-import type { LeaderHint, RejectionCode } from "../network/protocol/responses.ts";
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import type { LeaderHint, RejectionCode } from "../formats/responses.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../raft/types.ts";
-import { indexGaps } from "../network/protocol/successor.ts";
+import { indexGaps } from "../formats/successor.ts";
 import type { TimeLimit } from "./call.ts";
 import { ignoreRaftError, isRaftError, RaftError, SAFE_TO_RETRY } from "./errors.ts";
 import {

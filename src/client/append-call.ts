@@ -2,9 +2,9 @@
 
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import { encodeRequest } from "../network/protocol/request-codec.ts";
-import type { AppendRequest } from "../network/protocol/requests.ts";
-import type { Rejection } from "../network/protocol/responses.ts";
+import { encodeRequest } from "../formats/request-codec.ts";
+import type { AppendRequest } from "../formats/requests.ts";
+import type { Rejection } from "../formats/responses.ts";
 import { freeMemory } from "../network/transport/buffer-pool.ts";
 import { type ResponseTo, Call } from "./call.ts";
 import type { GapFiller } from "./gap-filler.ts";

@@ -11,8 +11,8 @@
 import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { type PeerName, formatPeer, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
-import type { Response } from "../network/protocol/responses.ts";
-import { whichIsSuccessor } from "../network/protocol/successor.ts";
+import type { Response } from "../formats/responses.ts";
+import { whichIsSuccessor } from "../formats/successor.ts";
 import type { NodeConnection } from "../network/transport/types.ts";
 import type { ClientNetwork } from "./environment.ts";
 import { RaftError } from "./errors.ts";

@@ -8,9 +8,9 @@
  */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
-import { encodeRequest } from "../network/protocol/request-codec.ts";
-import type { Request } from "../network/protocol/requests.ts";
-import type { Rejection, RejectionCode, Response } from "../network/protocol/responses.ts";
+import { encodeRequest } from "../formats/request-codec.ts";
+import type { Request } from "../formats/requests.ts";
+import type { Rejection, RejectionCode, Response } from "../formats/responses.ts";
 
 /**
  * The effect of a call that has not succeeded. "not applied" means that no attempt has taken effect

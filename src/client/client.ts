@@ -6,16 +6,16 @@
 import { onAbort } from "../base/abort.ts";
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../base/types.ts";
 import { sleep } from "../base/os/clock.ts";
-import type { ReadRequest } from "../network/protocol/requests.ts";
-import { type StoreState } from "../network/protocol/store-log.ts";
+import type { ReadRequest } from "../formats/requests.ts";
+import { type StoreState } from "../formats/store-log.ts";
 import type { RaftTimings } from "../raft/types.ts";
 import {
   type LogPoint,
   type RevocationChange,
   type RevocationList,
   type RevocationReport,
-} from "../network/protocol/revocations.ts";
-import type { TraceReport } from "../network/protocol/trace/events.ts";
+} from "../formats/revocations.ts";
+import type { TraceReport } from "../formats/trace/events.ts";
 import { unauthenticatedKey } from "../network/transport/key.ts";
 import { AdminClient } from "./admin.ts";
 import { resolveConnectOptions } from "./connect-options.ts";

@@ -7,7 +7,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { Request } from "../network/protocol/requests.ts";
+import type { Request } from "../formats/requests.ts";
 import type { Connection } from "../network/transport/types.ts";
 import type { Call } from "./call.ts";
 import { isLate, SUSPICION_MS } from "./failure-detector.ts";

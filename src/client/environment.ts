@@ -7,7 +7,7 @@ import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import type { Frame } from "../network/protocol/frames.ts";
+import type { Frame } from "../formats/frames.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
 import type { Connection, NodeConnection } from "../network/transport/types.ts";
 import type { ClientOptions } from "./options.ts";

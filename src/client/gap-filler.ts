@@ -9,8 +9,8 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { encodePayloads } from "../network/protocol/record.ts";
-import type { AppendRequest } from "../network/protocol/requests.ts";
+import { encodePayloads } from "../formats/record.ts";
+import type { AppendRequest } from "../formats/requests.ts";
 import type { SessionPosition } from "./request-id.ts";
 import type { RpcClient } from "./rpc.ts";
 import { batchLength, type Submission } from "./send-queue.ts";

@@ -5,7 +5,7 @@
 
 import { formatAddress } from "../base/hosts.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
-import { formatCommand } from "../network/protocol/command-text/command.ts";
+import { formatCommand } from "../formats/command-text/command.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
 import { listMemberKeys } from "./status-keys.ts";
 import { memberReports } from "./status-reports.ts";

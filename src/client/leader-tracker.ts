@@ -14,7 +14,7 @@ import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
 import { MAX_UNICAST_ADDRESSES, type DiscoveryReport } from "../network/discovery/discovery.ts";
-import type { LeaderHint, Response } from "../network/protocol/responses.ts";
+import type { LeaderHint, Response } from "../formats/responses.ts";
 import { hasKeyTag, type ClusterKey } from "../network/transport/key.ts";
 import type { Connection, NodeConnection } from "../network/transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";

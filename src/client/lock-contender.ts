@@ -12,8 +12,8 @@
 import { MAX_TTL_MS } from "../base/limits.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
-import { EMPTY_RANGE } from "../network/protocol/kv/commands.ts";
-import { type RangeRequest, SORT_ORDER, SORT_TARGET } from "../network/protocol/kv/messages.ts";
+import { EMPTY_RANGE } from "../formats/kv/commands.ts";
+import { type RangeRequest, SORT_ORDER, SORT_TARGET } from "../formats/kv/messages.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError } from "./errors.ts";
 import { toKeyRange, toPrefixRange } from "./kv/conversions.ts";
 import type { KvClient, KvEntry, KvLease } from "./kv/types.ts";

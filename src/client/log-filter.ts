@@ -1,8 +1,8 @@
 /** Keeps a client away from a cluster that has the right name, but is not the user's own. */
 
 import type { ClusterId } from "../base/types.ts";
-import { logIdOf } from "../network/protocol/cluster-id.ts";
-import type { NodeHello } from "../network/protocol/hello.ts";
+import { logIdOf } from "../formats/cluster-id.ts";
+import type { NodeHello } from "../formats/hello.ts";
 import type { ClientOptions } from "./options.ts";
 
 /** Decides which nodes a client may use, by comparing their logs with those of the local nodes. */

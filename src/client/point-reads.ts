@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import { MAX_POINT_READS_PER_REQUEST } from "../network/protocol/requests.ts";
+import { MAX_POINT_READS_PER_REQUEST } from "../formats/requests.ts";
 import { isRaftError } from "./errors.ts";
 
 /** An entry's bytes, or null if there is no user entry at the index. */

@@ -1,12 +1,8 @@
 /** Verifies the records that a node returns, and decodes them into pages of entries. */
 
 import type { LogIndex, Term } from "../base/types.ts";
-import {
-  decodeControlCommand,
-  hasControlCommand,
-  NO_COMMAND,
-} from "../network/protocol/control-command.ts";
-import { unknownFormatReason } from "../network/protocol/format.ts";
+import { decodeControlCommand, hasControlCommand, NO_COMMAND } from "../formats/control-command.ts";
+import { unknownFormatReason } from "../formats/format.ts";
 import {
   coversRange,
   forEachPayload,
@@ -14,8 +10,8 @@ import {
   ENTRY_KINDS,
   RECORD_KIND,
   type RecordHeader,
-} from "../network/protocol/record.ts";
-import type { Response } from "../network/protocol/responses.ts";
+} from "../formats/record.ts";
+import type { Response } from "../formats/responses.ts";
 import { RaftError } from "./errors.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 

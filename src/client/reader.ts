@@ -8,7 +8,7 @@
  */
 
 import type { LogIndex } from "../base/types.ts";
-import type { ReadRequest } from "../network/protocol/requests.ts";
+import type { ReadRequest } from "../formats/requests.ts";
 import { releaseBuffer } from "../network/transport/buffer-pool.ts";
 import { RaftError, isRaftError } from "./errors.ts";
 import type { LogOptions } from "./options.ts";

@@ -9,7 +9,7 @@
 
 import type { Random } from "../base/random.ts";
 import { RttEstimator } from "../base/rtt-estimator.ts";
-import type { Request } from "../network/protocol/requests.ts";
+import type { Request } from "../formats/requests.ts";
 
 /** The shortest delay between two attempts of a call. */
 export const MIN_RETRY_DELAY_MS = 10;

@@ -24,12 +24,12 @@ import { seededRandom } from "../base/random.ts";
 import { isError } from "../base/realm.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import { readU32 } from "../network/protocol/bytes.ts";
-import { MAX_DATAGRAM_BYTES, type Frame } from "../network/protocol/frames.ts";
-import { isAdminRequest } from "../network/protocol/permissions.ts";
-import { decodeResponse, encodeRequest } from "../network/protocol/request-codec.ts";
-import type { ReadRequest, Request } from "../network/protocol/requests.ts";
-import type { Rejection } from "../network/protocol/responses.ts";
+import { readU32 } from "../formats/bytes.ts";
+import { MAX_DATAGRAM_BYTES, type Frame } from "../formats/frames.ts";
+import { isAdminRequest } from "../formats/permissions.ts";
+import { decodeResponse, encodeRequest } from "../formats/request-codec.ts";
+import type { ReadRequest, Request } from "../formats/requests.ts";
+import type { Rejection } from "../formats/responses.ts";
 import { freeMemory, acquireBuffer } from "../network/transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../network/transport/flow-control.ts";
 import {

@@ -8,9 +8,9 @@ import {
 } from "../base/limits.ts";
 import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import { MAX_REQUEST_WORK, workOf } from "../network/protocol/kv/work.ts";
-import { payloadBytes } from "../network/protocol/record.ts";
-import type { AppendKind } from "../network/protocol/requests.ts";
+import { MAX_REQUEST_WORK, workOf } from "../formats/kv/work.ts";
+import { payloadBytes } from "../formats/record.ts";
+import type { AppendKind } from "../formats/requests.ts";
 import { RaftError } from "./errors.ts";
 import type { AppendResult } from "./types.ts";
 

@@ -44,7 +44,7 @@ import {
 import type { SessionGroup } from "./session-group.ts";
 import type { AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, RULES } from "./validation.ts";
-import type { Rejection } from "../network/protocol/responses.ts";
+import type { Rejection } from "../formats/responses.ts";
 
 const UTF8 = new TextEncoder();
 const NO_OPTIONS: SendOptions = {};

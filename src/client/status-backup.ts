@@ -1,6 +1,6 @@
 /** Finds the last complete backup in the status reports of the nodes. Performs no I/O. */
 
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import type { BackupStatus } from "./types.ts";
 
 /**

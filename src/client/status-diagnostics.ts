@@ -11,10 +11,10 @@ import { analyzeQuorumLoss } from "../diagnostics/discovery-problems.ts";
 import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usage.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import { mergeDiagnostics } from "../diagnostics/merge.ts";
-import { FIRST_FORMAT, supportsFormat } from "../network/protocol/format.ts";
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import { FIRST_FORMAT, supportsFormat } from "../formats/format.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
-import { countEntriesBetween } from "../network/protocol/successor.ts";
+import { countEntriesBetween } from "../formats/successor.ts";
 import { diagnoseKeyRotation, diagnoseLaggingPorts, findOtherKey } from "./status-keys.ts";
 import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
 import {

@@ -3,7 +3,7 @@
 import type { NodeId } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { KeyRotationDiagnostic, NodeKeys, OtherKey } from "../diagnostics/messages/keys.ts";
-import { MAX_NAMED_CLIENTS, type NodeReport } from "../network/protocol/status-report.ts";
+import { MAX_NAMED_CLIENTS, type NodeReport } from "../formats/status-report.ts";
 import { memberReports } from "./status-reports.ts";
 import type { ClusterStatus } from "./types.ts";
 

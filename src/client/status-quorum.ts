@@ -2,7 +2,7 @@
 
 import { groupBy } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterStatus, NodeStatus } from "./types.ts";
 

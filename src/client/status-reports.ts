@@ -2,7 +2,7 @@
  *  leader. Performs no I/O. */
 
 import type { MonotonicMs, NodeId, WallMs } from "../base/types.ts";
-import type { NodeReport, PeerReport } from "../network/protocol/status-report.ts";
+import type { NodeReport, PeerReport } from "../formats/status-report.ts";
 
 /** A node's status report, with what the client knows from its own connection to that node. */
 export interface ReceivedReport {

@@ -1,8 +1,8 @@
 /** Judges from a cluster's status which servers enforce a list of revocations. Performs no I/O. */
 
 import type { LogIndex, NodeId } from "../base/types.ts";
-import { type LogPoint, isUpToDate } from "../network/protocol/revocations.ts";
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import { type LogPoint, isUpToDate } from "../formats/revocations.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import type { ClusterStatus } from "./types.ts";
 
 /** A node that may still admit a revoked certificate. */

@@ -4,9 +4,9 @@ import { diskReserveBytes } from "../base/limits.ts";
 import { splitUserHost } from "../base/hosts.ts";
 import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { NodeReport, PeerReport } from "../network/protocol/status-report.ts";
+import type { NodeReport, PeerReport } from "../formats/status-report.ts";
 import type { Member } from "../raft/types.ts";
-import { countEntriesBetween } from "../network/protocol/successor.ts";
+import { countEntriesBetween } from "../formats/successor.ts";
 import {
   type ReceivedReport,
   MEMBER_CONTACT_TIMEOUT_MS,

@@ -9,8 +9,8 @@ import {
   diagnoseStoreSize,
   storeUsageOf,
 } from "../diagnostics/service-health.ts";
-import type { NodeReport, ServiceReport, StoreUsage } from "../network/protocol/status-report.ts";
-import { isStoreUsed, UNUSED_STORE } from "../network/protocol/store-log.ts";
+import type { NodeReport, ServiceReport, StoreUsage } from "../formats/status-report.ts";
+import { isStoreUsed, UNUSED_STORE } from "../formats/store-log.ts";
 import { leaderOf, memberReports } from "./status-reports.ts";
 
 /** Returns the problems of the store and of the members' services, the most serious first. */

@@ -3,7 +3,7 @@
 import { CLIENT_CERTIFICATE_LIFETIME_MS, CLOCK_WARNING_MS } from "../base/limits.ts";
 import type { ClockOffsetDiagnostic, TimeDiagnostic } from "../diagnostics/messages/time.ts";
 import { diagnoseCertificates, diagnoseClockSetback } from "../diagnostics/time-problems.ts";
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import { memberReports } from "./status-reports.ts";
 import type { ClusterStatus } from "./types.ts";
 

@@ -7,7 +7,7 @@
  */
 
 import { groupByInitialVoters } from "../diagnostics/discovery-problems.ts";
-import type { NodeReport, PeerReport } from "../network/protocol/status-report.ts";
+import type { NodeReport, PeerReport } from "../formats/status-report.ts";
 import { majorityOf } from "../raft/membership.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
 import { findLastBackup } from "./status-backup.ts";

@@ -8,12 +8,12 @@
 
 import type { ClusterId } from "../base/types.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
-import type { NodeHello } from "../network/protocol/hello.ts";
-import { isAdminRequest } from "../network/protocol/permissions.ts";
-import { decodeResponse, encodeRequest } from "../network/protocol/request-codec.ts";
-import type { Request } from "../network/protocol/requests.ts";
-import type { Response } from "../network/protocol/responses.ts";
-import type { NodeReport } from "../network/protocol/status-report.ts";
+import type { NodeHello } from "../formats/hello.ts";
+import { isAdminRequest } from "../formats/permissions.ts";
+import { decodeResponse, encodeRequest } from "../formats/request-codec.ts";
+import type { Request } from "../formats/requests.ts";
+import type { Response } from "../formats/responses.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import type { NodeConnection } from "../network/transport/types.ts";
 import type { ClientEnvironment, ClientNetwork } from "./environment.ts";
 import type { ClientOptions } from "./options.ts";

@@ -6,9 +6,9 @@ import type { StoreRetention } from "../diagnostics/request-failures.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { InitialVotersGroup } from "../diagnostics/messages/bootstrap.ts";
 import type { RelativeVersion } from "../network/discovery/beacon.ts";
-import type { RevocationChange } from "../network/protocol/revocations.ts";
-import { type SnapshotDeclaration } from "../network/protocol/store-log.ts";
-import type { NodeReport, SuccessorNode } from "../network/protocol/status-report.ts";
+import type { RevocationChange } from "../formats/revocations.ts";
+import { type SnapshotDeclaration } from "../formats/store-log.ts";
+import type { NodeReport, SuccessorNode } from "../formats/status-report.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
 /** The result of a successful append. */

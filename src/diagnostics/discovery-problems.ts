@@ -9,7 +9,7 @@ import { formatList } from "../base/lists.ts";
 import type { NodeId } from "../base/types.ts";
 import { relativeVersion } from "../network/discovery/beacon.ts";
 import type { DiscoveryReport } from "../network/discovery/discovery.ts";
-import { NO_KEY_FINGERPRINT } from "../network/protocol/status-report.ts";
+import { NO_KEY_FINGERPRINT } from "../formats/status-report.ts";
 import {
   fingerprintOf,
   formatKeyTag,

@@ -4,8 +4,8 @@
  */
 
 import { diskReserveBytes } from "../base/limits.ts";
-import { MIN_QUOTA_BYTES } from "../network/protocol/kv/limits.ts";
-import type { NodeReport, StoreUsage } from "../network/protocol/status-report.ts";
+import { MIN_QUOTA_BYTES } from "../formats/kv/limits.ts";
+import type { NodeReport, StoreUsage } from "../formats/status-report.ts";
 import type { DiskUsage } from "./disk-usage.ts";
 import type { PeerName } from "./format.ts";
 import type { ServiceDiagnostic, StoreMemoryDiagnostic } from "./messages/services.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { WallMs } from "../base/types.ts";
-import type { CertificateReport, NodeReport } from "../network/protocol/status-report.ts";
+import type { CertificateReport, NodeReport } from "../formats/status-report.ts";
 import { DAY_MS } from "./durations.ts";
 import type { CertificateDiagnostic, ClockSetbackDiagnostic } from "./messages/time.ts";
 

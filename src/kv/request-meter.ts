@@ -2,8 +2,8 @@
 
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Clock } from "../base/os/clock.ts";
-import { GRPC_STATUS, type GrpcStatus } from "../network/protocol/kv/errors.ts";
-import type { StoreRequestStats } from "../network/protocol/status-report.ts";
+import { GRPC_STATUS, type GrpcStatus } from "../formats/kv/errors.ts";
+import type { StoreRequestStats } from "../formats/status-report.ts";
 
 /** The `result` label of each failure, such as "resource_exhausted". */
 const RESULT_LABELS = new Map(

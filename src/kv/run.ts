@@ -10,7 +10,7 @@
 import type { Clock } from "../base/os/clock.ts";
 import { systemEntropy } from "../base/os/entropy.ts";
 import { memoryLimitBytes } from "../base/os/memory.ts";
-import { EtcdError, etcdError, GRPC_STATUS } from "../network/protocol/kv/errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../formats/kv/errors.ts";
 import {
   type Service,
   type ServiceStatus,

@@ -13,16 +13,16 @@ import { decode, encode } from "../base/schema.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import { SIZE_LIMITS, type SizeLimits } from "../network/protocol/kv/limits.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../formats/kv/limits.ts";
 import {
   FEED_ACK_BYTES,
   type NodeMessage,
   nodeMessages,
   type ServiceMessage,
   serviceMessages,
-} from "../network/protocol/kv/pipe-messages.ts";
-import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../network/protocol/snapshots.ts";
-import { incompleteReasonOf, type StoreState } from "../network/protocol/store-log.ts";
+} from "../formats/kv/pipe-messages.ts";
+import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../formats/snapshots.ts";
+import { incompleteReasonOf, type StoreState } from "../formats/store-log.ts";
 import type { ServiceStatus, StorePipe } from "../network/service/service.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";
 import { EtcdServer } from "./etcd/server/server.ts";

@@ -23,8 +23,8 @@ import {
 } from "../base/hosts.ts";
 import type { BootId, MonotonicMs } from "../base/types.ts";
 import { HostRateLimiter } from "../network/discovery/rate-limiter.ts";
-import type { AddressHint } from "../network/protocol/frames.ts";
-import type { NodeHello } from "../network/protocol/hello.ts";
+import type { AddressHint } from "../formats/frames.ts";
+import type { NodeHello } from "../formats/hello.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../network/transport/peer.ts";
 import type { NodeConnection } from "../network/transport/types.ts";

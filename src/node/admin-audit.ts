@@ -1,10 +1,10 @@
 /** Reports administrative requests: what was requested, by which user, and the outcome. */
 
 import type { RetentionPolicy, MonotonicMs } from "../base/types.ts";
-import type { RequestFrame } from "../network/protocol/frames.ts";
-import { type AdminRequest, isAdminRequest } from "../network/protocol/permissions.ts";
-import type { Request } from "../network/protocol/requests.ts";
-import type { RejectionCode, Response } from "../network/protocol/responses.ts";
+import type { RequestFrame } from "../formats/frames.ts";
+import { type AdminRequest, isAdminRequest } from "../formats/permissions.ts";
+import type { Request } from "../formats/requests.ts";
+import type { RejectionCode, Response } from "../formats/responses.ts";
 import type { Connection } from "../network/transport/types.ts";
 import type { AdminOutcome, Caller, NodeEvent } from "./events.ts";
 import type { Respond } from "./responses.ts";

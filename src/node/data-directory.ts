@@ -37,7 +37,7 @@ import {
   toDiskError,
 } from "../base/os/disk.ts";
 import { type Entropy, randomId } from "../base/os/entropy.ts";
-import { clusterIdOf, logIdOf } from "../network/protocol/cluster-id.ts";
+import { clusterIdOf, logIdOf } from "../formats/cluster-id.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
 import type { SuccessorMember, Identity } from "../storage/directory/identity-file.ts";
 import {

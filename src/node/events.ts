@@ -15,7 +15,7 @@ import type {
 } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { AdminRequest } from "../network/protocol/permissions.ts";
+import type { AdminRequest } from "../formats/permissions.ts";
 import type { CoreEvent } from "../raft/ready.ts";
 import type { ElectionTimeoutStatus } from "../raft/status.ts";
 import type { Configuration, Member } from "../raft/types.ts";

@@ -5,9 +5,9 @@
  */
 
 import type { MonotonicMs } from "../base/types.ts";
-import { decodeResponse, encodeRequest } from "../network/protocol/request-codec.ts";
-import type { Request } from "../network/protocol/requests.ts";
-import type { Response } from "../network/protocol/responses.ts";
+import { decodeResponse, encodeRequest } from "../formats/request-codec.ts";
+import type { Request } from "../formats/requests.ts";
+import type { Response } from "../formats/responses.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";
 import type { Connection } from "../network/transport/types.ts";
 import type { Caller } from "./events.ts";

@@ -2,7 +2,7 @@
 
 import type { MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { PeerReport } from "../network/protocol/status-report.ts";
+import type { PeerReport } from "../formats/status-report.ts";
 import type { CoreStatus } from "../raft/status.ts";
 import type { Member } from "../raft/types.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";

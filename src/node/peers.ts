@@ -13,12 +13,12 @@ import {
 } from "../base/hosts.ts";
 import type { BootId, Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
-import type { NodeHello } from "../network/protocol/hello.ts";
-import type { LeaderHint } from "../network/protocol/responses.ts";
-import type { SuccessorNode } from "../network/protocol/status-report.ts";
+import type { NodeHello } from "../formats/hello.ts";
+import type { LeaderHint } from "../formats/responses.ts";
+import type { SuccessorNode } from "../formats/status-report.ts";
 import type { Core } from "../raft/core.ts";
-import { clusterIdOf } from "../network/protocol/cluster-id.ts";
-import { isSuccessorOf } from "../network/protocol/successor.ts";
+import { clusterIdOf } from "../formats/cluster-id.ts";
+import { isSuccessorOf } from "../formats/successor.ts";
 import { ACTIVE_PEER_TIMEOUT_MS } from "../network/transport/connection-table.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../network/transport/peer.ts";

@@ -10,7 +10,7 @@
 import { assert } from "../base/assert.ts";
 import type { MonotonicMs } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { Frame } from "../network/protocol/frames.ts";
+import type { Frame } from "../formats/frames.ts";
 import type { Connection } from "../network/transport/types.ts";
 import { TimeSlice } from "./time-slice.ts";
 

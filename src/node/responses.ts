@@ -1,6 +1,6 @@
 /** Helpers for responding to requests. */
 
-import type { RejectionCode, Response } from "../network/protocol/responses.ts";
+import type { RejectionCode, Response } from "../formats/responses.ts";
 
 /** Sends the response to one request. */
 export type Respond = (response: Response) => void;

@@ -24,7 +24,7 @@ import {
 import { diagnoseCertificates, diagnoseClockSetback } from "../diagnostics/time-problems.ts";
 import type { Beacon } from "../network/discovery/beacon.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { NodeHello } from "../network/protocol/hello.ts";
+import type { NodeHello } from "../formats/hello.ts";
 import {
   type KeyReport,
   MAX_NAMED_CLIENTS,
@@ -32,7 +32,7 @@ import {
   type NodeReport,
   MAX_TEXT_CHARACTERS,
   MAX_WARNINGS,
-} from "../network/protocol/status-report.ts";
+} from "../formats/status-report.ts";
 import { votersOf } from "../raft/membership.ts";
 import { WIRE_VERSION } from "../network/transport/datagram.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";

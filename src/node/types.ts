@@ -6,9 +6,9 @@ import type { NodeId, NodeIdentity } from "../base/types.ts";
 import { CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { StoredNode } from "../diagnostics/messages/membership.ts";
-import type { RejectionCode } from "../network/protocol/responses.ts";
-import type { LogPoint, RevocationReport } from "../network/protocol/revocations.ts";
-import type { NodeReport, ServiceReport } from "../network/protocol/status-report.ts";
+import type { RejectionCode } from "../formats/responses.ts";
+import type { LogPoint, RevocationReport } from "../formats/revocations.ts";
+import type { NodeReport, ServiceReport } from "../formats/status-report.ts";
 import type { RaftLimits, RaftTimings } from "../raft/types.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
 import type { NodeEnd, NodeEventListener } from "./events.ts";
@@ -112,7 +112,7 @@ export interface NodeServices {
 /** A node's end of the pipe to one process of its store service. */
 export interface StoreConnection {
   /**
-   * Handles a message of the service (network/protocol/kv/pipe-messages.ts). The bytes are
+   * Handles a message of the service (formats/kv/pipe-messages.ts). The bytes are
    * borrowed.
    *
    * @returns The reason why the message is invalid, or null. The caller must then end the service.

@@ -2,8 +2,8 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
-import { COMPARE_RESULT } from "../../src/network/protocol/kv/messages.ts";
+import { encodeCommand } from "../../src/formats/kv/commands.ts";
+import { COMPARE_RESULT } from "../../src/formats/kv/messages.ts";
 import { parseKeyFile } from "../../src/network/transport/key-file.ts";
 import { Bystander } from "../support/etcd/bystander.ts";
 import { GrpcClient } from "../support/etcd/grpc-client.ts";

@@ -6,7 +6,7 @@ import {
   MAX_ENTRY_BYTES,
   MAX_PAYLOADS_BYTES,
 } from "../../src/base/limits.ts";
-import { encodePayloads } from "../../src/network/protocol/record.ts";
+import { encodePayloads } from "../../src/formats/record.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { SIMILAR_NAMES } from "../support/similar-names.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseKeyFile } from "../../src/index.ts";
-import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
+import { encodeCommand } from "../../src/formats/kv/commands.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";

@@ -3,7 +3,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
+import { encodeCommand } from "../../src/formats/kv/commands.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 import { connectProposer } from "../support/etcd/raw-appends.ts";

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { openRealDisk } from "../../src/base/os/real-disk.ts";
-import { encodeTrim } from "../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../src/network/protocol/record.ts";
+import { encodeTrim } from "../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../src/formats/record.ts";
 import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { createNodeDirectory } from "../support/cli/node-directory.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";

@@ -2,8 +2,8 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { systemEnvironment } from "../../src/client/system.ts";
 import { unauthenticatedKey } from "../../src/index.ts";
-import { encodeRequest } from "../../src/network/protocol/request-codec.ts";
-import type { Request } from "../../src/network/protocol/requests.ts";
+import { encodeRequest } from "../../src/formats/request-codec.ts";
+import type { Request } from "../../src/formats/requests.ts";
 import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 /** The size of the flood. Serving it without a break would take a node several seconds. */

@@ -3,7 +3,7 @@
 import { copyFileSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import type { ServiceReport } from "../../src/network/protocol/status-report.ts";
+import type { ServiceReport } from "../../src/formats/status-report.ts";
 import { childPids, noProcReason } from "../bench/process-use.ts";
 import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
 import { occupyPort } from "../support/e2e/http-fixture.ts";

@@ -8,7 +8,7 @@ import { describe, expect, it } from "vitest";
 import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
 import type { Run } from "../../src/teaching/playground/run.ts";
 import { simulate as simulateRun } from "../../src/teaching/simulator/simulate.ts";
-import type { TraceEvent } from "../../src/network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../src/formats/trace/events.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { Player } from "../support/playground.ts";
 

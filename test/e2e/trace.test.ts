@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
-import type { NodeTraceEvent } from "../../src/network/protocol/trace/events.ts";
+import type { NodeTraceEvent } from "../../src/formats/trace/events.ts";
 import { createFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Returns all events of node `id`, by following the pages of its reports. */

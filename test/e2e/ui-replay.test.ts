@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
-import type { NodeState, Recording, TraceEvent } from "../../src/network/protocol/trace/events.ts";
+import type { NodeState, Recording, TraceEvent } from "../../src/formats/trace/events.ts";
 import {
   BrowserFixture,
   findAccessibilityViolations,

@@ -5,7 +5,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { CURRENT_FORMAT, formatToVersion } from "../../src/network/protocol/format.ts";
+import { CURRENT_FORMAT, formatToVersion } from "../../src/formats/format.ts";
 import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import {
@@ -25,7 +25,7 @@ const NEXT_FORMAT = CURRENT_FORMAT + 1_000;
 function createNextRelease(current: ProcessFixture): ProcessFixture {
   const executable = buildWithPatches(
     [
-      "src/network/protocol/format.ts",
+      "src/formats/format.ts",
       /const CURRENT_FORMAT = [\d_]+/,
       `const CURRENT_FORMAT = ${NEXT_FORMAT}`,
     ],

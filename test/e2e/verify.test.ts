@@ -3,8 +3,8 @@
 import { cpSync, mkdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
-import { EMPTY_IMPORT, IMPORT_STEP } from "../../src/network/protocol/kv/import.ts";
+import { encodeCommand } from "../../src/formats/kv/commands.ts";
+import { EMPTY_IMPORT, IMPORT_STEP } from "../../src/formats/kv/import.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 import { connectProposer } from "../support/etcd/raw-appends.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { ignoreRaftError } from "../../src/client/errors.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import { RECORD_KIND, recordHeadersOf } from "../../src/network/protocol/record.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../src/formats/record.ts";
 import { toClientKey } from "../../src/network/transport/key.ts";
 import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

@@ -5,9 +5,9 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
-import { EtcdError } from "../../src/network/protocol/kv/errors.ts";
+import { EtcdError } from "../../src/formats/kv/errors.ts";
 import { GrpcReader, JsonReader } from "../../src/kv/etcd/transport/framing.ts";
-import { TxnRequestSchema } from "../../src/network/protocol/kv/proto/etcd_pb.ts";
+import { TxnRequestSchema } from "../../src/formats/kv/proto/etcd_pb.ts";
 import { grpcMessage, TransportFixture } from "../support/etcd/transport-fixture.ts";
 import {
   GRPC_CONNECTION,

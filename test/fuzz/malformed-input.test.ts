@@ -6,8 +6,8 @@
 import { describe, expect, it } from "vitest";
 import { decode } from "../../src/base/schema.ts";
 import { decodeDiscovery } from "../../src/network/discovery/beacon.ts";
-import { peerInfoSchema } from "../../src/network/protocol/hello.ts";
-import { decodeRequest, decodeResponse } from "../../src/network/protocol/request-codec.ts";
+import { peerInfoSchema } from "../../src/formats/hello.ts";
+import { decodeRequest, decodeResponse } from "../../src/formats/request-codec.ts";
 import { readIdentity } from "../../src/storage/directory/identity.ts";
 import { encodeBatchHeader, readBatchHeader } from "../../src/storage/log/batch-header.ts";
 import { decodeBody, decodeLargeFrame } from "../../src/network/transport/codec.ts";

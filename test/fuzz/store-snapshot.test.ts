@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeSnapshot, InvalidSnapshotError } from "../../src/kv/store/snapshot.ts";
-import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../src/network/protocol/kv/import.ts";
+import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../src/formats/kv/import.ts";
 import { observe, versionOf } from "../support/etcd/snapshot-files.ts";
 import { StoreFixture, TINY_LAYOUT } from "../support/etcd/store-fixture.ts";
 

@@ -308,10 +308,10 @@ export const BUGS: readonly Bug[] = [
     name: "older-snapshot-wins",
     description:
       "A snapshot replaces a newer one, although the log may be trimmed up to the newer one.",
-    file: "src/network/protocol/store-log.ts",
+    file: "src/formats/store-log.ts",
     find: "lastIncludedIndex <= lastIncludedIndexOf(store) || ",
     replace: "",
-    detectedBy: ["test/unit/network/protocol/store-log.test.ts"],
+    detectedBy: ["test/unit/formats/store-log.test.ts"],
   },
   {
     name: "new-client-id-overtakes",
@@ -457,7 +457,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "client-key-skips-validation",
     description: "A node accepts a store command from a client key although it cannot decode it.",
-    file: "src/network/protocol/permissions.ts",
+    file: "src/formats/permissions.ts",
     find: 'if (command === null) return "invalid";',
     replace: 'if (command === null) return "client";',
     detectedBy: ["test/fuzz/client-key.test.ts"],

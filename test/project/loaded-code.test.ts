@@ -12,7 +12,7 @@ const MAIN = "src/cli/main.ts";
 
 /** The large parts of the executable, each with a pattern for its files and runtime modules. */
 const PARTS = {
-  wire: /^src\/network\/(protocol|transport)\/|msgpackr|^node:(crypto|dgram|zlib)/,
+  wire: /^src\/(formats|network\/transport)\/|msgpackr|^node:(crypto|dgram|zlib)/,
   client: /^src\/client\/client\.ts/,
   node: /^src\/(node\/node|raft\/core|storage\/log\/writer)\.ts/,
   logger: /consola/,

@@ -4,8 +4,8 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { RECORD_KIND, type RecordKind } from "../../src/network/protocol/record.ts";
-import { encodeChunk } from "../../src/network/protocol/store-log.ts";
+import { RECORD_KIND, type RecordKind } from "../../src/formats/record.ts";
+import { encodeChunk } from "../../src/formats/store-log.ts";
 import type { Vote } from "../../src/raft/types.ts";
 import { configurationOf, FakeReplica, incarnationOf } from "../support/simulator/fake-replica.ts";
 import { InvariantFixture, recordOf } from "../support/simulator/invariant-fixture.ts";

@@ -5,11 +5,7 @@ import type { NodeId } from "../../src/base/types.ts";
 import { SCENARIO_NAMES, type ScenarioName } from "../../src/teaching/playground/lessons.ts";
 import { Script } from "../../src/teaching/simulator/script.ts";
 import type { DetailedOutcome } from "../../src/teaching/simulator/simulate.ts";
-import type {
-  NodeState,
-  NodeTraceEvent,
-  TraceEvent,
-} from "../../src/network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, TraceEvent } from "../../src/formats/trace/events.ts";
 import { foldPreVotes } from "../../src/teaching/trace/folding.ts";
 import { termAt } from "../../src/teaching/trace/node-state.ts";
 import { buildReplay, formatNote } from "../../src/teaching/trace/replay.ts";

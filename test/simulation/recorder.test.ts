@@ -2,8 +2,8 @@
 
 import { describe, expect, it, vi } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
-import { decodeResponse, encodeResponse } from "../../src/network/protocol/request-codec.ts";
-import type { NodeTraceEvent, TracedMessage } from "../../src/network/protocol/trace/events.ts";
+import { decodeResponse, encodeResponse } from "../../src/formats/request-codec.ts";
+import type { NodeTraceEvent, TracedMessage } from "../../src/formats/trace/events.ts";
 import { RETAINED_EVENTS } from "../../src/teaching/ui/page/live/history.ts";
 import { TRACE_REPORT } from "../support/fuzz/sample-trace.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";

@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
-import type { NodeTraceEvent } from "../../src/network/protocol/trace/events.ts";
+import type { NodeTraceEvent } from "../../src/formats/trace/events.ts";
 import { buildReplay } from "../../src/teaching/trace/replay.ts";
 import { runSeed } from "../support/simulator/swarm.ts";
 import { findFalseSentences } from "../support/trace/claims.ts";

@@ -3,11 +3,7 @@
 import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
 import { groupBy } from "../../src/base/lists.ts";
-import type {
-  NodeTraceEvent,
-  Recording,
-  TraceEvent,
-} from "../../src/network/protocol/trace/events.ts";
+import type { NodeTraceEvent, Recording, TraceEvent } from "../../src/formats/trace/events.ts";
 import { groupEvents } from "../../src/teaching/trace/groups.ts";
 import { orderEvents } from "../../src/teaching/trace/order/causal-order.ts";
 import { buildReplay } from "../../src/teaching/trace/replay.ts";

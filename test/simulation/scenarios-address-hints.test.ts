@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { type Address, defaultPort, formatAddress } from "../../src/base/hosts.ts";
 import { KEEP_ALIVE_INTERVAL_MS } from "../../src/node/peers.ts";
-import type { AddressHint } from "../../src/network/protocol/frames.ts";
+import type { AddressHint } from "../../src/formats/frames.ts";
 import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import { entropyOf } from "../../src/teaching/simulator/random-streams.ts";
 import { IDLE_TIMEOUT_MS } from "../../src/network/transport/endpoint.ts";

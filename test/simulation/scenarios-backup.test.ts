@@ -1,7 +1,7 @@
 /** Runs the code of `raft backup` against a simulated cluster that fails during the copy. */
 
 import { describe, expect, it } from "vitest";
-import { RECORD_KIND } from "../../src/network/protocol/record.ts";
+import { RECORD_KIND } from "../../src/formats/record.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
 import { backUpTo, recoverOn } from "../support/simulator/recovery-commands.ts";

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../src/client/types.ts";
-import { RECORD_KIND, recordKindAt } from "../../src/network/protocol/record.ts";
+import { RECORD_KIND, recordKindAt } from "../../src/formats/record.ts";
 import { findMissingCopies } from "../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { CleaningFixture, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";

@@ -4,17 +4,17 @@ import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { encodeSnapshot } from "../../src/kv/store/snapshot.ts";
-import { EMPTY_COMPARE, encodeCommand } from "../../src/network/protocol/kv/commands.ts";
-import { MAX_REQUEST_BYTES } from "../../src/network/protocol/kv/limits.ts";
+import { EMPTY_COMPARE, encodeCommand } from "../../src/formats/kv/commands.ts";
+import { MAX_REQUEST_BYTES } from "../../src/formats/kv/limits.ts";
 import {
   encodePayloads,
   payloadsOf,
   RECORD_KIND,
   recordHeadersOf,
-} from "../../src/network/protocol/record.ts";
-import type { Request } from "../../src/network/protocol/requests.ts";
-import { cutIntoChunks } from "../../src/network/protocol/snapshots.ts";
-import { encodeChunk, snapshotPayload } from "../../src/network/protocol/store-log.ts";
+} from "../../src/formats/record.ts";
+import type { Request } from "../../src/formats/requests.ts";
+import { cutIntoChunks } from "../../src/formats/snapshots.ts";
+import { encodeChunk, snapshotPayload } from "../../src/formats/store-log.ts";
 import { toClientKey } from "../../src/network/transport/key.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { identityOn } from "../support/etcd/server-identity.ts";

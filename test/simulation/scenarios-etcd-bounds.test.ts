@@ -8,10 +8,10 @@ import { StoreServer } from "../../src/kv/server/server.ts";
 import { LargeResults } from "../../src/kv/server/large-results.ts";
 import type { DeferredResult } from "../../src/kv/store/deferred-result.ts";
 import { TURN_BYTES } from "../../src/kv/server/turn-budget.ts";
-import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
-import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/network/protocol/kv/messages.ts";
-import { type StoreQuery } from "../../src/network/protocol/kv/queries.ts";
-import { decodeReplies, encodeQueries } from "../../src/network/protocol/kv/query-codec.ts";
+import { encodeCommand } from "../../src/formats/kv/commands.ts";
+import { COMPARE_RESULT, SORT_ORDER, SORT_TARGET } from "../../src/formats/kv/messages.ts";
+import { type StoreQuery } from "../../src/formats/kv/queries.ts";
+import { decodeReplies, encodeQueries } from "../../src/formats/kv/query-codec.ts";
 import { countExaminedKeys } from "../support/etcd/examined-keys.ts";
 import { createWatch } from "../support/etcd/fake-response-stream.ts";
 import {

@@ -5,7 +5,7 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
-import type { LeaseId } from "../../src/network/protocol/kv/messages.ts";
+import type { LeaseId } from "../../src/formats/kv/messages.ts";
 import type { SimMachine } from "../../src/teaching/simulator/machine.ts";
 import { pick } from "../../src/teaching/simulator/random-streams.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

@@ -2,11 +2,11 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
-import { MAX_REQUEST_BYTES } from "../../src/network/protocol/kv/limits.ts";
-import { COMPARE_TARGET } from "../../src/network/protocol/kv/messages.ts";
+import { MAX_REQUEST_BYTES } from "../../src/formats/kv/limits.ts";
+import { COMPARE_TARGET } from "../../src/formats/kv/messages.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
 import { MAX_PENDING_CALLS } from "../../src/kv/etcd/server/server.ts";
-import { encodeChunk, snapshotPayload } from "../../src/network/protocol/store-log.ts";
+import { encodeChunk, snapshotPayload } from "../../src/formats/store-log.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import {

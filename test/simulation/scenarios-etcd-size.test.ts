@@ -6,7 +6,7 @@ import { StoreRunner } from "../../src/kv/runner.ts";
 import { KeySpace } from "../../src/kv/store/key-space.ts";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { LARGE_COMMAND_KEYS } from "../../src/kv/leases/lessor.ts";
-import type { LeaseId } from "../../src/network/protocol/kv/messages.ts";
+import type { LeaseId } from "../../src/formats/kv/messages.ts";
 import {
   SimulatedEtcdFixture,
   type SimulatedServer,

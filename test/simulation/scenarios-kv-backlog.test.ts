@@ -6,9 +6,9 @@
 import { describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { MAX_UNAPPLIED_MS } from "../../src/node/replica/store-backlog.ts";
-import { encodeCommand } from "../../src/network/protocol/kv/commands.ts";
-import { MAX_UNAPPLIED_WORK } from "../../src/network/protocol/kv/work.ts";
-import { encodePayloads } from "../../src/network/protocol/record.ts";
+import { encodeCommand } from "../../src/formats/kv/commands.ts";
+import { MAX_UNAPPLIED_WORK } from "../../src/formats/kv/work.ts";
+import { encodePayloads } from "../../src/formats/record.ts";
 import { poolUserOf } from "../../src/network/service/pool.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";

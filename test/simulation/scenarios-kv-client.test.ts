@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { toCommand, toTxn } from "../../src/client/kv/conversions.ts";
 import type { KvCondition } from "../../src/client/kv/types.ts";
-import { decodeReplies, encodeQueries } from "../../src/network/protocol/kv/query-codec.ts";
+import { decodeReplies, encodeQueries } from "../../src/formats/kv/query-codec.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 import { JournalFixture } from "../support/simulator/journal-fixture.ts";
 

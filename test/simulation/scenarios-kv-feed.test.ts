@@ -8,8 +8,8 @@ import {
   FEED_WINDOW_BYTES,
   type NodeMessage,
   nodeMessages,
-} from "../../src/network/protocol/kv/pipe-messages.ts";
-import { RECORD_KIND, recordHeadersOf } from "../../src/network/protocol/record.ts";
+} from "../../src/formats/kv/pipe-messages.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../src/formats/record.ts";
 import type { SimMachine } from "../../src/teaching/simulator/machine.ts";
 import type { SimStoreService } from "../../src/teaching/test-cluster/store-service.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

@@ -7,9 +7,9 @@ import {
   MAX_DOWNLOADS,
 } from "../../src/kv/etcd/server/snapshot-downloads.ts";
 import type { KvClient } from "../../src/index.ts";
-import { IMPORT_STEP } from "../../src/network/protocol/kv/import.ts";
-import { MAX_REQUEST_BYTES } from "../../src/network/protocol/kv/limits.ts";
-import type { EtcdSnapshotResponse } from "../../src/network/protocol/kv/messages.ts";
+import { IMPORT_STEP } from "../../src/formats/kv/import.ts";
+import { MAX_REQUEST_BYTES } from "../../src/formats/kv/limits.ts";
+import type { EtcdSnapshotResponse } from "../../src/formats/kv/messages.ts";
 import { createWatch, formatWatchResponse } from "../support/etcd/fake-response-stream.ts";
 import { outcomeOf, SimulatedEtcdFixture } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

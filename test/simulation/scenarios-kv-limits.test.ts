@@ -1,7 +1,7 @@
 /** Tests large writes on a simulated cluster. */
 
 import { describe, expect, it } from "vitest";
-import { MAX_REQUEST_BYTES } from "../../src/network/protocol/kv/limits.ts";
+import { MAX_REQUEST_BYTES } from "../../src/formats/kv/limits.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 
 const LARGE = "start".padEnd(MAX_REQUEST_BYTES - 100, "0123456");

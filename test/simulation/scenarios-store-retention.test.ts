@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { encode } from "../../src/base/schema.ts";
-import { snapshotPayload } from "../../src/network/protocol/store-log.ts";
+import { snapshotPayload } from "../../src/formats/store-log.ts";
 import { appendRequest, send } from "../support/etcd/raw-appends.ts";
 import { CleaningFixture, DISK_BYTES } from "../support/simulator/cleaning-fixture.ts";
 

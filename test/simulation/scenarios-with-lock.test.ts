@@ -7,7 +7,7 @@ import { toEntry } from "../../src/client/kv/conversions.ts";
 import type { LockCallback, WithLockOptions } from "../../src/client/with-lock.ts";
 import { type LockInfo, describeLocks } from "../../src/client/lock-keys.ts";
 import { sleep } from "../../src/base/os/clock.ts";
-import { SIZE_LIMITS } from "../../src/network/protocol/kv/limits.ts";
+import { SIZE_LIMITS } from "../../src/formats/kv/limits.ts";
 import type { SimClient } from "../../src/teaching/simulator/client.ts";
 import { between, pick } from "../../src/teaching/simulator/random-streams.ts";
 import { unauthenticatedKey } from "../../src/network/transport/key.ts";

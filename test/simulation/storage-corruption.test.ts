@@ -7,7 +7,7 @@
 import { seededRandom } from "../../src/base/random.ts";
 import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
-import { checksumSeed, encodePayloads, encodeRecord } from "../../src/network/protocol/record.ts";
+import { checksumSeed, encodePayloads, encodeRecord } from "../../src/formats/record.ts";
 import { CLUSTER_ID, contentsOf, openTestStore } from "../support/storage/log-fixture.ts";
 import { type ModelRecord, LogModel } from "../support/storage/log-model.ts";
 

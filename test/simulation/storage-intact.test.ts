@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { CorruptionError } from "../../src/base/os/disk.ts";
-import { endOfNonZeroBytes } from "../../src/network/protocol/bytes.ts";
+import { endOfNonZeroBytes } from "../../src/formats/bytes.ts";
 import {
   CORRUPTION_MARKER_FILE,
   CorruptionMarker,

@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { printable, quoted } from "../../base/text.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
-import type { CertificateSummary } from "../../network/protocol/revocations.ts";
+import type { CertificateSummary } from "../../formats/revocations.ts";
 import { authoritySecrets } from "../../network/service/tls/credentials.ts";
 import { parseCertificates } from "../../network/service/tls/files.ts";
 import {

@@ -15,7 +15,7 @@ import {
   MAX_REVOCATIONS,
   type Revocation,
   type RevocationList,
-} from "../../network/protocol/revocations.ts";
+} from "../../formats/revocations.ts";
 import { hasCheckDigits } from "../../network/service/tls/serials.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatRetryCommand } from "../command.ts";

@@ -17,7 +17,7 @@ import {
 import { randomId, systemEntropy } from "../../base/os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../base/os/file-system.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { isStoreUsed } from "../../network/protocol/store-log.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
 import { backUp, type BackupRefusal, type BackupResult } from "../../tools/recovery/backup.ts";
 import { isIncomplete } from "../../storage/offline/inspect.ts";
 import { ConcurrentBackupError } from "../../storage/recovery/pending-segment.ts";

@@ -5,7 +5,7 @@ import type { RaftClient } from "../../client/client.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
-import { isStoreUsed } from "../../network/protocol/store-log.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";

@@ -29,8 +29,8 @@ import {
   interfaceAddresses,
 } from "../../base/os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
-import { clusterIdOf, logIdOf } from "../../network/protocol/cluster-id.ts";
-import { successorStartIndex } from "../../network/protocol/successor.ts";
+import { clusterIdOf, logIdOf } from "../../formats/cluster-id.ts";
+import { successorStartIndex } from "../../formats/successor.ts";
 import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../tools/recovery/checks.ts";
 import { runRecovery } from "../../tools/recovery/recover.ts";
 import type {

@@ -13,7 +13,7 @@ import { absolutePath } from "../../client/lookup/paths.ts";
 import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { checkAccess, isSameFile } from "../../base/os/file-system.ts";
-import { isStoreUsed } from "../../network/protocol/store-log.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";

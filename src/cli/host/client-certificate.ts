@@ -19,7 +19,7 @@ import {
   removeFile,
   writeNewFile,
 } from "../../base/os/file-system.ts";
-import { toKeyString } from "../../network/protocol/kv/keys.ts";
+import { toKeyString } from "../../formats/kv/keys.ts";
 import { authoritySecrets, type Credentials } from "../../network/service/tls/credentials.ts";
 import { type CredentialPaths, parseCertificates } from "../../network/service/tls/files.ts";
 import type { AccessLimits } from "../../network/service/tls/limits.ts";

@@ -12,7 +12,7 @@ import { formatCorruption } from "../../diagnostics/directory-errors.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import type { ReadRequest } from "../../network/protocol/requests.ts";
+import type { ReadRequest } from "../../formats/requests.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";

@@ -7,9 +7,9 @@ import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diag
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
 import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { EMPTY_RANGE } from "../../network/protocol/kv/commands.ts";
-import type { RangeRequest, RangeResponse, Revision } from "../../network/protocol/kv/messages.ts";
-import { incompleteReasonOf } from "../../network/protocol/store-log.ts";
+import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
+import type { RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
+import { incompleteReasonOf } from "../../formats/store-log.ts";
 import { findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import {
   type Deletion,

@@ -9,7 +9,7 @@ import {
   MAX_QUOTA_BYTES,
   MIN_LEASE_TTL_SECONDS,
   MIN_QUOTA_BYTES,
-} from "../../network/protocol/kv/limits.ts";
+} from "../../formats/kv/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { FLAGS } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";

@@ -7,9 +7,9 @@ import type { LogEntry, AppendResult } from "../../client/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatRetentionPolicy } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import { formatCommand } from "../../network/protocol/command-text/command.ts";
-import { formatToVersion } from "../../network/protocol/format.ts";
-import { decodeChunk } from "../../network/protocol/store-log.ts";
+import { formatCommand } from "../../formats/command-text/command.ts";
+import { formatToVersion } from "../../formats/format.ts";
+import { decodeChunk } from "../../formats/store-log.ts";
 import { formatRevocationChange } from "./revocations.ts";
 
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */

@@ -30,8 +30,8 @@ import {
 } from "../../diagnostics/format.ts";
 import { commandMessageContext, type MessageContext } from "../../diagnostics/message-context.ts";
 import type { Caller, NodeEvent, NoticeTopic } from "../../node/events.ts";
-import type { AdminRequest } from "../../network/protocol/permissions.ts";
-import { indexGaps, successorStartIndex } from "../../network/protocol/successor.ts";
+import type { AdminRequest } from "../../formats/permissions.ts";
+import { indexGaps, successorStartIndex } from "../../formats/successor.ts";
 import { formatRange } from "../../raft/reasons.ts";
 import { DIAGNOSTIC_EVENTS, type EventName } from "./log-events.ts";
 import { type LogMessage, textOf } from "./logger.ts";

@@ -7,10 +7,10 @@ import type { SurveyedNode } from "../../client/survey.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shortId } from "../../diagnostics/format.ts";
 import { guide } from "../../diagnostics/remedies.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
-import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
-import { isSuccessorOf } from "../../network/protocol/successor.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
+import { isSuccessorOf } from "../../formats/successor.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
 
 /** The state of one cluster, as reported by its running nodes. */

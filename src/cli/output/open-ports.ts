@@ -8,7 +8,7 @@ import { isLoopback, parseIp } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import { listServices, type ServiceRow } from "../../client/status-services.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 
 /** Reports each of `--etcd` and `--http` that only some of the members serve. */
 export function diagnoseUnevenPorts(members: readonly NodeReport[]): readonly Diagnosis[] {

@@ -2,7 +2,7 @@
 
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount } from "../../diagnostics/format.ts";
-import type { CertificateSummary, RevocationChange } from "../../network/protocol/revocations.ts";
+import type { CertificateSummary, RevocationChange } from "../../formats/revocations.ts";
 import type { RevocationEvent } from "../../network/service/tls/revocation-filter.ts";
 import type { LogMessage } from "./logger.ts";
 

@@ -4,7 +4,7 @@ import type { LogIndex, NodeId } from "../../base/types.ts";
 import { type RuleName, RULES } from "../../teaching/playground/rules.ts";
 import type { ChallengeState } from "../../teaching/playground/run.ts";
 import { formatEntryText } from "../../teaching/trace/entry-text.ts";
-import type { DownCause, NodeState, Recording } from "../../network/protocol/trace/events.ts";
+import type { DownCause, NodeState, Recording } from "../../formats/trace/events.ts";
 import { isOldLeader, latestLeaderTerm, termAt } from "../../teaching/trace/node-state.ts";
 import { buildReplay, formatNote, indexLabels } from "../../teaching/trace/replay.ts";
 import type { Replay } from "../../teaching/trace/steps.ts";

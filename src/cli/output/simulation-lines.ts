@@ -3,12 +3,8 @@
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { MessageFault, SimulationEvent } from "../../teaching/simulator/simulation.ts";
-import type {
-  NodeTraceEvent,
-  ObserverEvent,
-  PartitionChange,
-} from "../../network/protocol/trace/events.ts";
-import { formatMessage, formatNodeEvent } from "../../network/protocol/trace/format.ts";
+import type { NodeTraceEvent, ObserverEvent, PartitionChange } from "../../formats/trace/events.ts";
+import { formatMessage, formatNodeEvent } from "../../formats/trace/format.ts";
 
 const FAULT_LABELS: Readonly<Record<MessageFault, string>> = {
   lost: "DROPPED (packet loss)",

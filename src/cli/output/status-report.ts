@@ -17,7 +17,7 @@ import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
 import { formatTimingValue } from "../../node/types.ts";
 import { connectedInterfaces, describeMissingNetwork, userAtHost } from "../../base/os/host.ts";
-import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
 import type { CommandContext } from "../command.ts";
 import {
   readLocalIdentity,

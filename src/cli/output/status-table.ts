@@ -25,7 +25,7 @@ import { asParagraph, formatCount, lines, PARTITION_CAVEAT } from "../../diagnos
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { formatStoreSize } from "../../diagnostics/messages/services.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
-import { NO_KEY_FINGERPRINT } from "../../network/protocol/status-report.ts";
+import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";

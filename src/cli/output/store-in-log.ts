@@ -4,7 +4,7 @@
  */
 
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { incompleteReasonOf, isStoreUsed } from "../../network/protocol/store-log.ts";
+import { incompleteReasonOf, isStoreUsed } from "../../formats/store-log.ts";
 import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 
 /** Returns the step that writes a snapshot of the store, to follow "you". */

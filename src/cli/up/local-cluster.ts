@@ -13,7 +13,7 @@ import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
 import { DETACHED_VARIABLE } from "../../base/os/signals.ts";
-import type { ServiceReport } from "../../network/protocol/status-report.ts";
+import type { ServiceReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters } from "../host/local-nodes.ts";

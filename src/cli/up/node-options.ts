@@ -20,7 +20,7 @@ import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
 import { DEFAULT_TIMINGS, type NodeOptions } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { localHosts } from "../../base/os/host.ts";
-import { MAX_DATAGRAM_BYTES } from "../../network/protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../../formats/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import { endpointUrls } from "../../network/service/endpoint.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

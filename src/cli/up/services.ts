@@ -12,7 +12,7 @@ import { ENV_FILE_VARIABLE, LOOPBACK_VARIABLE, OFF } from "../../client/lookup/v
 import type { NodeServices, NodeHandle } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
-import type { ServiceReport } from "../../network/protocol/status-report.ts";
+import type { ServiceReport } from "../../formats/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../network/service/child.ts";
 import { type HostOptions, ServiceHost } from "../../network/service/host.ts";
 import type { LocalClusterControl } from "../../network/service/pipe.ts";

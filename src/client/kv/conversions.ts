@@ -9,9 +9,9 @@ import {
   EMPTY_RANGE,
   encodeCommand,
   type StoreCommand,
-} from "../../network/protocol/kv/commands.ts";
-import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import { MAX_REQUEST_BYTES } from "../../network/protocol/kv/limits.ts";
+} from "../../formats/kv/commands.ts";
+import { NO_BYTES } from "../../formats/kv/keys.ts";
+import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import {
   type Compare,
   COMPARE_RESULT,
@@ -22,9 +22,9 @@ import {
   type PutRequest,
   type RequestOp,
   type TxnRequest,
-} from "../../network/protocol/kv/messages.ts";
-import type { StoreQuery, StoreReply } from "../../network/protocol/kv/queries.ts";
-import { validateTxn } from "../../network/protocol/kv/validation.ts";
+} from "../../formats/kv/messages.ts";
+import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
+import { validateTxn } from "../../formats/kv/validation.ts";
 import { RaftError } from "../errors.ts";
 import {
   arrayOf,

@@ -4,8 +4,8 @@ import { printableJson } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { asParagraph, formatSize } from "../../diagnostics/format.ts";
-import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../network/protocol/kv/limits.ts";
-import type { StoreReply } from "../../network/protocol/kv/queries.ts";
+import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.ts";
+import type { StoreReply } from "../../formats/kv/queries.ts";
 import type { TimeLimit } from "../call.ts";
 import {
   RaftError,

@@ -7,14 +7,10 @@
  * condition is negated because a comparison of a range must hold for all of its keys.
  */
 
-import { EMPTY_COMPARE, EMPTY_RANGE } from "../../network/protocol/kv/commands.ts";
-import {
-  COMPARE_RESULT,
-  COMPARE_TARGET,
-  type TxnRequest,
-} from "../../network/protocol/kv/messages.ts";
-import type { StoreReply } from "../../network/protocol/kv/queries.ts";
-import { validateTxn } from "../../network/protocol/kv/validation.ts";
+import { EMPTY_COMPARE, EMPTY_RANGE } from "../../formats/kv/commands.ts";
+import { COMPARE_RESULT, COMPARE_TARGET, type TxnRequest } from "../../formats/kv/messages.ts";
+import type { StoreReply } from "../../formats/kv/queries.ts";
+import { validateTxn } from "../../formats/kv/validation.ts";
 import { type HeldLock, lockPrefix } from "../lock-keys.ts";
 import { toPrefixRange } from "./conversions.ts";
 import { lockLostError, transactionTooLargeError } from "./errors.ts";

@@ -7,8 +7,8 @@ import {
   MAX_BATCH_QUERIES,
   type StoreQuery,
   type StoreReply,
-} from "../../network/protocol/kv/queries.ts";
-import { decodeReplies, encodeQueries } from "../../network/protocol/kv/query-codec.ts";
+} from "../../formats/kv/queries.ts";
+import { decodeReplies, encodeQueries } from "../../formats/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
 import type { CallTraits, TimeLimit } from "../call.ts";
 import type { RpcClient } from "../rpc.ts";

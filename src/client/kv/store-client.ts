@@ -3,24 +3,20 @@
 import { onAbort } from "../../base/abort.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
-import { encodeCommand } from "../../network/protocol/kv/commands.ts";
+import { encodeCommand } from "../../formats/kv/commands.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   MAX_QUOTA_BYTES,
   MIN_LEASE_TTL_SECONDS,
   MIN_QUOTA_BYTES,
   SIZE_LIMITS,
-} from "../../network/protocol/kv/limits.ts";
-import type { ImportRequest } from "../../network/protocol/kv/import.ts";
-import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import type { KeyRange, RangeRequest, TxnRequest } from "../../network/protocol/kv/messages.ts";
-import {
-  type StoreQuery,
-  type StoreReply,
-  WATCH_POLL_MS,
-} from "../../network/protocol/kv/queries.ts";
-import { isReadOnlyTxn } from "../../network/protocol/kv/validation.ts";
-import { isStoreUsed } from "../../network/protocol/store-log.ts";
+} from "../../formats/kv/limits.ts";
+import type { ImportRequest } from "../../formats/kv/import.ts";
+import { NO_BYTES } from "../../formats/kv/keys.ts";
+import type { KeyRange, RangeRequest, TxnRequest } from "../../formats/kv/messages.ts";
+import { type StoreQuery, type StoreReply, WATCH_POLL_MS } from "../../formats/kv/queries.ts";
+import { isReadOnlyTxn } from "../../formats/kv/validation.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
 import type { TimeLimit } from "../call.ts";
 import { ignoreRaftError, isClusterReplaced, isRaftError, type RaftError } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";

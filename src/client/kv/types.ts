@@ -1,7 +1,7 @@
 /** Defines the public API of the key-value store, which programs reach as `client.kv`. */
 
-import type { ImportRequest } from "../../network/protocol/kv/import.ts";
-import type { RangeRequest } from "../../network/protocol/kv/messages.ts";
+import type { ImportRequest } from "../../formats/kv/import.ts";
+import type { RangeRequest } from "../../formats/kv/messages.ts";
 
 import type { RaftError } from "../errors.ts";
 import type { HeldLock } from "../lock-keys.ts";

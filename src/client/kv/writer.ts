@@ -7,8 +7,8 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { StoreQuery, StoreReply } from "../../network/protocol/kv/queries.ts";
-import { decodeReplies } from "../../network/protocol/kv/query-codec.ts";
+import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
+import { decodeReplies } from "../../formats/kv/query-codec.ts";
 import type { TimeLimit } from "../call.ts";
 import { isRaftError } from "../errors.ts";
 import type { SessionGroup } from "../session-group.ts";

@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import type { ClusterId } from "../../base/types.ts";
 import { isReadable } from "../../base/os/file-system.ts";
-import { logIdOf } from "../../network/protocol/cluster-id.ts";
+import { logIdOf } from "../../formats/cluster-id.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { LOCAL_CLUSTER } from "./cluster-choice.ts";

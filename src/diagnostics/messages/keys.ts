@@ -3,7 +3,7 @@
 import { formatList, formatNodes, groupBy } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { NO_KEY_FINGERPRINT } from "../../network/protocol/status-report.ts";
+import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
 import type { KeyRefusal } from "../../network/transport/key-change.ts";
 import { advice, lines, type PeerName, shellQuote } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";

@@ -2,7 +2,7 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import type { ServiceReport, StoreUsage } from "../../network/protocol/status-report.ts";
+import type { ServiceReport, StoreUsage } from "../../formats/status-report.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
 import { asParagraph, formatSize, lines, type PeerName } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";

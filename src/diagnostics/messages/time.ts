@@ -2,7 +2,7 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
-import type { CertificateReport } from "../../network/protocol/status-report.ts";
+import type { CertificateReport } from "../../formats/status-report.ts";
 import { formatDuration } from "../durations.ts";
 import { lines } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";

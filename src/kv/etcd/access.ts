@@ -7,8 +7,8 @@
  */
 
 import { formatList } from "../../base/lists.ts";
-import { formatRange } from "../../network/protocol/command-text/store-command.ts";
-import { contenderRange, isWithinPrefixes, NO_BYTES } from "../../network/protocol/kv/keys.ts";
+import { formatRange } from "../../formats/command-text/store-command.ts";
+import { contenderRange, isWithinPrefixes, NO_BYTES } from "../../formats/kv/keys.ts";
 import {
   ALARM_ACTION,
   type AlarmRequest,
@@ -23,7 +23,7 @@ import {
   type TxnRequest,
   type UnlockRequest,
   type WatchRequest,
-} from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/messages.ts";
 import type { CertifiedClient } from "../../network/service/tls/clients.ts";
 import type { AccessLimits } from "../../network/service/tls/limits.ts";
 

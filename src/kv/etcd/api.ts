@@ -40,8 +40,8 @@ import type {
   UnlockRequest,
   WatchRequest,
   WatchResponse,
-} from "../../network/protocol/kv/messages.ts";
-import type { StoreUsage } from "../../network/protocol/status-report.ts";
+} from "../../formats/kv/messages.ts";
+import type { StoreUsage } from "../../formats/status-report.ts";
 import type { PoolUser } from "../../network/service/pool.ts";
 import type { CertifiedClient } from "../../network/service/tls/clients.ts";
 

@@ -12,7 +12,7 @@ import {
   type ResponseStream,
   type StreamHandler,
 } from "./api.ts";
-import { type EtcdError, etcdError } from "../../network/protocol/kv/errors.ts";
+import { type EtcdError, etcdError } from "../../formats/kv/errors.ts";
 
 /** The longest time for which a call waits for a server. */
 export const MAX_GATE_WAIT_MS = 3_000;

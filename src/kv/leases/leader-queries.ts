@@ -3,13 +3,9 @@
 import type { MonotonicMs } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
-import { type EtcdError, etcdError } from "../../network/protocol/kv/errors.ts";
-import type { LeaseId } from "../../network/protocol/kv/messages.ts";
-import {
-  MAX_BATCH_QUERIES,
-  type StoreQuery,
-  type StoreReply,
-} from "../../network/protocol/kv/queries.ts";
+import { type EtcdError, etcdError } from "../../formats/kv/errors.ts";
+import type { LeaseId } from "../../formats/kv/messages.ts";
+import { MAX_BATCH_QUERIES, type StoreQuery, type StoreReply } from "../../formats/kv/queries.ts";
 import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 

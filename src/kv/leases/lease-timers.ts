@@ -1,6 +1,6 @@
 /** Holds the timers of the leases. It reads no clock, and all times are on the `LeaseClock`. */
 
-import type { LeaseId } from "../../network/protocol/kv/messages.ts";
+import type { LeaseId } from "../../formats/kv/messages.ts";
 
 /** The resolution of lease expiry. Each deadline is rounded up to a multiple of this interval. */
 export const TICK_MS = 250;

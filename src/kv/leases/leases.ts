@@ -2,7 +2,7 @@
 
 import type { MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import { afterPendingIo, type Clock, sleep } from "../../base/os/clock.ts";
-import type { StoreQuery, StoreReply } from "../../network/protocol/kv/queries.ts";
+import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import { ignoreReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import { isForeignLease } from "../store/lease-access.ts";

@@ -9,8 +9,8 @@
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { StoreCommand } from "../../network/protocol/kv/commands.ts";
-import type { LeaseId } from "../../network/protocol/kv/messages.ts";
+import type { StoreCommand } from "../../formats/kv/commands.ts";
+import type { LeaseId } from "../../formats/kv/messages.ts";
 import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";

@@ -8,24 +8,24 @@
  *     load the snapshot's chunks,            finish the store, apply the
  *     and set commands aside                 commands set aside, and continue
  *
- * E is the index of the snapshot record. network/protocol/store-log.ts explains S and E.
+ * E is the index of the snapshot record. formats/store-log.ts explains S and E.
  */
 
 import { assert, InvariantError } from "../../base/assert.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
-import { NO_COMMAND, readControlCommand } from "../../network/protocol/control-command.ts";
-import { decodeCommand } from "../../network/protocol/kv/commands.ts";
-import type { SizeLimits } from "../../network/protocol/kv/limits.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
-import type { NodeMessage } from "../../network/protocol/kv/pipe-messages.ts";
+import { NO_COMMAND, readControlCommand } from "../../formats/control-command.ts";
+import { decodeCommand } from "../../formats/kv/commands.ts";
+import type { SizeLimits } from "../../formats/kv/limits.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
+import type { NodeMessage } from "../../formats/kv/pipe-messages.ts";
 import {
   forEachPayload,
   RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
   type RecordKind,
-} from "../../network/protocol/record.ts";
+} from "../../formats/record.ts";
 import {
   applyStoreRecord,
   decodeChunk,
@@ -33,8 +33,8 @@ import {
   loadedIndexOf,
   startRevisionOf,
   type StoreState,
-} from "../../network/protocol/store-log.ts";
-import { successorRevision } from "../../network/protocol/successor.ts";
+} from "../../formats/store-log.ts";
+import { successorRevision } from "../../formats/successor.ts";
 import { DEFAULT_LAYOUT } from "../store/layout.ts";
 import { StoreLoader } from "../store/snapshot.ts";
 import { type AppliedResult, Store, type StoreChange } from "../store/store.ts";

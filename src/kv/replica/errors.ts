@@ -1,7 +1,7 @@
 /** Defines the errors of the store's replica. */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { Rejection } from "../../network/protocol/responses.ts";
+import type { Rejection } from "../../formats/responses.ts";
 
 /**
  * The reason why a call of the replica has failed. A proposal has had no effect, and never will,

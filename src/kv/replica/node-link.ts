@@ -10,9 +10,9 @@ import { RttEstimator } from "../../base/rtt-estimator.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
-import type { NodeMessage, ServiceMessage } from "../../network/protocol/kv/pipe-messages.ts";
-import type { Request } from "../../network/protocol/requests.ts";
-import type { Rejection, RejectionCode, Response } from "../../network/protocol/responses.ts";
+import type { NodeMessage, ServiceMessage } from "../../formats/kv/pipe-messages.ts";
+import type { Request } from "../../formats/requests.ts";
+import type { Rejection, RejectionCode, Response } from "../../formats/responses.ts";
 import { codeOf, ReplicaError } from "./errors.ts";
 
 /** The time after which a request is sent again, until a response time has been measured. */

@@ -5,7 +5,7 @@
  * the log and not from the leader's response: the replica recognizes the record by its session and
  * content. A late or lost response therefore does not matter.
  *
- * Commands with much work (network/protocol/kv/work.ts) are *large*. They wait in a queue of their
+ * Commands with much work (formats/kv/work.ts) are *large*. They wait in a queue of their
  * own, and one batch of them is in flight at a time. Whatever clients send, the log therefore has
  * little work that this service has proposed and not applied, and small commands pass the large
  * ones.
@@ -15,15 +15,15 @@ import { assert } from "../../base/assert.ts";
 import { MAX_BATCH_BYTES } from "../../base/limits.ts";
 import type { MonotonicMs, Term } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
-import { isShrinkingPayload } from "../../network/protocol/kv/shrinking-commands.ts";
+import { isShrinkingPayload } from "../../formats/kv/shrinking-commands.ts";
 import {
   MAX_ORDINARY_WORK,
   MAX_SMALL_WORK,
   MAX_UNAPPLIED_WORK,
   workOf,
-} from "../../network/protocol/kv/work.ts";
-import { PAYLOADS_OFFSET, type RecordHeader } from "../../network/protocol/record.ts";
-import type { Rejection, Response } from "../../network/protocol/responses.ts";
+} from "../../formats/kv/work.ts";
+import { PAYLOADS_OFFSET, type RecordHeader } from "../../formats/record.ts";
+import type { Rejection, Response } from "../../formats/responses.ts";
 import type { AppliedResult } from "../store/store.ts";
 import type { ResultHandler } from "./applier.ts";
 import { codeOf, ReplicaError, type ReplicaErrorCode } from "./errors.ts";

@@ -8,9 +8,9 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { type Entropy, randomId } from "../../base/os/entropy.ts";
-import { encodePayloads } from "../../network/protocol/record.ts";
-import type { Request } from "../../network/protocol/requests.ts";
-import type { Rejection } from "../../network/protocol/responses.ts";
+import { encodePayloads } from "../../formats/record.ts";
+import type { Request } from "../../formats/requests.ts";
+import type { Rejection } from "../../formats/responses.ts";
 
 /** A request that appends one record of the store. */
 export type SessionAppend = Extract<Request, { type: "serviceAppend" }>;

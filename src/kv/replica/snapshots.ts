@@ -1,6 +1,6 @@
 /**
  * Decides when a service writes a snapshot, and appends it to the log (thesis §5.4.1).
- * network/protocol/store-log.ts defines the records, and README.md states the rules.
+ * formats/store-log.ts defines the records, and README.md states the rules.
  *
  * Only the leader's service begins a snapshot by itself, so that each is written once. An attempt
  * continues if that node loses its leadership, and the next leader's service waits while it sees
@@ -13,19 +13,19 @@
 import { encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { type Entropy, randomSenderId } from "../../base/os/entropy.ts";
-import { encodeCommand } from "../../network/protocol/kv/commands.ts";
-import type { Response } from "../../network/protocol/responses.ts";
+import { encodeCommand } from "../../formats/kv/commands.ts";
+import type { Response } from "../../formats/responses.ts";
 import {
   cutIntoChunks,
   hasOutgrownSnapshot,
   type SnapshotLimits,
-} from "../../network/protocol/snapshots.ts";
+} from "../../formats/snapshots.ts";
 import {
   encodeChunk,
   isStoreUsed,
   lastIncludedIndexOf,
   snapshotPayload,
-} from "../../network/protocol/store-log.ts";
+} from "../../formats/store-log.ts";
 import { encodeSnapshot } from "../store/snapshot.ts";
 import type { StoreApplier } from "./applier.ts";
 import { codeOf, ReplicaError } from "./errors.ts";

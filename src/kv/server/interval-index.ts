@@ -1,10 +1,6 @@
 /** Finds the intervals that contain a key, without examining every interval. */
 
-import {
-  commonPrefixLength,
-  type KeyInterval,
-  type KeyString,
-} from "../../network/protocol/kv/keys.ts";
+import { commonPrefixLength, type KeyInterval, type KeyString } from "../../formats/kv/keys.ts";
 import type { RevisionEvents } from "../store/writes.ts";
 
 /** The most events of a revision whose keys are looked up one by one. */

@@ -2,7 +2,7 @@
 
 import type { Steps } from "../../base/steps.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
 import type { DeferredResult, ReadingResponse } from "../store/deferred-result.ts";
 
 /** The cost, as a number of keys, up to which a result is evaluated without a pause. */

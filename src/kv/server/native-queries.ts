@@ -1,25 +1,25 @@
 /** Replies to the queries of `client.kv`, from the same store that serves etcd's API. */
 
 import type { LogIndex, Term } from "../../base/types.ts";
-import { EMPTY_RANGE, tryDecodeCommand } from "../../network/protocol/kv/commands.ts";
+import { EMPTY_RANGE, tryDecodeCommand } from "../../formats/kv/commands.ts";
 import {
   etcdError,
   type EtcdErrorName,
   GRPC_STATUS,
   type GrpcStatus,
-} from "../../network/protocol/kv/errors.ts";
-import { OVERHEAD_BYTES } from "../../network/protocol/kv/limits.ts";
-import type { KeyValue, TxnRequest } from "../../network/protocol/kv/messages.ts";
-import type { NodeMessage } from "../../network/protocol/kv/pipe-messages.ts";
+} from "../../formats/kv/errors.ts";
+import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
+import type { KeyValue, TxnRequest } from "../../formats/kv/messages.ts";
+import type { NodeMessage } from "../../formats/kv/pipe-messages.ts";
 import {
   BATCH_BYTES,
   isLeaderQuery,
   isLinearizableRead,
   type StoreQuery,
   type StoreReply,
-} from "../../network/protocol/kv/queries.ts";
-import { decodeQueries, encodeReplies } from "../../network/protocol/kv/query-codec.ts";
-import { isReadOnlyTxn, validateRange, validateTxn } from "../../network/protocol/kv/validation.ts";
+} from "../../formats/kv/queries.ts";
+import { decodeQueries, encodeReplies } from "../../formats/kv/query-codec.ts";
+import { isReadOnlyTxn, validateRange, validateTxn } from "../../formats/kv/validation.ts";
 import type { StoreLeases } from "../leases/leases.ts";
 import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";

@@ -7,10 +7,10 @@
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { StoreResult } from "../../network/protocol/kv/commands.ts";
-import type { EtcdErrorName } from "../../network/protocol/kv/errors.ts";
-import type { KeyValue, ResponseOp, Revision } from "../../network/protocol/kv/messages.ts";
-import type { StoreReply } from "../../network/protocol/kv/queries.ts";
+import type { StoreResult } from "../../formats/kv/commands.ts";
+import type { EtcdErrorName } from "../../formats/kv/errors.ts";
+import type { KeyValue, ResponseOp, Revision } from "../../formats/kv/messages.ts";
+import type { StoreReply } from "../../formats/kv/queries.ts";
 import { DeferredResult } from "../store/deferred-result.ts";
 import { sizeOf } from "../store/key-space.ts";
 import type { AppliedResult } from "../store/store.ts";

@@ -2,14 +2,10 @@
 
 import type { LogIndex, Term } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import {
-  MAX_REQUEST_BYTES,
-  MAX_TXN_OPERATIONS,
-  OVERHEAD_BYTES,
-} from "../../network/protocol/kv/limits.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
-import type { NodeMessage } from "../../network/protocol/kv/pipe-messages.ts";
-import type { StoreUsage } from "../../network/protocol/status-report.ts";
+import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
+import type { NodeMessage } from "../../formats/kv/pipe-messages.ts";
+import type { StoreUsage } from "../../formats/status-report.ts";
 import { StoreLeases } from "../leases/leases.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RequestMeter } from "../request-meter.ts";

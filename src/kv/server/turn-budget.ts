@@ -1,7 +1,7 @@
 /** Limits the work that many small requests do together before other requests can run. */
 
 import type { Clock } from "../../base/os/clock.ts";
-import { OVERHEAD_BYTES } from "../../network/protocol/kv/limits.ts";
+import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
 import { Pool, type PoolUser } from "../../network/service/pool.ts";
 
 /**

@@ -5,14 +5,14 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import { type KeyInterval, rangeContains, toInterval } from "../../network/protocol/kv/keys.ts";
-import type { KeyValue, Revision } from "../../network/protocol/kv/messages.ts";
+import { type KeyInterval, rangeContains, toInterval } from "../../formats/kv/keys.ts";
+import type { KeyValue, Revision } from "../../formats/kv/messages.ts";
 import {
   BATCH_BYTES,
   type StoreQuery,
   type StoreReply,
   WATCH_POLL_MS,
-} from "../../network/protocol/kv/queries.ts";
+} from "../../formats/kv/queries.ts";
 import { sizeOf } from "../store/key-space.ts";
 import { MAX_EXAMINED_KEYS } from "../store/quiet-range.ts";
 import type { RevisionEvents } from "../store/writes.ts";

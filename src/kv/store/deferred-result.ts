@@ -13,7 +13,7 @@ import {
   type KeyInterval,
   toInterval,
   toKeyString,
-} from "../../network/protocol/kv/keys.ts";
+} from "../../formats/kv/keys.ts";
 import type {
   DeleteRangeResponse,
   KeyRange,
@@ -22,7 +22,7 @@ import type {
   RangeResponse,
   Revision,
   TxnResponse,
-} from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/messages.ts";
 import { type KeySpace, sizeOf } from "./key-space.ts";
 import { selectKeys } from "./range.ts";
 

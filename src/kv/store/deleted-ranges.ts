@@ -10,8 +10,8 @@ import {
   type KeyInterval,
   type KeyString,
   toKeyString,
-} from "../../network/protocol/kv/keys.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/keys.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
 import type { RecordAddress, RecordReader } from "./records.ts";
 
 /**

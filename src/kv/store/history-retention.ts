@@ -8,8 +8,8 @@
  */
 
 import type { WallMs } from "../../base/types.ts";
-import type { SizeLimits } from "../../network/protocol/kv/limits.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
+import type { SizeLimits } from "../../formats/kv/limits.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 
 const MARK_INTERVAL_MS = 10_000;

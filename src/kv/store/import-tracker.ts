@@ -6,8 +6,8 @@ import {
   type ImportRequest,
   MAX_IMPORTED_REVISION,
   revisionsAfterImport,
-} from "../../network/protocol/kv/import.ts";
-import { revisionFromClock } from "../../network/protocol/successor.ts";
+} from "../../formats/kv/import.ts";
+import { revisionFromClock } from "../../formats/successor.ts";
 import type { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
 import { StagedImport, type StagedImportState } from "./staged-import.ts";

@@ -9,8 +9,8 @@
 
 import { assert } from "../../base/assert.ts";
 import { partitionPoint, partitionRange } from "../../base/lists.ts";
-import { isUnbounded } from "../../network/protocol/kv/keys.ts";
-import type { KeyRange, Revision } from "../../network/protocol/kv/messages.ts";
+import { isUnbounded } from "../../formats/kv/keys.ts";
+import type { KeyRange, Revision } from "../../formats/kv/messages.ts";
 import { type KeySelection, LATEST, Leaf } from "./leaf.ts";
 import { type RecordAddress, NO_ADDRESS, type RecordReader } from "./records.ts";
 

@@ -2,16 +2,16 @@
 
 import { assert } from "../../base/assert.ts";
 import { sortInSteps, type Steps } from "../../base/steps.ts";
-import { followsVersion } from "../../network/protocol/kv/import.ts";
-import { isUnbounded, NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import { OVERHEAD_BYTES } from "../../network/protocol/kv/limits.ts";
+import { followsVersion } from "../../formats/kv/import.ts";
+import { isUnbounded, NO_BYTES } from "../../formats/kv/keys.ts";
+import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
 import type {
   KeyRange,
   KeyValue,
   LeaseId,
   Revision,
   WatchEvent,
-} from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/messages.ts";
 import { DeletedRanges } from "./deleted-ranges.ts";
 import { KeyIndex } from "./key-index.ts";
 import { DEFAULT_LAYOUT, type Layout } from "./layout.ts";

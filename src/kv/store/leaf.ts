@@ -9,9 +9,9 @@
  *            207/            207/            3...     the heads after the prefix "/jobs/1"
  */
 
-import { compareLongBytes } from "../../network/protocol/bytes.ts";
-import { compareBytes, NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
+import { compareLongBytes } from "../../formats/bytes.ts";
+import { compareBytes, NO_BYTES } from "../../formats/kv/keys.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
 import { MAX_LOOP_BYTES, type RecordAddress, type RecordReader } from "./records.ts";
 
 /** A revision after every other, at which the current versions are visible. */

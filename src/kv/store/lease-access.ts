@@ -4,9 +4,9 @@
  * or grant a lease with the same ID.
  */
 
-import type { StoreCaller, StoreCommand } from "../../network/protocol/kv/commands.ts";
-import { hasAnyPrefix } from "../../network/protocol/kv/keys.ts";
-import type { LeaseId, PutRequest, TxnRequest } from "../../network/protocol/kv/messages.ts";
+import type { StoreCaller, StoreCommand } from "../../formats/kv/commands.ts";
+import { hasAnyPrefix } from "../../formats/kv/keys.ts";
+import type { LeaseId, PutRequest, TxnRequest } from "../../formats/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 import type { LeaseRegistry, StoreLease } from "./lease-registry.ts";
 

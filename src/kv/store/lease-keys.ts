@@ -1,6 +1,6 @@
 /** Tracks which keys are attached to each lease. */
 
-import type { LeaseId } from "../../network/protocol/kv/messages.ts";
+import type { LeaseId } from "../../formats/kv/messages.ts";
 import { type RecordAddress, LINK, NO_ADDRESS, type Records } from "./records.ts";
 
 /**

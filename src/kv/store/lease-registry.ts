@@ -1,8 +1,8 @@
 /** Holds the leases and their ages. It has no clock. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import type { LeaseCheckpoint } from "../../network/protocol/kv/commands.ts";
-import type { LeaseId } from "../../network/protocol/kv/messages.ts";
+import type { LeaseCheckpoint } from "../../formats/kv/commands.ts";
+import type { LeaseId } from "../../formats/kv/messages.ts";
 
 /** A lease of the key-value store. A `renew` command replaces the object instead of changing it. */
 export interface StoreLease {

@@ -1,7 +1,7 @@
 /** Holds the servers that have registered themselves for etcd's member list. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { MAX_MEMBERS, type MemberRegistration } from "../../network/protocol/kv/members.ts";
+import { MAX_MEMBERS, type MemberRegistration } from "../../formats/kv/members.ts";
 
 /** The limit on the characters in all texts of a registration, which the quota does not count. */
 const MAX_REGISTRATION_LENGTH = 16_384;

@@ -6,13 +6,13 @@
  * has not asked for them may print them, or fail on a response without events.
  */
 
-import { toInterval } from "../../network/protocol/kv/keys.ts";
+import { toInterval } from "../../formats/kv/keys.ts";
 import {
   EVENT_TYPE,
   type KeyRange,
   type Revision,
   type WatchEvent,
-} from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 
 /** The number of keys above which a range is not examined, because that would delay other calls. */

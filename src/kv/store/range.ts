@@ -8,15 +8,15 @@ import {
   type RangeResponse,
   SORT_ORDER,
   SORT_TARGET,
-} from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
-import { compareLongBytes } from "../../network/protocol/bytes.ts";
-import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
+import { compareLongBytes } from "../../formats/bytes.ts";
+import { NO_BYTES } from "../../formats/kv/keys.ts";
 import {
   COMPARED_BYTES_PER_KEY,
   MAX_REQUEST_BYTES,
   MAX_TXN_OPERATIONS,
-} from "../../network/protocol/kv/limits.ts";
+} from "../../formats/kv/limits.ts";
 import { unpinAll } from "./unpin.ts";
 
 /** The number of keys that a Range request examines before it pauses for other requests. */

@@ -6,9 +6,9 @@
  * the loader neither searches nor sorts. README.md describes the format.
  */
 
-import type { RevisionRange } from "../../network/protocol/kv/import.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
-import { EMPTY_REVISION } from "../../network/protocol/kv/queries.ts";
+import type { RevisionRange } from "../../formats/kv/import.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
+import { EMPTY_REVISION } from "../../formats/kv/queries.ts";
 import type { FrozenIndex, KeyIndex } from "./key-index.ts";
 import {
   MAX_BUFFER_BYTES,

@@ -7,9 +7,9 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { compareLongBytes } from "../../network/protocol/bytes.ts";
-import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import type { KeyValue, LeaseId, Revision } from "../../network/protocol/kv/messages.ts";
+import { compareLongBytes } from "../../formats/bytes.ts";
+import { NO_BYTES } from "../../formats/kv/keys.ts";
+import type { KeyValue, LeaseId, Revision } from "../../formats/kv/messages.ts";
 
 /**
  * The location of a record, in 32 bits. The high 15 bits are the number of its buffer, and the low

@@ -1,7 +1,7 @@
 /** Divides the bytes of a snapshot into blocks with checksums. README.md describes the format. */
 
 import { assert } from "../../base/assert.ts";
-import { crc32 } from "../../network/protocol/bytes.ts";
+import { crc32 } from "../../formats/bytes.ts";
 
 /** The number of the only format that this release writes and reads. */
 const FORMAT = 4;

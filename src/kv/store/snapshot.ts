@@ -15,14 +15,14 @@ import {
   struct,
   uint,
 } from "../../base/schema.ts";
-import { isValidLease } from "../../network/protocol/kv/import.ts";
-import { NO_BYTES } from "../../network/protocol/kv/keys.ts";
-import { MAX_MEMBERS } from "../../network/protocol/kv/members.ts";
-import { EMPTY_REVISION } from "../../network/protocol/kv/queries.ts";
+import { isValidLease } from "../../formats/kv/import.ts";
+import { NO_BYTES } from "../../formats/kv/keys.ts";
+import { MAX_MEMBERS } from "../../formats/kv/members.ts";
+import { EMPTY_REVISION } from "../../formats/kv/queries.ts";
 import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
-import { BinaryReader, BinaryWriter } from "../../network/protocol/kv/binary.ts";
+import { BinaryReader, BinaryWriter } from "../../formats/kv/binary.ts";
 import type { AgedLease } from "./lease-registry.ts";
-import type { SizeLimits } from "../../network/protocol/kv/limits.ts";
+import type { SizeLimits } from "../../formats/kv/limits.ts";
 import { ImportTracker } from "./import-tracker.ts";
 import { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";

@@ -8,9 +8,9 @@ import {
   isValidLease,
   MAX_IMPORTED_REVISION,
   type RevisionRange,
-} from "../../network/protocol/kv/import.ts";
-import { OVERHEAD_BYTES } from "../../network/protocol/kv/limits.ts";
-import type { KeyValue } from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/import.ts";
+import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
+import type { KeyValue } from "../../formats/kv/messages.ts";
 import { KeySpace } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
 

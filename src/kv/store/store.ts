@@ -3,7 +3,7 @@
 import { assert } from "../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import type { EtcdErrorName } from "../../network/protocol/kv/errors.ts";
+import type { EtcdErrorName } from "../../formats/kv/errors.ts";
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
@@ -20,17 +20,13 @@ import type {
   TxnRequest,
   TxnResponse,
   WatchEvent,
-} from "../../network/protocol/kv/messages.ts";
-import {
-  EMPTY_RANGE,
-  type StoreCommand,
-  type StoreResult,
-} from "../../network/protocol/kv/commands.ts";
-import type { StoreUsage } from "../../network/protocol/status-report.ts";
-import { CLOCKLESS_GAP_REVISIONS } from "../../network/protocol/successor.ts";
+} from "../../formats/kv/messages.ts";
+import { EMPTY_RANGE, type StoreCommand, type StoreResult } from "../../formats/kv/commands.ts";
+import type { StoreUsage } from "../../formats/status-report.ts";
+import { CLOCKLESS_GAP_REVISIONS } from "../../formats/successor.ts";
 import { HistoryRetention, type HistoryRetentionState } from "./history-retention.ts";
 import { ImportTracker, type ImportTrackerState } from "./import-tracker.ts";
-import type { ImportRequest } from "../../network/protocol/kv/import.ts";
+import type { ImportRequest } from "../../formats/kv/import.ts";
 import { DeferredReads, DeferredResult } from "./deferred-result.ts";
 import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
@@ -42,7 +38,7 @@ import {
   MIN_LEASE_TTL_SECONDS,
   OVERHEAD_BYTES,
   type SizeLimits,
-} from "../../network/protocol/kv/limits.ts";
+} from "../../formats/kv/limits.ts";
 import { compactedEvents } from "./quiet-range.ts";
 import { type StoreMember, withMember } from "./member-registry.ts";
 import { unpinAll } from "./unpin.ts";
@@ -56,7 +52,7 @@ import {
 } from "./range.ts";
 import { isTooCostly, txnCost, workOn } from "./txn-cost.ts";
 import { checkOperations, growsByMoreThan, planTxn, type TxnPlan } from "./txn-plan.ts";
-import { isReadOnlyTxn } from "../../network/protocol/kv/validation.ts";
+import { isReadOnlyTxn } from "../../formats/kv/validation.ts";
 
 /** The bytes of ordinary commands that take about as long to replay as a condition on one key. */
 const CONDITION_BYTES_PER_KEY = 4;

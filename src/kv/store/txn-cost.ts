@@ -11,13 +11,9 @@ import {
   type RequestOp,
   SORT_TARGET,
   type TxnRequest,
-} from "../../network/protocol/kv/messages.ts";
-import {
-  MAX_REQUEST_BYTES,
-  MAX_TXN_SCANS,
-  MIN_TXN_KEYS,
-} from "../../network/protocol/kv/limits.ts";
-import { KEYS_PER_WORK, workOf } from "../../network/protocol/kv/work.ts";
+} from "../../formats/kv/messages.ts";
+import { MAX_REQUEST_BYTES, MAX_TXN_SCANS, MIN_TXN_KEYS } from "../../formats/kv/limits.ts";
+import { KEYS_PER_WORK, workOf } from "../../formats/kv/work.ts";
 import type { KeySpace } from "./key-space.ts";
 import { hasFilter, scanCost, sortedBytesOf } from "./range.ts";
 

@@ -3,8 +3,8 @@
  * store. All conditions, including nested ones, see the store as it was before the transaction.
  */
 
-import { compareLongBytes } from "../../network/protocol/bytes.ts";
-import type { EtcdErrorName } from "../../network/protocol/kv/errors.ts";
+import { compareLongBytes } from "../../formats/bytes.ts";
+import type { EtcdErrorName } from "../../formats/kv/errors.ts";
 import {
   type Compare,
   COMPARE_RESULT,
@@ -12,14 +12,14 @@ import {
   type KeyValue,
   type RequestOp,
   type TxnRequest,
-} from "../../network/protocol/kv/messages.ts";
+} from "../../formats/kv/messages.ts";
 import { type KeySpace, MISSING_KEY, sizeOf } from "./key-space.ts";
 import {
   fromKeyString,
   type KeyString,
   rangeContains,
   toKeyString,
-} from "../../network/protocol/kv/keys.ts";
+} from "../../formats/kv/keys.ts";
 import type { LeaseRegistry } from "./lease-registry.ts";
 import { conditionCost } from "./txn-cost.ts";
 

@@ -8,7 +8,7 @@
  */
 
 import type { Steps } from "../../base/steps.ts";
-import type { KeyValue } from "../../network/protocol/kv/messages.ts";
+import type { KeyValue } from "../../formats/kv/messages.ts";
 
 /** The most memory that a result pins, as a multiple of the size of its keys and values. */
 export const MAX_PINNED_RATIO = 8;

@@ -2,7 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import { partitionRange } from "../../base/lists.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
 import { NO_ADDRESS, type RecordAddress, type Records } from "./records.ts";
 
 const MIN_CAPACITY = 16;

@@ -1,8 +1,8 @@
 /** Derives the events of watches from the writes of a revision. */
 
 import { partitionRange } from "../../base/lists.ts";
-import { type KeyInterval, type KeyString, toKeyString } from "../../network/protocol/kv/keys.ts";
-import { EVENT_TYPE, type WatchEvent } from "../../network/protocol/kv/messages.ts";
+import { type KeyInterval, type KeyString, toKeyString } from "../../formats/kv/keys.ts";
+import { EVENT_TYPE, type WatchEvent } from "../../formats/kv/messages.ts";
 import type { KeyIndex } from "./key-index.ts";
 import { type RecordAddress, NO_ADDRESS, type RecordReader, type Records } from "./records.ts";
 import type { WriteLog } from "./write-log.ts";

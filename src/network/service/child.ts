@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import type { ClusterId, Incarnation, NodeId } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { dieWithParent } from "../../base/os/posix/process-tree.ts";
-import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
+import type { LogPoint, RevocationReport } from "../../formats/revocations.ts";
 import { parseKeyFile } from "../transport/key-file.ts";
 import type { ClusterKey } from "../transport/key.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";

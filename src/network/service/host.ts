@@ -3,7 +3,7 @@
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { messageOf } from "../../base/text.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
-import { type ServiceReport, toReportText } from "../protocol/status-report.ts";
+import { type ServiceReport, toReportText } from "../../formats/status-report.ts";
 import { type ProcessListener, ServiceProcess } from "./process.ts";
 import { type ServiceStatus, servingAt } from "./service.ts";
 

@@ -13,7 +13,7 @@
 import type { Readable, Writable } from "node:stream";
 import { deserialize, serialize } from "node:v8";
 import type { NodeId } from "../../base/types.ts";
-import type { LogPoint, RevocationReport } from "../protocol/revocations.ts";
+import type { LogPoint, RevocationReport } from "../../formats/revocations.ts";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;

@@ -12,7 +12,7 @@ import { splitLines } from "../../base/lines.ts";
 import { DecodeError, nodeId, type Schema } from "../../base/schema.ts";
 import { afterPendingIo, type Clock } from "../../base/os/clock.ts";
 import { processActivity } from "../../base/os/process.ts";
-import { logPoint } from "../protocol/revocations.ts";
+import { logPoint } from "../../formats/revocations.ts";
 import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import { type ServiceStatus, serviceStatus } from "./service.ts";

@@ -6,7 +6,7 @@ import {
   serviceStatusFields,
   storeRequestStats,
   toReportText,
-} from "../protocol/status-report.ts";
+} from "../../formats/status-report.ts";
 
 /** The limit on the methods for which a service reports statistics. The store has about 40. */
 const MAX_METHODS = 256;

@@ -2,7 +2,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { MonotonicMs } from "../../base/types.ts";
-import { MAX_FRAME_BYTES } from "../protocol/frames.ts";
+import { MAX_FRAME_BYTES } from "../../formats/frames.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
 import {
   ALL_CHUNKS,

@@ -9,7 +9,7 @@
  * chunks, but one lost fragment loses all of them. Retransmissions are therefore always single.
  */
 
-import type { LinkFrame } from "../protocol/frames.ts";
+import type { LinkFrame } from "../../formats/frames.ts";
 
 /** The maximum total size of the unfinished streams of one connection, in each direction. */
 export const MAX_UNFINISHED_BYTES = 8 * 1_048_576;

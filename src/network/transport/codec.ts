@@ -30,7 +30,7 @@ import {
   APPEND_RESULTS,
   type OutgoingFrame,
   type WireFrame,
-} from "../protocol/frames.ts";
+} from "../../formats/frames.ts";
 
 const NO_BYTES = new Uint8Array(0);
 

@@ -4,7 +4,7 @@ import { assert } from "../../base/assert.ts";
 import { type Address, isSameAddress } from "../../base/hosts.ts";
 import { groupBy } from "../../base/lists.ts";
 import type { BootId, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
-import type { NodeHello } from "../protocol/hello.ts";
+import type { NodeHello } from "../../formats/hello.ts";
 import type { Peer } from "./peer.ts";
 import { isNode, type NodeConnection } from "./types.ts";
 

@@ -16,7 +16,7 @@ import { type Address, formatAddress, isSameAddress } from "../../base/hosts.ts"
 import { decode, encode } from "../../base/schema.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
-import { peerInfoSchema, type PeerInfo } from "../protocol/hello.ts";
+import { peerInfoSchema, type PeerInfo } from "../../formats/hello.ts";
 import { toHex, readUint32 } from "./bytes.ts";
 import {
   deriveSessionKeys,

@@ -3,7 +3,7 @@
 import { isClusterName } from "../../base/limits.ts";
 import { printableJson } from "../../base/text.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
-import { NO_KEY_FINGERPRINT } from "../protocol/status-report.ts";
+import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
 import { readUint32 } from "./bytes.ts";
 import { hkdf, KEY_BYTES, type KeyPair, keyPairFrom } from "./crypto.ts";
 

@@ -3,8 +3,8 @@
 import type { Address } from "../../base/hosts.ts";
 import type { MonotonicMs, NodeIdentity } from "../../base/types.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
-import type { Frame } from "../protocol/frames.ts";
-import type { PeerInfo, NodeHello } from "../protocol/hello.ts";
+import type { Frame } from "../../formats/frames.ts";
+import type { PeerInfo, NodeHello } from "../../formats/hello.ts";
 import type { ClusterKey } from "./key.ts";
 
 /** The process at the other end of a connection: a node or a client. */

@@ -17,9 +17,9 @@ import {
 import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveredNode } from "../../network/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../network/discovery/discovery.ts";
-import type { NodeHello } from "../../network/protocol/hello.ts";
+import type { NodeHello } from "../../formats/hello.ts";
 import type { Member } from "../../raft/types.ts";
-import { whichIsSuccessor } from "../../network/protocol/successor.ts";
+import { whichIsSuccessor } from "../../formats/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../network/transport/key.ts";
 import { formatTimings, type LocalMember } from "../types.ts";
 import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bootstrap-record.ts";

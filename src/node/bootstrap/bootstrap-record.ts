@@ -6,7 +6,7 @@
 import { assert } from "../../base/assert.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
-import { canonicalBootstrapText } from "../../network/protocol/cluster-id.ts";
+import { canonicalBootstrapText } from "../../formats/cluster-id.ts";
 
 /** The node ID and incarnation (the ID of the data directory) of one initial member. */
 export type InitialMember = BootstrapRecord["initialMembers"][number];

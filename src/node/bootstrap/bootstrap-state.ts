@@ -19,7 +19,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
-import type { NodeHello } from "../../network/protocol/hello.ts";
+import type { NodeHello } from "../../formats/hello.ts";
 import {
   createBootstrapRecord,
   incarnationIn,

@@ -1,8 +1,8 @@
 /** Decides which of two running processes keeps a node ID that both use. */
 
 import { assert } from "../../base/assert.ts";
-import type { NodeHello } from "../../network/protocol/hello.ts";
-import { whichIsSuccessor } from "../../network/protocol/successor.ts";
+import type { NodeHello } from "../../formats/hello.ts";
+import { whichIsSuccessor } from "../../formats/successor.ts";
 import { isSameRecord, incarnationIn } from "./bootstrap-record.ts";
 
 /**

@@ -6,7 +6,7 @@
  */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import { recordHeadersOf, RECORD_KIND } from "../../network/protocol/record.ts";
+import { recordHeadersOf, RECORD_KIND } from "../../formats/record.ts";
 import type { Steps } from "../../base/steps.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -1,5 +1,5 @@
 /**
- * Carries out a cleaning on the leader (network/protocol/cleaning.ts): it copies the user entries
+ * Carries out a cleaning on the leader (formats/cleaning.ts): it copies the user entries
  * of the old part of the log to the end, and then appends the cleaning record that deletes that
  * part. cleaning-plan.ts decides when.
  *
@@ -17,9 +17,9 @@ import {
   MAX_COPIES,
   pieceBytesFor,
   RangeCleaner,
-} from "../../network/protocol/cleaning.ts";
-import { encodeCleaning } from "../../network/protocol/control-command.ts";
-import { RECORD_KIND, type RecordKind } from "../../network/protocol/record.ts";
+} from "../../formats/cleaning.ts";
+import { encodeCleaning } from "../../formats/control-command.ts";
+import { RECORD_KIND, type RecordKind } from "../../formats/record.ts";
 import type { Core } from "../../raft/core.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";

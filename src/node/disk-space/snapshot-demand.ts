@@ -5,7 +5,7 @@
 
 import type { LogIndex, MonotonicMs, Term, WallMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import { incompleteReasonOf, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
+import { incompleteReasonOf, lastIncludedIndexOf } from "../../formats/store-log.ts";
 import type { LogCleanerDependencies } from "./log-cleaner.ts";
 import {
   isSnapshotOverdue,

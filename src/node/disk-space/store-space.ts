@@ -14,11 +14,7 @@
  */
 
 import type { StoreRetention } from "../../diagnostics/request-failures.ts";
-import {
-  incompleteReasonOf,
-  isStoreUsed,
-  lastIncludedIndexOf,
-} from "../../network/protocol/store-log.ts";
+import { incompleteReasonOf, isStoreUsed, lastIncludedIndexOf } from "../../formats/store-log.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** The size of the newest part of the log, which is not cleaned, if the disk is large enough. */

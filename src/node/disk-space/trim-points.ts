@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
-import { isStoreUsed, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
+import { isStoreUsed, lastIncludedIndexOf } from "../../formats/store-log.ts";
 import type { Core } from "../../raft/core.ts";
 import type { TrimState } from "../../storage/state/retention.ts";
 import type { LogStore } from "../../storage/log/store.ts";
@@ -89,7 +89,7 @@ export function firstRetainedBySegment(
 
 /**
  * Returns the highest trim point that the store allows. That is S + 1
- * (network/protocol/store-log.ts), the start of the log if the store is incomplete, or Infinity if
+ * (formats/store-log.ts), the start of the log if the store is incomplete, or Infinity if
  * the store has never been used.
  */
 export function firstNeededByStore(log: Pick<LogStore, "state" | "firstReadableIndex">): LogIndex {

@@ -8,7 +8,7 @@
 
 import type { Steps } from "../../base/steps.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { RECORD_KIND, recordHeadersOf } from "../../network/protocol/record.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { type LogSearch, LogSearches } from "../replica/log-searches.ts";

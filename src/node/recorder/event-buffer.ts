@@ -1,6 +1,6 @@
 /** Holds the most recent events of a node until `raft ui` requests them. */
 
-import type { NodeTraceEvent, TraceReport } from "../../network/protocol/trace/events.ts";
+import type { NodeTraceEvent, TraceReport } from "../../formats/trace/events.ts";
 
 /**
  * The number of events that a node retains. The sampler admits fewer than 7,000 replication events

@@ -1,17 +1,12 @@
 /** Describes the newest log entries by their kind and the beginning of their text. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { formatCommandLabel } from "../../network/protocol/command-text/command.ts";
-import { beginningOf } from "../../network/protocol/command-text/excerpt.ts";
-import { isInternalCommand } from "../../network/protocol/kv/commands.ts";
-import {
-  ENTRY_KINDS,
-  forEachPayload,
-  RECORD_KIND,
-  recordHeadersOf,
-} from "../../network/protocol/record.ts";
+import { formatCommandLabel } from "../../formats/command-text/command.ts";
+import { beginningOf } from "../../formats/command-text/excerpt.ts";
+import { isInternalCommand } from "../../formats/kv/commands.ts";
+import { ENTRY_KINDS, forEachPayload, RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
 import type { LogStore } from "../../storage/log/store.ts";
-import { type EntryLabel, MAX_LABEL_BYTES } from "../../network/protocol/trace/events.ts";
+import { type EntryLabel, MAX_LABEL_BYTES } from "../../formats/trace/events.ts";
 
 /**
  * Returns the labels of the entries from `firstIndex` to the end of the log, oldest first. Never

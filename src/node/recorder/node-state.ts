@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
-import { MAX_TERM_RUNS, type NodeState } from "../../network/protocol/trace/events.ts";
+import { MAX_TERM_RUNS, type NodeState } from "../../formats/trace/events.ts";
 
 /**
  * Returns the current state of the core.

@@ -7,7 +7,7 @@
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import { TokenBucket } from "../../network/discovery/rate-limiter.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import { withLastIndex } from "../../network/protocol/traced-message.ts";
+import { withLastIndex } from "../../formats/traced-message.ts";
 import type { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent } from "../../raft/ready.ts";
@@ -19,7 +19,7 @@ import {
   type NodeState,
   type NodeTraceEvent,
   type TraceReport,
-} from "../../network/protocol/trace/events.ts";
+} from "../../formats/trace/events.ts";
 import { EventBuffer } from "./event-buffer.ts";
 import { labelsFrom } from "./labels.ts";
 import { captureState } from "./node-state.ts";

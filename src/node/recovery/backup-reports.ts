@@ -7,9 +7,9 @@
  */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import { encodeBackup } from "../../network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../network/protocol/record.ts";
-import type { LastBackup } from "../../network/protocol/status-report.ts";
+import { encodeBackup } from "../../formats/control-command.ts";
+import { RECORD_KIND } from "../../formats/record.ts";
+import type { LastBackup } from "../../formats/status-report.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogSummary } from "../../storage/state/summary.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -22,10 +22,10 @@
 
 import type { ValueOf } from "../../base/schema.ts";
 import type { ClusterId, BootstrapRecord } from "../../base/types.ts";
-import type { NodeHello } from "../../network/protocol/hello.ts";
-import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../network/protocol/schemas.ts";
-import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
-import { isSuccessorOf } from "../../network/protocol/successor.ts";
+import type { NodeHello } from "../../formats/hello.ts";
+import { type successorCluster, MAX_SUCCESSOR_CLUSTERS } from "../../formats/schemas.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
+import { isSuccessorOf } from "../../formats/successor.ts";
 import { isSameRecord } from "../bootstrap/bootstrap-record.ts";
 
 /** The ID of a successor cluster, and whether this cluster has resumed in spite of it. */

@@ -6,8 +6,8 @@
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import { readRecordHeader } from "../../network/protocol/record.ts";
-import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
+import { readRecordHeader } from "../../formats/record.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { DataDirectory } from "../data-directory.ts";

@@ -1,15 +1,10 @@
 /** Checks an untrusted append request, so that every member can process the resulting record. */
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
-import { decodeControlCommand, hasControlCommand } from "../../network/protocol/control-command.ts";
-import { isShrinkingPayload } from "../../network/protocol/kv/shrinking-commands.ts";
-import {
-  checkPayloads,
-  firstPayloadOf,
-  RECORD_KIND,
-  payloadsIn,
-} from "../../network/protocol/record.ts";
-import { appendKindOf, type AppendRequest } from "../../network/protocol/requests.ts";
+import { decodeControlCommand, hasControlCommand } from "../../formats/control-command.ts";
+import { isShrinkingPayload } from "../../formats/kv/shrinking-commands.ts";
+import { checkPayloads, firstPayloadOf, RECORD_KIND, payloadsIn } from "../../formats/record.ts";
+import { appendKindOf, type AppendRequest } from "../../formats/requests.ts";
 
 /** Returns the reason why the leader must not append a request, or null if the request is valid. */
 export function validateAppend(request: AppendRequest): string | null {

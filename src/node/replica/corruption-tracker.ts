@@ -9,10 +9,10 @@
 
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import type { Frame } from "../../network/protocol/frames.ts";
+import type { Frame } from "../../formats/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
-import { countEntriesBetween } from "../../network/protocol/successor.ts";
+import { countEntriesBetween } from "../../formats/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { OpenedStore } from "../../storage/open.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";

@@ -8,7 +8,7 @@
  */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import type { Frame } from "../../network/protocol/frames.ts";
+import type { Frame } from "../../formats/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { assertStoredTermMatches } from "./term-check.ts";

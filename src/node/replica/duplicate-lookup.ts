@@ -14,8 +14,8 @@ import {
   RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
-} from "../../network/protocol/record.ts";
-import { appendKindOf, type AppendRequest } from "../../network/protocol/requests.ts";
+} from "../../formats/record.ts";
+import { appendKindOf, type AppendRequest } from "../../formats/requests.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 
 /** The number of records that the search for an original record examines before it gives up. */

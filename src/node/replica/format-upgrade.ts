@@ -7,9 +7,9 @@
 import type { MonotonicMs, NodeIdentity } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { MemberTooOldDiagnostic } from "../../diagnostics/messages/membership.ts";
-import { encodeFormat } from "../../network/protocol/control-command.ts";
-import { CURRENT_FORMAT, formatToVersion, supportsFormat } from "../../network/protocol/format.ts";
-import { RECORD_KIND } from "../../network/protocol/record.ts";
+import { encodeFormat } from "../../formats/control-command.ts";
+import { CURRENT_FORMAT, formatToVersion, supportsFormat } from "../../formats/format.ts";
+import { RECORD_KIND } from "../../formats/record.ts";
 import type { Core } from "../../raft/core.ts";
 import type { Member, MembershipChange } from "../../raft/types.ts";
 import type { LogStore } from "../../storage/log/store.ts";

@@ -5,7 +5,7 @@
  * and a single bad frame must not crash this node.
  */
 
-import type { Frame } from "../../network/protocol/frames.ts";
+import type { Frame } from "../../formats/frames.ts";
 import { decodeSegmentHeader } from "../../storage/log/segment-header.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 

@@ -9,7 +9,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import type { AppendRequest } from "../../network/protocol/requests.ts";
+import type { AppendRequest } from "../../formats/requests.ts";
 import type { Respond } from "../responses.ts";
 import type { RequestWork } from "./store-backlog.ts";
 

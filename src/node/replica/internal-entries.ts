@@ -1,8 +1,8 @@
 /** Types shared by the components that append internal entries, such as trims and cleanings. */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { RecordKind } from "../../network/protocol/record.ts";
-import type { Response } from "../../network/protocol/responses.ts";
+import type { RecordKind } from "../../formats/record.ts";
+import type { Response } from "../../formats/responses.ts";
 import { rejection } from "../responses.ts";
 
 /**

@@ -22,9 +22,9 @@ import {
   forEachPayload,
   readRecordHeader,
   RECORD_KIND,
-} from "../../network/protocol/record.ts";
-import type { ReadRequest } from "../../network/protocol/requests.ts";
-import type { Response } from "../../network/protocol/responses.ts";
+} from "../../formats/record.ts";
+import type { ReadRequest } from "../../formats/requests.ts";
+import type { Response } from "../../formats/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../network/transport/types.ts";

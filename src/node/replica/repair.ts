@@ -8,7 +8,7 @@
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import type { Frame } from "../../network/protocol/frames.ts";
+import type { Frame } from "../../formats/frames.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import type { Connection } from "../../network/transport/types.ts";
 

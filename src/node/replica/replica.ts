@@ -14,8 +14,8 @@ import type { LogIndex, MonotonicMs, NodeId, NodeIdentity, Term } from "../../ba
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import { MAINTENANCE_SLACK_MS, type Clock } from "../../base/os/clock.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
-import { encodeMembers } from "../../network/protocol/control-command.ts";
-import type { Frame } from "../../network/protocol/frames.ts";
+import { encodeMembers } from "../../formats/control-command.ts";
+import type { Frame } from "../../formats/frames.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -23,10 +23,10 @@ import {
   PAYLOADS_OFFSET,
   RECORD_KIND,
   type RecordKind,
-} from "../../network/protocol/record.ts";
-import type { RetentionRequest } from "../../network/protocol/requests.ts";
-import type { RevocationChange } from "../../network/protocol/revocations.ts";
-import type { LastBackup, NodeHealth } from "../../network/protocol/status-report.ts";
+} from "../../formats/record.ts";
+import type { RetentionRequest } from "../../formats/requests.ts";
+import type { RevocationChange } from "../../formats/revocations.ts";
+import type { LastBackup, NodeHealth } from "../../formats/status-report.ts";
 import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent, OutgoingMessage, CoreEntry, Ready, SendAction } from "../../raft/ready.ts";

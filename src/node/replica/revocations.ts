@@ -1,16 +1,16 @@
 /** Serves the requests that read and change the list of revoked certificates. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { encodeRevocation } from "../../network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../network/protocol/record.ts";
-import type { Response } from "../../network/protocol/responses.ts";
+import { encodeRevocation } from "../../formats/control-command.ts";
+import { RECORD_KIND } from "../../formats/record.ts";
+import type { Response } from "../../formats/responses.ts";
 import {
   type LogPoint,
   findRevocation,
   makeRoom,
   MAX_REVOCATIONS,
   type RevocationChange,
-} from "../../network/protocol/revocations.ts";
+} from "../../formats/revocations.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import { rejection } from "../responses.ts";

@@ -18,8 +18,8 @@ import {
   MAX_SMALL_WORK,
   MAX_UNAPPLIED_WORK,
   workOf,
-} from "../../network/protocol/kv/work.ts";
-import { payloadsIn } from "../../network/protocol/record.ts";
+} from "../../formats/kv/work.ts";
+import { payloadsIn } from "../../formats/record.ts";
 
 /** The most work of a request in each lane. Costly commands have a further lane. */
 const LANE_LIMITS = [MAX_SMALL_WORK, 256, 4_096, Infinity];

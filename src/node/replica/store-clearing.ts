@@ -7,25 +7,25 @@
  *
  * - A revision that it does know, plus one for each entry that may have been applied since.
  * - The revision that corresponds to the current time, as after a restore
- *   (network/protocol/successor.ts). This covers a jump by an import or a restore that neither a
+ *   (formats/successor.ts). This covers a jump by an import or a restore that neither a
  *   snapshot nor the client has seen.
  */
 
 import { encode } from "../../base/schema.ts";
 import type { Predecessor, WallMs } from "../../base/types.ts";
-import { RECORD_KIND } from "../../network/protocol/record.ts";
-import type { Request } from "../../network/protocol/requests.ts";
+import { RECORD_KIND } from "../../formats/record.ts";
+import type { Request } from "../../formats/requests.ts";
 import {
   clearPayload,
   isStoreUsed,
   lastIncludedIndexOf,
   startRevisionOf,
-} from "../../network/protocol/store-log.ts";
+} from "../../formats/store-log.ts";
 import {
   countEntriesBetween,
   firstRevisionAfterGap,
   revisionFromClock,
-} from "../../network/protocol/successor.ts";
+} from "../../formats/successor.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 import {
   type AppendInternal,

@@ -10,7 +10,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
-import { termOf } from "../../network/protocol/record.ts";
+import { termOf } from "../../formats/record.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogStore } from "../../storage/log/store.ts";
 

@@ -7,14 +7,14 @@
 
 import { assert } from "../../base/assert.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
-import { FEED_WINDOW_BYTES, type NodeMessage } from "../../network/protocol/kv/pipe-messages.ts";
+import { FEED_WINDOW_BYTES, type NodeMessage } from "../../formats/kv/pipe-messages.ts";
 import {
   committedPrefix,
   payloadsOf,
   RECORD_KIND,
   recordBytesAt,
   recordKindAt,
-} from "../../network/protocol/record.ts";
+} from "../../formats/record.ts";
 import {
   decodeChunk,
   incompleteReasonOf,
@@ -22,7 +22,7 @@ import {
   lastIncludedIndexOf,
   loadedIndexOf,
   type StoreState,
-} from "../../network/protocol/store-log.ts";
+} from "../../formats/store-log.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { Respond } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";

@@ -14,9 +14,9 @@ import {
   nodeMessages,
   type ServiceMessage,
   serviceMessages,
-} from "../../network/protocol/kv/pipe-messages.ts";
-import type { Request } from "../../network/protocol/requests.ts";
-import { isStoreUsed, type StoreState, UNUSED_STORE } from "../../network/protocol/store-log.ts";
+} from "../../formats/kv/pipe-messages.ts";
+import type { Request } from "../../formats/requests.ts";
+import { isStoreUsed, type StoreState, UNUSED_STORE } from "../../formats/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Replica } from "../replica/replica.ts";

@@ -2,10 +2,10 @@
 
 import { assert } from "../../base/assert.ts";
 import type { MonotonicMs } from "../../base/types.ts";
-import { decodeQueries, encodeReplies } from "../../network/protocol/kv/query-codec.ts";
-import type { Request } from "../../network/protocol/requests.ts";
-import type { Response } from "../../network/protocol/responses.ts";
-import { isStoreUsed } from "../../network/protocol/store-log.ts";
+import { decodeQueries, encodeReplies } from "../../formats/kv/query-codec.ts";
+import type { Request } from "../../formats/requests.ts";
+import type { Response } from "../../formats/responses.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
 import type { Reader } from "../replica/read-queue.ts";
 import type { Replica } from "../replica/replica.ts";
 import { rejection, type Respond } from "../responses.ts";

@@ -12,7 +12,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { type Disk, toDiskError } from "../../base/os/disk.ts";
-import { textChecksum } from "../../network/protocol/bytes.ts";
+import { textChecksum } from "../../formats/bytes.ts";
 import { replaceFile } from "./replace-file.ts";
 
 /** The name of the marker file. */

@@ -29,7 +29,7 @@ import {
   writeU16,
   writeU32,
   writeU64,
-} from "../../network/protocol/bytes.ts";
+} from "../../formats/bytes.ts";
 import type { HardState } from "../../raft/types.ts";
 import { replaceFile } from "./replace-file.ts";
 

@@ -22,13 +22,13 @@ import {
   type ValueOf,
 } from "../../base/schema.ts";
 import { UnsupportedFormatError } from "../../base/os/disk.ts";
-import { textChecksum } from "../../network/protocol/bytes.ts";
-import { isSupportedFormat, unsupportedFormatReason } from "../../network/protocol/format.ts";
+import { textChecksum } from "../../formats/bytes.ts";
+import { isSupportedFormat, unsupportedFormatReason } from "../../formats/format.ts";
 import {
   successorCluster,
   MAX_SUCCESSOR_CLUSTERS,
   bootstrapRecord,
-} from "../../network/protocol/schemas.ts";
+} from "../../formats/schemas.ts";
 import { IDENTITY_FILE } from "./files.ts";
 
 /** The maximum size of the identity file. */

@@ -18,8 +18,8 @@ import {
   isDiskFull,
   UnsupportedFormatError,
 } from "../../base/os/disk.ts";
-import { textChecksum } from "../../network/protocol/bytes.ts";
-import { FIRST_FORMAT } from "../../network/protocol/format.ts";
+import { textChecksum } from "../../formats/bytes.ts";
+import { FIRST_FORMAT } from "../../formats/format.ts";
 import { IDENTITY_FILE, syncFiles, isRaftStateFile, findUnrelatedFile } from "./files.ts";
 import { HARD_STATE_FILE } from "./hard-state.ts";
 import {

@@ -1,9 +1,9 @@
 /** Derives the replicated state of a new cluster from its bootstrap record. */
 
 import type { BootstrapRecord } from "../../base/types.ts";
-import { FIRST_FORMAT } from "../../network/protocol/format.ts";
-import { NO_REVOCATIONS } from "../../network/protocol/revocations.ts";
-import { UNUSED_STORE } from "../../network/protocol/store-log.ts";
+import { FIRST_FORMAT } from "../../formats/format.ts";
+import { NO_REVOCATIONS } from "../../formats/revocations.ts";
+import { UNUSED_STORE } from "../../formats/store-log.ts";
 import type { Member } from "../../raft/types.ts";
 import type { StateSnapshot } from "../state/replicated-state.ts";
 import { INITIAL_RETENTION, NO_CLEANING } from "../state/retention.ts";

@@ -20,7 +20,7 @@ import {
   readU64,
   writeU32,
   writeU64,
-} from "../../network/protocol/bytes.ts";
+} from "../../formats/bytes.ts";
 
 /** The header of a batch, which is the group of records that one sync makes durable. */
 export interface BatchHeader {

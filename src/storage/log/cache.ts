@@ -9,13 +9,13 @@
 import { assert } from "../../base/assert.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { readU32 } from "../../network/protocol/bytes.ts";
+import { readU32 } from "../../formats/bytes.ts";
 import {
   PAYLOADS_OFFSET,
   type RecordFields,
   type RecordHeader,
   writeRecord,
-} from "../../network/protocol/record.ts";
+} from "../../formats/record.ts";
 import type { LogLimits, LogRead } from "../types.ts";
 
 /** The number of evicted pages that the cache retains for reuse. */

@@ -1,14 +1,14 @@
 /**
- * Reads the user entries that a cleaning has copied forward (network/protocol/cleaning.ts), by
+ * Reads the user entries that a cleaning has copied forward (formats/cleaning.ts), by
  * their original indexes.
  */
 
 import { assert } from "../../base/assert.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { type CopyLocation, decodeCopy, decodeCopyList } from "../../network/protocol/cleaning.ts";
-import { readControlCommand } from "../../network/protocol/control-command.ts";
-import { type RecordHeader, recordHeadersOf, recordKindAt } from "../../network/protocol/record.ts";
+import { type CopyLocation, decodeCopy, decodeCopyList } from "../../formats/cleaning.ts";
+import { readControlCommand } from "../../formats/control-command.ts";
+import { type RecordHeader, recordHeadersOf, recordKindAt } from "../../formats/record.ts";
 import type { LogRead } from "../types.ts";
 
 /** A decoded copy record. */

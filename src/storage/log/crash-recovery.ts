@@ -8,7 +8,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { Disk } from "../../base/os/disk.ts";
-import { checksumSeed } from "../../network/protocol/record.ts";
+import { checksumSeed } from "../../formats/record.ts";
 import { termAtIndex } from "../state/terms.ts";
 import type { LogStoreOptions } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";

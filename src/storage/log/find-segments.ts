@@ -7,7 +7,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import { CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
-import { endOfNonZeroBytes } from "../../network/protocol/bytes.ts";
+import { endOfNonZeroBytes } from "../../formats/bytes.ts";
 import type { LogStoreOptions } from "../types.ts";
 import { BACKUP_INCARNATION, batchSeed, findBatchHeader } from "./batch-header.ts";
 import { parseSegmentName, segmentName } from "./file-names.ts";

@@ -15,7 +15,7 @@
  */
 
 import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../base/os/disk.ts";
-import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../network/protocol/bytes.ts";
+import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../formats/bytes.ts";
 import type { LogStoreOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";
 import { parseSegmentName, headerCopyName, segmentName } from "./file-names.ts";

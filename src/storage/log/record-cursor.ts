@@ -8,7 +8,7 @@ import {
   MAX_RECORD_BYTES,
   recordBytesAt,
   type RecordHeader,
-} from "../../network/protocol/record.ts";
+} from "../../formats/record.ts";
 import { BATCH_HEADER_BYTES, readBatchHeader } from "./batch-header.ts";
 import { type ReadBufferPool, READ_WINDOW_BYTES } from "./read-buffers.ts";
 

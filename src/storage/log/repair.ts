@@ -12,7 +12,7 @@
 
 import type { ClusterId, LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, isDiskFull, toDiskError } from "../../base/os/disk.ts";
-import { readRecordHeader, verifyRecords } from "../../network/protocol/record.ts";
+import { readRecordHeader, verifyRecords } from "../../formats/record.ts";
 import type { CorruptRange } from "../types.ts";
 import { encodeBatchHeader } from "./batch-header.ts";
 import type { DiskReader } from "./disk-reader.ts";

@@ -9,7 +9,7 @@ import { buggify } from "../../base/buggify.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { type Disk, type DiskFile, CorruptionError, toDiskError } from "../../base/os/disk.ts";
-import { MAX_RECORD_BYTES } from "../../network/protocol/record.ts";
+import { MAX_RECORD_BYTES } from "../../formats/record.ts";
 import type { LogRead } from "../types.ts";
 import { BATCH_HEADER_BYTES } from "./batch-header.ts";
 import { segmentName } from "./file-names.ts";

@@ -15,19 +15,11 @@
 import { readId, writeId } from "../../base/ids.ts";
 import { decode, encode } from "../../base/schema.ts";
 import type { ClusterId, LogIndex, Term } from "../../base/types.ts";
-import { crc32, readU32, readU64, writeU32, writeU64 } from "../../network/protocol/bytes.ts";
-import { decodeMembers, encodeMembers } from "../../network/protocol/control-command.ts";
-import {
-  FIRST_FORMAT,
-  isSupportedFormat,
-  unsupportedFormatReason,
-} from "../../network/protocol/format.ts";
-import {
-  NO_REVOCATIONS,
-  type RevocationList,
-  revocationList,
-} from "../../network/protocol/revocations.ts";
-import { type StoreState, storeState } from "../../network/protocol/store-log.ts";
+import { crc32, readU32, readU64, writeU32, writeU64 } from "../../formats/bytes.ts";
+import { decodeMembers, encodeMembers } from "../../formats/control-command.ts";
+import { FIRST_FORMAT, isSupportedFormat, unsupportedFormatReason } from "../../formats/format.ts";
+import { NO_REVOCATIONS, type RevocationList, revocationList } from "../../formats/revocations.ts";
+import { type StoreState, storeState } from "../../formats/store-log.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import type { StateSnapshot } from "../state/replicated-state.ts";
 import { MAX_SESSIONS, SESSION_ROW_BYTES } from "../state/session-table.ts";

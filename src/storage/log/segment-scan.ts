@@ -6,19 +6,16 @@
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
-import { endOfNonZeroBytes, readU32 } from "../../network/protocol/bytes.ts";
-import {
-  readControlCommand,
-  raisesToUnsupportedFormat,
-} from "../../network/protocol/control-command.ts";
-import { unknownFormatReason } from "../../network/protocol/format.ts";
+import { endOfNonZeroBytes, readU32 } from "../../formats/bytes.ts";
+import { readControlCommand, raisesToUnsupportedFormat } from "../../formats/control-command.ts";
+import { unknownFormatReason } from "../../formats/format.ts";
 import {
   computeChecksum,
   readRecordHeader,
   RECORD_KIND,
   recordBytesAt,
   type RecordHeader,
-} from "../../network/protocol/record.ts";
+} from "../../formats/record.ts";
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,

@@ -8,7 +8,7 @@ import {
   hasControlCommand,
   readControlCommand,
   NO_COMMAND,
-} from "../../network/protocol/control-command.ts";
+} from "../../formats/control-command.ts";
 import { ReplicatedState } from "../state/replicated-state.ts";
 import { termAtIndex } from "../state/terms.ts";
 import type { SegmentFile } from "./segment-file.ts";

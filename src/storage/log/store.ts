@@ -16,13 +16,13 @@ import {
   decodeControlCommand,
   hasControlCommand,
   NO_COMMAND,
-} from "../../network/protocol/control-command.ts";
+} from "../../formats/control-command.ts";
 import {
   firstPayloadOf,
   readRecordHeader,
   type RecordFields,
   recordHeadersOf,
-} from "../../network/protocol/record.ts";
+} from "../../formats/record.ts";
 import type { WriteId } from "../../raft/types.ts";
 import { decodeCommand, ReplicatedState } from "../state/replicated-state.ts";
 import {

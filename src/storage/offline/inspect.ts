@@ -8,8 +8,8 @@ import { type Disk, DiskFailure, orNull, UnsupportedFormatError } from "../../ba
 import { IDENTITY_FILE, isRaftStateFile } from "../directory/files.ts";
 import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity } from "../directory/identity.ts";
-import { incompleteReasonOf, type StoreState } from "../../network/protocol/store-log.ts";
-import { countEntriesBetween } from "../../network/protocol/successor.ts";
+import { incompleteReasonOf, type StoreState } from "../../formats/store-log.ts";
+import { countEntriesBetween } from "../../formats/successor.ts";
 import { listSegmentNames, parseSegmentName } from "../log/file-names.ts";
 import { classifyFile } from "../log/find-segments.ts";
 import { hasUnsupportedHeader, readSegmentHeader, SegmentFile } from "../log/segment-file.ts";

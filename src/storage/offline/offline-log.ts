@@ -10,9 +10,9 @@
 import { assert } from "../../base/assert.ts";
 import type { ClusterId, LogIndex, Predecessor } from "../../base/types.ts";
 import { type Disk, CorruptionError, orNull } from "../../base/os/disk.ts";
-import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../network/protocol/record.ts";
-import type { RevocationList } from "../../network/protocol/revocations.ts";
-import { type StoreState } from "../../network/protocol/store-log.ts";
+import { RECORD_KIND, type RecordHeader, recordHeadersOf } from "../../formats/record.ts";
+import type { RevocationList } from "../../formats/revocations.ts";
+import { type StoreState } from "../../formats/store-log.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { ReplicatedState, type StateSnapshot } from "../state/replicated-state.ts";
 import {
@@ -22,7 +22,7 @@ import {
   NO_CLEANING,
 } from "../state/retention.ts";
 import { MAX_SESSIONS, SessionTable } from "../state/session-table.ts";
-import { logIdOf } from "../../network/protocol/cluster-id.ts";
+import { logIdOf } from "../../formats/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE, readCorruptionMarker } from "../directory/corruption-marker.ts";
 import { IDENTITY_FILE } from "../directory/files.ts";
 import { HARD_STATE_FILE } from "../directory/hard-state.ts";

@@ -1,6 +1,6 @@
 /**
  * Bounds the history in a backup. The oldest segments are replaced by their cleaned range (see
- * network/protocol/cleaning.ts), so that only their user entries remain.
+ * formats/cleaning.ts), so that only their user entries remain.
  *
  * Several segments become one, which takes the number of the last of them and the header of the
  * first. Renaming it therefore changes the whole chain of segments in one step. The others are then
@@ -10,8 +10,8 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { Steps } from "../../base/steps.ts";
 import { type Disk, orNull } from "../../base/os/disk.ts";
-import { RangeCleaner } from "../../network/protocol/cleaning.ts";
-import { isStoreUsed, lastIncludedIndexOf } from "../../network/protocol/store-log.ts";
+import { RangeCleaner } from "../../formats/cleaning.ts";
+import { isStoreUsed, lastIncludedIndexOf } from "../../formats/store-log.ts";
 import { listSegmentNames } from "../log/file-names.ts";
 import { readSegmentHeader, type SegmentFile } from "../log/segment-file.ts";
 import { isRestorable } from "../offline/inspect.ts";

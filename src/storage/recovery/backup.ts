@@ -5,23 +5,20 @@
 
 import type { BootstrapRecord, LogIndex, Term } from "../../base/types.ts";
 import { type Disk, CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
-import { RangeCleaner, type RunEnd } from "../../network/protocol/cleaning.ts";
-import {
-  readControlCommand,
-  raisesToUnsupportedFormat,
-} from "../../network/protocol/control-command.ts";
-import { unknownFormatReason } from "../../network/protocol/format.ts";
+import { RangeCleaner, type RunEnd } from "../../formats/cleaning.ts";
+import { readControlCommand, raisesToUnsupportedFormat } from "../../formats/control-command.ts";
+import { unknownFormatReason } from "../../formats/format.ts";
 import {
   readRecordHeader,
   RECORD_KIND,
   recordHeadersOf,
   verifyRecords,
-} from "../../network/protocol/record.ts";
-import type { RevocationList } from "../../network/protocol/revocations.ts";
-import { seedStoreState, type StoreState } from "../../network/protocol/store-log.ts";
+} from "../../formats/record.ts";
+import type { RevocationList } from "../../formats/revocations.ts";
+import { seedStoreState, type StoreState } from "../../formats/store-log.ts";
 import { ReplicatedState, type StateSnapshot } from "../state/replicated-state.ts";
 import { sessionsBefore } from "../state/session-table.ts";
-import { logIdOf } from "../../network/protocol/cluster-id.ts";
+import { logIdOf } from "../../formats/cluster-id.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 import { BACKUP_INCARNATION } from "../log/batch-header.ts";
 import { listSegmentNames, segmentName } from "../log/file-names.ts";

@@ -15,8 +15,8 @@ import {
 } from "../../base/schema.ts";
 import type { IndexGap } from "../../base/types.ts";
 import type { Disk } from "../../base/os/disk.ts";
-import { indexGap, MAX_EARLIER_GAPS } from "../../network/protocol/schemas.ts";
-import { indexGaps } from "../../network/protocol/successor.ts";
+import { indexGap, MAX_EARLIER_GAPS } from "../../formats/schemas.ts";
+import { indexGaps } from "../../formats/successor.ts";
 import { tryReadIdentity } from "../directory/identity.ts";
 import { replaceFile } from "../directory/replace-file.ts";
 

@@ -1,7 +1,7 @@
 /**
  * Creates a new single-node cluster from the log of another cluster. `restore` copies a log into an
  * empty directory, and `recover` reuses the log of a stopped node in place. The node appends the
- * new cluster's first record when it first starts (see network/protocol/successor.ts).
+ * new cluster's first record when it first starts (see formats/successor.ts).
  *
  * A node's log has no placeholders. If the source has user entries before its complete part, a
  * restore therefore appends that first record itself, followed by a cleaning with those entries.
@@ -31,8 +31,8 @@ import {
   encodeCopyList,
   pieceBytesFor,
   RangeCleaner,
-} from "../../network/protocol/cleaning.ts";
-import { encodeCleaning, encodeRevocation } from "../../network/protocol/control-command.ts";
+} from "../../formats/cleaning.ts";
+import { encodeCleaning, encodeRevocation } from "../../formats/control-command.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -40,17 +40,13 @@ import {
   recordHeadersOf,
   type RecordKind,
   startsSuccessorCluster,
-} from "../../network/protocol/record.ts";
-import { changesBetween } from "../../network/protocol/revocations.ts";
-import { MAX_EARLIER_GAPS } from "../../network/protocol/schemas.ts";
-import { applyStoreRecord, incompleteReasonOf } from "../../network/protocol/store-log.ts";
-import {
-  gapEndFromClock,
-  gapEndWithoutClock,
-  indexGaps,
-} from "../../network/protocol/successor.ts";
+} from "../../formats/record.ts";
+import { changesBetween } from "../../formats/revocations.ts";
+import { MAX_EARLIER_GAPS } from "../../formats/schemas.ts";
+import { applyStoreRecord, incompleteReasonOf } from "../../formats/store-log.ts";
+import { gapEndFromClock, gapEndWithoutClock, indexGaps } from "../../formats/successor.ts";
 import { decodeCommand, ReplicatedState } from "../state/replicated-state.ts";
-import { logIdOf } from "../../network/protocol/cluster-id.ts";
+import { logIdOf } from "../../formats/cluster-id.ts";
 import { CORRUPTION_MARKER_FILE } from "../directory/corruption-marker.ts";
 import { syncFiles } from "../directory/files.ts";
 import { createHardState } from "../directory/hard-state.ts";

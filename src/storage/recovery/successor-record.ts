@@ -1,17 +1,12 @@
 /**
- * Appends the first record of a restored or recovered cluster. network/protocol/successor.ts
+ * Appends the first record of a restored or recovered cluster. formats/successor.ts
  * explains why this record skips indexes and terms.
  */
 
 import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/types.ts";
 import { CorruptionError } from "../../base/os/disk.ts";
-import { encodeSuccessor } from "../../network/protocol/control-command.ts";
-import {
-  encodePayloads,
-  encodeRecord,
-  NO_CLIENT,
-  RECORD_KIND,
-} from "../../network/protocol/record.ts";
+import { encodeSuccessor } from "../../formats/control-command.ts";
+import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../formats/record.ts";
 import type { LogStore } from "../log/store.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 

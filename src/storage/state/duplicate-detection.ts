@@ -9,7 +9,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { AppendRequest } from "../../network/protocol/requests.ts";
+import type { AppendRequest } from "../../formats/requests.ts";
 import type { ClientSession } from "./session-table.ts";
 
 /**

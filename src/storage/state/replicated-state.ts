@@ -10,12 +10,8 @@ import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import { partitionPoint } from "../../base/lists.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { type ControlCommand, readControlCommand } from "../../network/protocol/control-command.ts";
-import {
-  isSessionKind,
-  type RecordHeader,
-  recordHeadersOf,
-} from "../../network/protocol/record.ts";
+import { type ControlCommand, readControlCommand } from "../../formats/control-command.ts";
+import { isSessionKind, type RecordHeader, recordHeadersOf } from "../../formats/record.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
 import { type AppliedRecord, copySummary, type LogSummary, summarizeRecord } from "./summary.ts";

@@ -20,7 +20,7 @@ export interface TrimState {
   readonly lastClientIndex: LogIndex;
 }
 
-/** The latest cleaning in the log (network/protocol/cleaning.ts). */
+/** The latest cleaning in the log (formats/cleaning.ts). */
 export interface CleaningState {
   /** The index of the cleaning record, or 0 if the log has none. */
   readonly index: LogIndex;

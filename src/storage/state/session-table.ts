@@ -13,7 +13,7 @@
 import { assert } from "../../base/assert.ts";
 import { readId, writeId } from "../../base/ids.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { readU64, writeU64 } from "../../network/protocol/bytes.ts";
+import { readU64, writeU64 } from "../../formats/bytes.ts";
 
 /** The last entry that one client has appended. */
 export interface ClientSession {

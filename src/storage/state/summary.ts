@@ -1,15 +1,11 @@
 /** The fixed-size part of the replicated state, and how each record changes it. */
 
 import type { LogIndex, WallMs } from "../../base/types.ts";
-import type { Cleaning } from "../../network/protocol/cleaning.ts";
-import type { ControlCommand } from "../../network/protocol/control-command.ts";
-import {
-  RECORD_KIND,
-  startsSuccessorCluster,
-  type RecordHeader,
-} from "../../network/protocol/record.ts";
-import { applyRevocationChange, type RevocationList } from "../../network/protocol/revocations.ts";
-import { applyStoreRecord, type StoreState } from "../../network/protocol/store-log.ts";
+import type { Cleaning } from "../../formats/cleaning.ts";
+import type { ControlCommand } from "../../formats/control-command.ts";
+import { RECORD_KIND, startsSuccessorCluster, type RecordHeader } from "../../formats/record.ts";
+import { applyRevocationChange, type RevocationList } from "../../formats/revocations.ts";
+import { applyStoreRecord, type StoreState } from "../../formats/store-log.ts";
 import {
   applyTrim,
   type CleaningState,
@@ -52,7 +48,7 @@ export interface LogSummary {
   readonly newestTimeMs: WallMs;
   /**
    * The format version that an executable must support to continue this log
-   * (network/protocol/format.ts).
+   * (formats/format.ts).
    */
   readonly format: number;
   /** Where in the log the key-value store begins. */

@@ -106,7 +106,7 @@ export const RULES: Readonly<Record<RuleName, SwitchableRule>> = {
           "Checksums are chained, so a node that reads an entry after the wrong predecessor treats its log as corrupt.",
         edits: [
           {
-            file: "src/network/protocol/record.ts",
+            file: "src/formats/record.ts",
             find: "  return crc32(bytes.subarray(offset + LENGTH_OFFSET, offset + size), checksumBefore);",
             replace: "  return readU32(bytes, offset); // Trust the stored checksum.",
           },

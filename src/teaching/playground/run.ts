@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from "../../base/types.ts";
-import type { Recording, TracedMessage } from "../../network/protocol/trace/events.ts";
+import type { Recording, TracedMessage } from "../../formats/trace/events.ts";
 import type { Moment } from "../trace/steps.ts";
 import { DEFAULT_SEED, type Lesson, LESSONS, type ScenarioName } from "./lessons.ts";
 import type { RuleName } from "./rules.ts";

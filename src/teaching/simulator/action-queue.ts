@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Outcome, SentMessage, TimedAction } from "../playground/run.ts";
-import type { TraceEvent } from "../../network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../formats/trace/events.ts";
 import type { Moment } from "../trace/steps.ts";
 
 /** The part of a run so far on which the moment of an action can depend. */

@@ -4,7 +4,7 @@ import { DISCOVERY_PORT } from "../../base/hosts.ts";
 import type { Random } from "../../base/random.ts";
 import type { MonotonicMs, NodeId } from "../../base/types.ts";
 import type { ClientOptions } from "../../client/options.ts";
-import { CURRENT_FORMAT, formatToVersion } from "../../network/protocol/format.ts";
+import { CURRENT_FORMAT, formatToVersion } from "../../formats/format.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import type { LogLimits } from "../../storage/types.ts";
 import { generateKey, unauthenticatedKey, type ClusterKey } from "../../network/transport/key.ts";

@@ -5,9 +5,9 @@
 
 import { type Address, formatAddress } from "../../base/hosts.ts";
 import { isDiscoveryDatagram } from "../../network/discovery/beacon.ts";
-import type { WireFrame } from "../../network/protocol/frames.ts";
-import { toTracedMessage } from "../../network/protocol/traced-message.ts";
-import type { TracedMessage } from "../../network/protocol/trace/events.ts";
+import type { WireFrame } from "../../formats/frames.ts";
+import { toTracedMessage } from "../../formats/traced-message.ts";
+import type { TracedMessage } from "../../formats/trace/events.ts";
 import { isStartOfAppend, decodeBody } from "../../network/transport/codec.ts";
 
 /** The names of the frames that are not part of the Raft algorithm. */

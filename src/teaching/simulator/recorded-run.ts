@@ -9,7 +9,7 @@ import type {
   NodeState,
   NodeTraceEvent,
   TraceEvent,
-} from "../../network/protocol/trace/events.ts";
+} from "../../formats/trace/events.ts";
 import { hasChanged } from "../trace/node-state.ts";
 import { isSameMessage } from "../trace/order/causes.ts";
 import type { Moment } from "../trace/steps.ts";

@@ -3,7 +3,7 @@
 import type { RuleName } from "../playground/rules.ts";
 import type { Rescue } from "../playground/run.ts";
 import type { Violation } from "../playground/safety.ts";
-import type { NodeTraceEvent, Recording } from "../../network/protocol/trace/events.ts";
+import type { NodeTraceEvent, Recording } from "../../formats/trace/events.ts";
 import { majorityIndexOf, termAt } from "../trace/node-state.ts";
 import { buildReplay } from "../trace/replay.ts";
 import { formatLabeledEntries } from "../trace/sentences/phrases.ts";

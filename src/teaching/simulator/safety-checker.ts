@@ -12,7 +12,7 @@ import type { BootstrapRecord, LogIndex, NodeId, Term } from "../../base/types.t
 import type { Replica } from "../../node/replica/replica.ts";
 import type { CheckCounts, SafetyProperty } from "../playground/safety.ts";
 import type { Core } from "../../raft/core.ts";
-import { MAX_TERM_RUNS, type NodeState } from "../../network/protocol/trace/events.ts";
+import { MAX_TERM_RUNS, type NodeState } from "../../formats/trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 
 /** The terms of the newest entries of a log. */

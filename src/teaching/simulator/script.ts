@@ -11,7 +11,7 @@ import { type RuleName, RULES } from "../playground/rules.ts";
 import { RUN_LIMITS, type UserAction } from "../playground/run.ts";
 import type { RaftTimings, Role } from "../../raft/types.ts";
 import type { LogLimits } from "../../storage/types.ts";
-import type { NodeState, TracedMessage } from "../../network/protocol/trace/events.ts";
+import type { NodeState, TracedMessage } from "../../formats/trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 import { CLIENT_TIMEOUT_MS, performAction, startClient } from "./actions.ts";
 import type { Challenge } from "./challenges/challenge.ts";

@@ -8,14 +8,14 @@ import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { RaftError } from "../../client/errors.ts";
 import type { CheckCounts, SafetyProperty } from "../playground/safety.ts";
-import { payloadsOf } from "../../network/protocol/record.ts";
+import { payloadsOf } from "../../formats/record.ts";
 import { isCut } from "../trace/cuts.ts";
 import type {
   ObserverEvent,
   PartitionChange,
   TracedMessage,
   TraceEvent,
-} from "../../network/protocol/trace/events.ts";
+} from "../../formats/trace/events.ts";
 import { SimCluster, type ClusterPlan, SMALL_CLUSTER_SETTINGS } from "./cluster.ts";
 import { type Contents, DatagramContents } from "./datagram-contents.ts";
 import type { SimMachine } from "./machine.ts";

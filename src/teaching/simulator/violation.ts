@@ -2,7 +2,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { MarkedEntry, Violation } from "../playground/safety.ts";
-import type { EntryLabel } from "../../network/protocol/trace/events.ts";
+import type { EntryLabel } from "../../formats/trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
 import { formatNodeSet, quote } from "../trace/sentences/phrases.ts";
 import type { Replay, Scene, Step } from "../trace/steps.ts";

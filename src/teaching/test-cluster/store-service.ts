@@ -5,7 +5,7 @@ import type { EtcdServer } from "../../kv/etcd/server/server.ts";
 import { RequestMeter } from "../../kv/request-meter.ts";
 import { type RunnerEvent, StoreRunner, type StoreRunnerOptions } from "../../kv/runner.ts";
 import type { StoreConnection } from "../../node/types.ts";
-import { CURRENT_FORMAT, formatToVersion } from "../../network/protocol/format.ts";
+import { CURRENT_FORMAT, formatToVersion } from "../../formats/format.ts";
 import type { SimClient } from "../simulator/client.ts";
 import type { SimCluster } from "../simulator/cluster.ts";
 import type { SimMachine } from "../simulator/machine.ts";

@@ -2,7 +2,7 @@
 
 import type { NodeId, Term } from "../../base/types.ts";
 import type { TermRun } from "../../raft/types.ts";
-import type { EntryLabel, NodeState } from "../../network/protocol/trace/events.ts";
+import type { EntryLabel, NodeState } from "../../formats/trace/events.ts";
 import { MAX_LABEL_LENGTH } from "../trace/arrows.ts";
 import type { Arrow, FinishedReplay, NodeView, Step } from "../trace/steps.ts";
 import { commonIndexOf, formatCommand } from "./logs.ts";

@@ -2,8 +2,8 @@
 
 import type { NodeId } from "../../base/types.ts";
 import { formatEntryText } from "./entry-text.ts";
-import type { TracedMessage, TraceEvent } from "../../network/protocol/trace/events.ts";
-import { formatMessage } from "../../network/protocol/trace/format.ts";
+import type { TracedMessage, TraceEvent } from "../../formats/trace/events.ts";
+import { formatMessage } from "../../formats/trace/format.ts";
 import type { Arrow, ClientArrow } from "./steps.ts";
 
 /** The longest label that fits between two nodes. */

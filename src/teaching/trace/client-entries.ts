@@ -1,12 +1,7 @@
 /** Turns the log of a recording into one of client entries, for a reader who is new to Raft. */
 
 import type { LogIndex } from "../../base/types.ts";
-import type {
-  EntryLabel,
-  NodeState,
-  Recording,
-  TraceEvent,
-} from "../../network/protocol/trace/events.ts";
+import type { EntryLabel, NodeState, Recording, TraceEvent } from "../../formats/trace/events.ts";
 import { termAt } from "./node-state.ts";
 import { indexLabels } from "./replay.ts";
 

@@ -11,7 +11,7 @@ import type {
   ObserverEvent,
   TracedMessage,
   TraceEvent,
-} from "../../network/protocol/trace/events.ts";
+} from "../../formats/trace/events.ts";
 import { isNodeEvent, type LinkedEvent, type LinkedNodeEvent } from "./order/lanes.ts";
 import { changeOf, isEarlyAck, type Topic, topicOf } from "./topics.ts";
 

@@ -2,7 +2,7 @@
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import type { NodeState } from "../../network/protocol/trace/events.ts";
+import type { NodeState } from "../../formats/trace/events.ts";
 
 /**
  * Returns the term of the entry at `index`. Returns undefined if the log does not have that entry,

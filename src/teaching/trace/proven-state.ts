@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { NodeState, NodeTraceEvent } from "../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent } from "../../formats/trace/events.ts";
 import { termAt } from "./node-state.ts";
 
 type Receipt = Extract<NodeTraceEvent, { type: "receive" }>;

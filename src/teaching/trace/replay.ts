@@ -1,7 +1,7 @@
 /** Turns a recording into the steps of a replay. README.md explains the stages. */
 
 import type { NodeId, Term } from "../../base/types.ts";
-import type { EntryLabel, ObserverEvent, Recording } from "../../network/protocol/trace/events.ts";
+import type { EntryLabel, ObserverEvent, Recording } from "../../formats/trace/events.ts";
 import { beginsPhase, groupEvents, type NodeGroup, type ObserverGroup } from "./groups.ts";
 import { hasChanged } from "./node-state.ts";
 import { linkOrderedEvents, orderEvents } from "./order/causal-order.ts";

@@ -1,11 +1,7 @@
 /** Tracks the picture of the cluster from step to step. */
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
-import type {
-  NodeState,
-  NodeTraceEvent,
-  ObserverEvent,
-} from "../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, ObserverEvent } from "../../formats/trace/events.ts";
 import { isOldLeader, latestLeaderTerm, quorumOf, termAt } from "./node-state.ts";
 import { isRealOutage, type LinkedNodeEvent } from "./order/lanes.ts";
 import { advanceState } from "./proven-state.ts";

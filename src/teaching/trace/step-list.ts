@@ -2,7 +2,7 @@
 
 import type { NodeId } from "../../base/types.ts";
 import { arrowsOf, clientArrowOf, detailsOf } from "./arrows.ts";
-import type { TraceEvent } from "../../network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../formats/trace/events.ts";
 import { type LinkedEvent, laneOf } from "./order/lanes.ts";
 import type { SceneTracker } from "./scenes.ts";
 import { formatSubject, type Sentence } from "./sentences/phrases.ts";

@@ -7,7 +7,7 @@ import type {
   EntryLabel,
   NodeState,
   TracedMessage,
-} from "../../network/protocol/trace/events.ts";
+} from "../../formats/trace/events.ts";
 
 /** A recording whose events are ordered by cause and grouped into steps. */
 export interface Replay {

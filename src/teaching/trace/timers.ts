@@ -1,6 +1,6 @@
 /** Works out how far a node's election timer has run between two of the node's events (§5.2). */
 
-import type { NodeState, NodeTraceEvent } from "../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent } from "../../formats/trace/events.ts";
 import type { LinkedNodeEvent } from "./order/lanes.ts";
 
 /**

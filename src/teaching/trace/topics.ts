@@ -1,11 +1,7 @@
 /** Decides what a node's event is about, and whether it deserves a sentence. */
 
 import type { CoreEvent } from "../../raft/ready.ts";
-import type {
-  NodeState,
-  NodeTraceEvent,
-  TracedMessage,
-} from "../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, TracedMessage } from "../../formats/trace/events.ts";
 import { majorityIndexOf, syncedIndexOf, termAt } from "./node-state.ts";
 import type { LinkedNodeEvent } from "./order/lanes.ts";
 

@@ -1,7 +1,7 @@
 /** Derives the commit rate and the latency from successive status reports. Performs no I/O. */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type { ChartSample } from "./portable/api.ts";
 
 /** The time span that the samples cover. */

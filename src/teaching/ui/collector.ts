@@ -12,8 +12,8 @@ import { ignoreRaftError, isClusterReplaced, RaftError } from "../../client/erro
 import { clusterStoreUsage, listServices } from "../../client/status-services.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
-import type { ObserverEvent } from "../../network/protocol/trace/events.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import type { ObserverEvent } from "../../formats/trace/events.ts";
 import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";
 import { EventHistory } from "./portable/event-history.ts";
 import { NewestEntries } from "./newest-entries.ts";

@@ -6,9 +6,9 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import type { LogEntry } from "../../client/types.ts";
-import { formatCommandLabel } from "../../network/protocol/command-text/command.ts";
-import { isInternalCommand } from "../../network/protocol/kv/commands.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import { formatCommandLabel } from "../../formats/command-text/command.ts";
+import { isInternalCommand } from "../../formats/kv/commands.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type { LiveUpdate } from "./portable/api.ts";
 
 /** The number of entries that the page lists. */

@@ -6,14 +6,14 @@
 
 import type { MonotonicMs, NodeId } from "../../base/types.ts";
 import type { NodeStatus } from "../../client/types.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type {
   DownCause,
   EntryLabel,
   NodeState,
   TraceEvent,
   TraceReport,
-} from "../../network/protocol/trace/events.ts";
+} from "../../formats/trace/events.ts";
 import type { LiveNode } from "./portable/api.ts";
 
 /**

@@ -8,8 +8,8 @@ import type { Histogram } from "../../base/histogram.ts";
 import { lagOf } from "../../client/status-rows.ts";
 import { storeUsageOf } from "../../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../../node/types.ts";
-import type { RejectionCode } from "../../network/protocol/responses.ts";
-import type { NodeReport, ServiceReport, TlsReport } from "../../network/protocol/status-report.ts";
+import type { RejectionCode } from "../../formats/responses.ts";
+import type { NodeReport, ServiceReport, TlsReport } from "../../formats/status-report.ts";
 import {
   type HistogramSeries,
   RecordedHistogram,

@@ -3,7 +3,7 @@
 import { formatAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { NodeMetrics, NodeStats } from "../../node/types.ts";
-import type { NodeReport, StoreRequestStats } from "../../network/protocol/status-report.ts";
+import type { NodeReport, StoreRequestStats } from "../../formats/status-report.ts";
 
 /**
  * The state of a node at one moment. The gateway's process receives a clone of it, in which the

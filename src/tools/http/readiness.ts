@@ -15,7 +15,7 @@ import {
   diagnoseStoreSize,
   storeUsageOf,
 } from "../../diagnostics/service-health.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 
 /** The problems that `/readyz` shows, as one sentence each. */
 export interface Readiness {

@@ -8,7 +8,7 @@ import type { WallMs } from "../../base/types.ts";
 import type { NodeEnd, NodeEvent } from "../../node/events.ts";
 import type { StartErrorCode } from "../../node/start-error.ts";
 import type { NodeMetrics, NodeOptions, NodeStats } from "../../node/types.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type { PipeCodec } from "../../network/service/pipe.ts";
 
 /** The encoding of the requests. Node.js and Bun cannot read each other's structured clones. */

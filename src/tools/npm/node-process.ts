@@ -8,7 +8,7 @@ import { PROGRAM_VARIABLE } from "../../client/lookup/variables.ts";
 import type { NodeEnd, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import type { NodeMetrics, NodeStats } from "../../node/types.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import { Pipe } from "../../network/service/pipe.ts";
 import { spawnError } from "./executable.ts";
 import { JSON_CODEC } from "./node-pipe.ts";

@@ -20,7 +20,7 @@ import {
 } from "../../client/validation.ts";
 import type { NodeEventListener } from "../../node/events.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
-import { MAX_DATAGRAM_BYTES } from "../../network/protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../../formats/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
 import { formatKeyFile } from "../../network/transport/key-file.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";

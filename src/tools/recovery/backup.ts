@@ -7,10 +7,10 @@ import type { RecordsResponse } from "../../client/read-cursor.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { type Disk, DiskFailure, UnsupportedFormatError } from "../../base/os/disk.ts";
-import { clusterIdOf } from "../../network/protocol/cluster-id.ts";
-import { RECORD_KIND, recordHeadersOf } from "../../network/protocol/record.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
-import { countEntriesBetween, indexGaps } from "../../network/protocol/successor.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import { countEntriesBetween, indexGaps } from "../../formats/successor.ts";
 import {
   BackupWriter,
   OTHER_CLUSTER_REASON,

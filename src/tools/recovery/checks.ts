@@ -11,9 +11,9 @@ import {
 import type { NodeId } from "../../base/types.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import { logIdOf } from "../../network/protocol/cluster-id.ts";
+import { logIdOf } from "../../formats/cluster-id.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import type { Inspection } from "../../storage/offline/inspect.ts";
 import { verifyDisk } from "../../storage/offline/verify.ts";

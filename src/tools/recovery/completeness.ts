@@ -3,8 +3,8 @@
 import type { LogIndex } from "../../base/types.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
 import type { Disk } from "../../base/os/disk.ts";
-import type { Revision } from "../../network/protocol/kv/messages.ts";
-import { isStoreUsed } from "../../network/protocol/store-log.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
 import { isIncomplete, isRestorable, type StoreInLog } from "../../storage/offline/inspect.ts";
 import { readManifest } from "../../storage/recovery/manifest.ts";
 import { isBackupDirectory, type OfflineLog } from "../../storage/offline/offline-log.ts";

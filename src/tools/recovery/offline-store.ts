@@ -15,15 +15,10 @@ import type { LogIndex, WallMs } from "../../base/types.ts";
 import { StoreApplier } from "../../kv/replica/applier.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
 import type { Store, StoreChange } from "../../kv/store/store.ts";
-import { rangeContains, toInterval } from "../../network/protocol/kv/keys.ts";
-import { SIZE_LIMITS } from "../../network/protocol/kv/limits.ts";
-import type {
-  KeyRange,
-  RangeRequest,
-  RangeResponse,
-  Revision,
-} from "../../network/protocol/kv/messages.ts";
-import { recordHeadersOf } from "../../network/protocol/record.ts";
+import { rangeContains, toInterval } from "../../formats/kv/keys.ts";
+import { SIZE_LIMITS } from "../../formats/kv/limits.ts";
+import type { KeyRange, RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
+import { recordHeadersOf } from "../../formats/record.ts";
 import {
   applyStoreRecord,
   incompleteReasonOf,
@@ -31,7 +26,7 @@ import {
   lastIncludedIndexOf,
   loadedIndexOf,
   type StoreState,
-} from "../../network/protocol/store-log.ts";
+} from "../../formats/store-log.ts";
 import { decodeCommand } from "../../storage/state/replicated-state.ts";
 import { type OfflineLog, READ_CHUNK_BYTES } from "../../storage/offline/offline-log.ts";
 

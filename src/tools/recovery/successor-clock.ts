@@ -2,7 +2,7 @@
 
 import type { WallMs } from "../../base/types.ts";
 import { type Disk, orNull } from "../../base/os/disk.ts";
-import { gapEndFromClock } from "../../network/protocol/successor.ts";
+import { gapEndFromClock } from "../../formats/successor.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
 

@@ -6,7 +6,7 @@ import type { ClusterStatus } from "../../client/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import type { Disk } from "../../base/os/disk.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
-import type { NodeReport } from "../../network/protocol/status-report.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import type { Inspection, StoreInLog } from "../../storage/offline/inspect.ts";
 import type { FileReport } from "../../storage/offline/verify.ts";

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Address } from "../../../src/base/hosts.ts";
-import { OVERHEAD_BYTES, SIZE_LIMITS } from "../../../src/network/protocol/kv/limits.ts";
+import { OVERHEAD_BYTES, SIZE_LIMITS } from "../../../src/formats/kv/limits.ts";
 import { until } from "../../support/e2e/wait.ts";
 import { GrpcClient } from "../../support/etcd/grpc-client.ts";
 import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";

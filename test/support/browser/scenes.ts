@@ -1,11 +1,7 @@
 /** Builds node states, scenes and recordings by hand, for cases that no scenario produces. */
 
 import type { NodeId } from "../../../src/base/types.ts";
-import type {
-  NodeState,
-  NodeTraceEvent,
-  Recording,
-} from "../../../src/network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, Recording } from "../../../src/formats/trace/events.ts";
 import type { NodeView, Scene } from "../../../src/teaching/trace/steps.ts";
 
 /** Returns the IDs from 1 to `count`. */

@@ -8,16 +8,16 @@ import { RaftClient } from "../../../src/client/client.ts";
 import type { ClientEnvironment } from "../../../src/client/environment.ts";
 import { createEnvironment } from "../../../src/client/network.ts";
 import type { ClientOptions } from "../../../src/client/options.ts";
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from "../../../src/network/protocol/request-codec.ts";
-import type { Request } from "../../../src/network/protocol/requests.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
+} from "../../../src/formats/request-codec.ts";
+import type { Request } from "../../../src/formats/requests.ts";
+import type { Response } from "../../../src/formats/responses.ts";
 import { type Connection, isNode } from "../../../src/network/transport/types.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import { SMALL_CLUSTER_SETTINGS } from "../../../src/teaching/simulator/cluster.ts";

@@ -1,12 +1,8 @@
 /** Builds pages of records whose kinds the test chooses, including kinds of later releases. */
 
 import type { RecordsResponse } from "../../../src/client/read-cursor.ts";
-import { readU32 } from "../../../src/network/protocol/bytes.ts";
-import {
-  encodePayloads,
-  encodeRecord,
-  type RecordKind,
-} from "../../../src/network/protocol/record.ts";
+import { readU32 } from "../../../src/formats/bytes.ts";
+import { encodePayloads, encodeRecord, type RecordKind } from "../../../src/formats/record.ts";
 
 /** Returns the page that starts at index `from` of a log with one entry of each of `kinds`. */
 export function pageOfKinds(kinds: readonly number[], from = 1): RecordsResponse {

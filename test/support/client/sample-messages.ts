@@ -3,8 +3,8 @@
 import type { Address } from "../../../src/base/hosts.ts";
 import type { Beacon } from "../../../src/network/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../../src/network/discovery/discovered-nodes.ts";
-import type { Rejection, RejectionCode } from "../../../src/network/protocol/responses.ts";
-import type { NodeReport, PeerReport } from "../../../src/network/protocol/status-report.ts";
+import type { Rejection, RejectionCode } from "../../../src/formats/responses.ts";
+import type { NodeReport, PeerReport } from "../../../src/formats/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../src/network/transport/key.ts";
 import { beaconOf } from "../discovery/discovery-fixture.ts";

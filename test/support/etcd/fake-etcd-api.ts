@@ -1,7 +1,7 @@
 /** An `EtcdApi` that records its calls, so that the transports can be tested without a cluster. */
 
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../../../src/kv/etcd/api.ts";
-import type { ResponseHeader } from "../../../src/network/protocol/kv/messages.ts";
+import type { ResponseHeader } from "../../../src/formats/kv/messages.ts";
 
 /** The header of the fake's responses. Its cluster ID needs all 64 bits. */
 export const FAKE_HEADER: ResponseHeader = {

@@ -6,7 +6,7 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
   type WatchResponse,
-} from "../../../src/network/protocol/kv/messages.ts";
+} from "../../../src/formats/kv/messages.ts";
 import { bytes, formatKvs } from "./store-fixture.ts";
 
 /** Records what a server sends on a stream. */

@@ -4,8 +4,8 @@ import { seededRandom } from "../../../src/base/random.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { SessionGroup } from "../../../src/client/session-group.ts";
 import { Session } from "../../../src/client/session.ts";
-import { encodePayloads } from "../../../src/network/protocol/record.ts";
-import type { AppendKind, Request } from "../../../src/network/protocol/requests.ts";
+import { encodePayloads } from "../../../src/formats/record.ts";
+import type { AppendKind, Request } from "../../../src/formats/requests.ts";
 import { entropyOf } from "../../../src/teaching/simulator/random-streams.ts";
 
 const TIMEOUT_MS = 30_000;

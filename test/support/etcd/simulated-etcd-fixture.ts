@@ -1,7 +1,7 @@
 /** Provides a simulated cluster with etcd servers, for scripted tests. */
 
 import type { EtcdCall, StreamHandler } from "../../../src/kv/etcd/api.ts";
-import { EtcdError } from "../../../src/network/protocol/kv/errors.ts";
+import { EtcdError } from "../../../src/formats/kv/errors.ts";
 import type {
   LeaseId,
   LeaseIdRequest,
@@ -9,13 +9,13 @@ import type {
   PutResponse,
   WatchRequest,
   WatchResponse,
-} from "../../../src/network/protocol/kv/messages.ts";
+} from "../../../src/formats/kv/messages.ts";
 import { DEFAULT_CALL } from "../../../src/kv/etcd/server/failures.ts";
 import type { ServerIdentity } from "../../../src/kv/etcd/server/membership.ts";
 import type { RunnerEvent } from "../../../src/kv/runner.ts";
 import type { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
-import { SIZE_LIMITS, type SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/network/protocol/snapshots.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../../src/formats/kv/limits.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/formats/snapshots.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import { SimStoreService } from "../../../src/teaching/test-cluster/store-service.ts";
 import type { SimMachine } from "../../../src/teaching/simulator/machine.ts";

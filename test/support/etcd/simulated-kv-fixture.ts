@@ -5,12 +5,12 @@ import { decode } from "../../../src/base/schema.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftError } from "../../../src/client/errors.ts";
 import type { KvClient, KvSelector, KvWatchOptions } from "../../../src/client/kv/types.ts";
-import type { SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
+import type { SizeLimits } from "../../../src/formats/kv/limits.ts";
 import {
   FEED_WINDOW_BYTES,
   nodeMessages,
   serviceMessages,
-} from "../../../src/network/protocol/kv/pipe-messages.ts";
+} from "../../../src/formats/kv/pipe-messages.ts";
 import type { SimMachine } from "../../../src/teaching/simulator/machine.ts";
 import type { Invariant } from "../simulator/invariants/invariant.ts";
 import type { JournalFixture, Program } from "../simulator/journal-fixture.ts";

@@ -15,8 +15,8 @@ import { Importer, type ImporterOptions } from "../../../src/kv/etcd/snapshot-fi
 import { SnapshotFile } from "../../../src/kv/etcd/snapshot-file/reader.ts";
 import { writeSnapshotFile } from "../../../src/kv/etcd/snapshot-file/writer.ts";
 import type { Store } from "../../../src/kv/store/store.ts";
-import type { ImportRequest, RevisionRange } from "../../../src/network/protocol/kv/import.ts";
-import type { KeyValue } from "../../../src/network/protocol/kv/messages.ts";
+import type { ImportRequest, RevisionRange } from "../../../src/formats/kv/import.ts";
+import type { KeyValue } from "../../../src/formats/kv/messages.ts";
 import { bytes, rangeRequest, type StoreFixture, succeeded } from "./store-fixture.ts";
 
 /** The size of a page in the files that these functions build. */

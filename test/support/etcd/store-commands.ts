@@ -1,9 +1,9 @@
 /** Generates random commands for the store. They use few keys and leases, so that they interact. */
 
 import * as fc from "fast-check";
-import type { RequestOp, TxnRequest } from "../../../src/network/protocol/kv/messages.ts";
+import type { RequestOp, TxnRequest } from "../../../src/formats/kv/messages.ts";
 import type { StoreInput } from "../../../src/kv/store/store.ts";
-import { validateTxn } from "../../../src/network/protocol/kv/validation.ts";
+import { validateTxn } from "../../../src/formats/kv/validation.ts";
 import { bytes } from "./store-fixture.ts";
 
 /** Returns `usual` four times out of five. */

@@ -8,17 +8,17 @@ import type {
   RangeRequest,
   RequestOp,
   TxnRequest,
-} from "../../../src/network/protocol/kv/messages.ts";
+} from "../../../src/formats/kv/messages.ts";
 import {
   decodeCommand,
   encodeCommand,
   type StoreCommand,
   type StoreResponses,
   type StoreResult,
-} from "../../../src/network/protocol/kv/commands.ts";
+} from "../../../src/formats/kv/commands.ts";
 import { DeferredResult } from "../../../src/kv/store/deferred-result.ts";
 import { DEFAULT_LAYOUT, type Layout } from "../../../src/kv/store/layout.ts";
-import { SIZE_LIMITS, type SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
+import { SIZE_LIMITS, type SizeLimits } from "../../../src/formats/kv/limits.ts";
 import { encodeSnapshot, StoreLoader } from "../../../src/kv/store/snapshot.ts";
 import {
   BlockReader,

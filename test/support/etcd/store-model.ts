@@ -3,7 +3,7 @@
  * undoes a failed command by restoring a copy. It shares no logic with the real store.
  */
 
-import type { EtcdErrorName } from "../../../src/network/protocol/kv/errors.ts";
+import type { EtcdErrorName } from "../../../src/formats/kv/errors.ts";
 import type {
   Compare,
   DeleteRangeRequest,
@@ -14,10 +14,10 @@ import type {
   RequestOp,
   TxnRequest,
   WatchEvent,
-} from "../../../src/network/protocol/kv/messages.ts";
+} from "../../../src/formats/kv/messages.ts";
 import type { StoreInput } from "../../../src/kv/store/store.ts";
 import type { StoreLease } from "../../../src/kv/store/lease-registry.ts";
-import type { SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
+import type { SizeLimits } from "../../../src/formats/kv/limits.ts";
 
 const EMPTY = new Uint8Array(0);
 const ZERO = { createRevision: 0, modRevision: 0, version: 0, value: EMPTY, lease: 0n };

@@ -5,9 +5,9 @@
  */
 
 import type { Address } from "../../../src/base/hosts.ts";
-import type { Frame } from "../../../src/network/protocol/frames.ts";
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
-import { decodeRequest, decodeResponse } from "../../../src/network/protocol/request-codec.ts";
+import type { Frame } from "../../../src/formats/frames.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
+import { decodeRequest, decodeResponse } from "../../../src/formats/request-codec.ts";
 import type { SecureSession } from "../../../src/network/transport/secure-session.ts";
 import type { Connection } from "../../../src/network/transport/types.ts";
 import {

@@ -2,7 +2,7 @@
 
 import { encodeJson } from "../../../src/kv/etcd/transport/codecs.ts";
 import { encodeGrpcMessage } from "../../../src/kv/etcd/transport/framing.ts";
-import { TxnRequestSchema } from "../../../src/network/protocol/kv/proto/etcd_pb.ts";
+import { TxnRequestSchema } from "../../../src/formats/kv/proto/etcd_pb.ts";
 import {
   grpcHeadersFrame,
   grpcMessage,

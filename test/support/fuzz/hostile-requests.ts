@@ -6,13 +6,13 @@
 import type { Random } from "../../../src/base/random.ts";
 import { encode } from "../../../src/base/schema.ts";
 import type { LogIndex } from "../../../src/base/types.ts";
-import { encodeCommand, type StoreCommand } from "../../../src/network/protocol/kv/commands.ts";
-import type { RequestOp, TxnRequest } from "../../../src/network/protocol/kv/messages.ts";
-import type { StoreQuery } from "../../../src/network/protocol/kv/queries.ts";
-import { encodeQueries } from "../../../src/network/protocol/kv/query-codec.ts";
-import { encodePayloads } from "../../../src/network/protocol/record.ts";
-import type { Request } from "../../../src/network/protocol/requests.ts";
-import { snapshotPayload } from "../../../src/network/protocol/store-log.ts";
+import { encodeCommand, type StoreCommand } from "../../../src/formats/kv/commands.ts";
+import type { RequestOp, TxnRequest } from "../../../src/formats/kv/messages.ts";
+import type { StoreQuery } from "../../../src/formats/kv/queries.ts";
+import { encodeQueries } from "../../../src/formats/kv/query-codec.ts";
+import { encodePayloads } from "../../../src/formats/record.ts";
+import type { Request } from "../../../src/formats/requests.ts";
+import { snapshotPayload } from "../../../src/formats/store-log.ts";
 
 /** What the attacker knows about the cluster when it builds a request. */
 export interface Observations {

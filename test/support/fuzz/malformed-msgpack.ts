@@ -4,7 +4,7 @@
  */
 
 import { pack, type MsgpackValue } from "../../../src/base/msgpack.ts";
-import { MAX_DATAGRAM_BYTES } from "../../../src/network/protocol/frames.ts";
+import { MAX_DATAGRAM_BYTES } from "../../../src/formats/frames.ts";
 import type { FuzzRandom } from "./bytes.ts";
 
 /**

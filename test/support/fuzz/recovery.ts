@@ -6,9 +6,9 @@
 
 import * as fc from "fast-check";
 import { expect } from "vitest";
-import { endOfNonZeroBytes } from "../../../src/network/protocol/bytes.ts";
-import { encodeMembers } from "../../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { endOfNonZeroBytes } from "../../../src/formats/bytes.ts";
+import { encodeMembers } from "../../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import { readIdentity } from "../../../src/storage/directory/identity.ts";
 import { BATCH_HEADER_BYTES } from "../../../src/storage/log/batch-header.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";

@@ -8,13 +8,13 @@
 
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import type { Beacon, Query } from "../../../src/network/discovery/beacon.ts";
-import type { WireFrame } from "../../../src/network/protocol/frames.ts";
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
-import { encodeRequest, encodeResponse } from "../../../src/network/protocol/request-codec.ts";
-import type { Request } from "../../../src/network/protocol/requests.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
-import { type StoreState } from "../../../src/network/protocol/store-log.ts";
-import type { NodeReport } from "../../../src/network/protocol/status-report.ts";
+import type { WireFrame } from "../../../src/formats/frames.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
+import { encodeRequest, encodeResponse } from "../../../src/formats/request-codec.ts";
+import type { Request } from "../../../src/formats/requests.ts";
+import type { Response } from "../../../src/formats/responses.ts";
+import { type StoreState } from "../../../src/formats/store-log.ts";
+import type { NodeReport } from "../../../src/formats/status-report.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { helloOf, hex16, peerInfoOf } from "../transport/sample-hellos.ts";

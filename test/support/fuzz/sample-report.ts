@@ -3,7 +3,7 @@
  * test/unit/network/transport/golden.txt, so the values must not change.
  */
 
-import type { NodeReport } from "../../../src/network/protocol/status-report.ts";
+import type { NodeReport } from "../../../src/formats/status-report.ts";
 import { hex16 } from "../transport/sample-hellos.ts";
 import { bootstrapRecord, REPORT, storeState } from "./sample-frames.ts";
 

@@ -9,7 +9,7 @@ import type {
   NodeState,
   TracedMessage,
   TraceReport,
-} from "../../../src/network/protocol/trace/events.ts";
+} from "../../../src/formats/trace/events.ts";
 import { hex16 } from "../transport/sample-hellos.ts";
 
 const configuration = {

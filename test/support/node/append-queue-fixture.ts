@@ -1,8 +1,8 @@
 /** Sets up an `AppendQueue` on a fake leader, and records the responses that the queue sends. */
 
 import { AppendQueue } from "../../../src/node/replica/append-queue.ts";
-import type { AppendRequest } from "../../../src/network/protocol/requests.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
+import type { AppendRequest } from "../../../src/formats/requests.ts";
+import type { Response } from "../../../src/formats/responses.ts";
 import { dummyPayloads, FakeLeader } from "./fake-leader.ts";
 
 /** The ID of the first test client. */

@@ -2,7 +2,7 @@
 
 import type { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
 import { helloOf as helloOfNode } from "../transport/sample-hellos.ts";
 
 /** The cluster name in the bootstrap tests. */

@@ -9,7 +9,7 @@
 import type { NodeId } from "../../../src/base/types.ts";
 import { diagnosePeers } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
 import { CLUSTER, helloOf } from "./bootstrap-fixture.ts";
 
 /** The IDs of the initial members of the modeled cluster. */

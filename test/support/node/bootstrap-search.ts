@@ -9,7 +9,7 @@
  * uses the order of IDs only for sorting.
  */
 
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
 import {
   afterDisconnect,
   afterHello,

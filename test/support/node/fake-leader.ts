@@ -3,7 +3,7 @@
 import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
 import type { ReadQueueDependencies } from "../../../src/node/replica/read-queue.ts";
 import { type Respond, rejection } from "../../../src/node/responses.ts";
-import { readU32 } from "../../../src/network/protocol/bytes.ts";
+import { readU32 } from "../../../src/formats/bytes.ts";
 import {
   coversRange,
   encodePayloads,
@@ -11,7 +11,7 @@ import {
   encodeRecord,
   RECORD_KIND,
   type RecordHeader,
-} from "../../../src/network/protocol/record.ts";
+} from "../../../src/formats/record.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Role } from "../../../src/raft/types.ts";
 import type { ClientSession } from "../../../src/storage/state/session-table.ts";

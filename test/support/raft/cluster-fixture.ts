@@ -5,7 +5,7 @@ import type { AppendAction, Configuration, MembershipChange } from "../../../src
 import type { CoreEntry, Ready } from "../../../src/raft/ready.ts";
 import type { RaftMessage } from "../../../src/raft/messages.ts";
 import type { Core } from "../../../src/raft/core.ts";
-import { formatCoreEvent } from "../../../src/network/protocol/trace/format.ts";
+import { formatCoreEvent } from "../../../src/formats/trace/format.ts";
 import { SafetyChecker } from "./safety-checker.ts";
 import { formatMessage } from "./transcript-format.ts";
 import { membersOf, readRecords, RECORD_BYTES, NodeFixture, TIMINGS } from "./node-fixture.ts";

@@ -4,7 +4,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError } from "../../../src/client/errors.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import { SNAPSHOT_LIMITS } from "../../../src/network/protocol/snapshots.ts";
+import { SNAPSHOT_LIMITS } from "../../../src/formats/snapshots.ts";
 import type { Invariant } from "./invariants/invariant.ts";
 import { SMALL_LOG_LIMITS } from "./plan.ts";
 import { ScenarioFixture } from "./scenario-fixture.ts";

@@ -6,7 +6,7 @@ import {
   computeChecksum,
   startsSuccessorCluster,
   readRecordHeader,
-} from "../../../src/network/protocol/record.ts";
+} from "../../../src/formats/record.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import {
   BATCH_HEADER_BYTES,

@@ -1,7 +1,7 @@
 /** Runs one invariant against handmade replicas, disks and commits, to show that it can fail. */
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import type { Vote } from "../../../src/raft/types.ts";
 import { stub } from "../stub.ts";
 import type { CommitAdvance, CommittedLog } from "./committed-log.ts";

@@ -7,15 +7,15 @@
 
 import { createHash } from "node:crypto";
 import type { LogIndex, Term } from "../../../src/base/types.ts";
-import { type Cleaning, decodeCopy } from "../../../src/network/protocol/cleaning.ts";
-import { readControlCommand, NO_COMMAND } from "../../../src/network/protocol/control-command.ts";
+import { type Cleaning, decodeCopy } from "../../../src/formats/cleaning.ts";
+import { readControlCommand, NO_COMMAND } from "../../../src/formats/control-command.ts";
 import {
   payloadsOf,
   RECORD_KIND,
   type RecordHeader,
   recordHeadersOf,
-} from "../../../src/network/protocol/record.ts";
-import { type StoreControl } from "../../../src/network/protocol/store-log.ts";
+} from "../../../src/formats/record.ts";
+import { type StoreControl } from "../../../src/formats/store-log.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 
 /** The beginning of every name in `REGISTER_MACHINE_NAMES`. */

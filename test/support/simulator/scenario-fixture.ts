@@ -7,7 +7,7 @@ import type { LogIndex, NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import type { ClientOptions } from "../../../src/client/options.ts";
 import type { ProcessExit } from "../../../src/teaching/simulator/machine.ts";
 import { HEALTHY_LINK } from "../../../src/teaching/simulator/network.ts";

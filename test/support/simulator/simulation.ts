@@ -5,7 +5,7 @@
 
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { CONTRADICTION_REASON } from "../../../src/storage/log/state-replay.ts";
-import type { NodeTraceEvent } from "../../../src/network/protocol/trace/events.ts";
+import type { NodeTraceEvent } from "../../../src/formats/trace/events.ts";
 import { runDisasterRecovery } from "./disaster-recovery.ts";
 import { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";

@@ -1,11 +1,11 @@
 /** Derives all changes of the key-value store from the committed log of a simulated run. */
 
-import type { KeyValue } from "../../../src/network/protocol/kv/messages.ts";
-import type { SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
-import { decodeCommand } from "../../../src/network/protocol/kv/commands.ts";
+import type { KeyValue } from "../../../src/formats/kv/messages.ts";
+import type { SizeLimits } from "../../../src/formats/kv/limits.ts";
+import { decodeCommand } from "../../../src/formats/kv/commands.ts";
 import { DEFAULT_LAYOUT } from "../../../src/kv/store/layout.ts";
 import { Store } from "../../../src/kv/store/store.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import type { KeyVersion } from "../../chaos/kv-history.ts";
 import type { DurableRecord } from "./record-tree.ts";
 

@@ -1,9 +1,9 @@
 /** Runs a store service beside each simulated node, and pauses, kills and restarts the services. */
 
 import type { Random } from "../../../src/base/random.ts";
-import { EtcdError, etcdError, GRPC_STATUS } from "../../../src/network/protocol/kv/errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../../../src/formats/kv/errors.ts";
 import type { EtcdServer } from "../../../src/kv/etcd/server/server.ts";
-import type { SizeLimits } from "../../../src/network/protocol/kv/limits.ts";
+import type { SizeLimits } from "../../../src/formats/kv/limits.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";

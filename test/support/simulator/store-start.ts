@@ -1,11 +1,11 @@
 /**
  * Computes from durable records where the store begins. The rules are written a second time here,
- * so that a mistake in src/network/protocol/store-log.ts cannot hide itself.
+ * so that a mistake in src/formats/store-log.ts cannot hide itself.
  */
 
 import type { LogIndex } from "../../../src/base/types.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
-import type { StoreState } from "../../../src/network/protocol/store-log.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
+import type { StoreState } from "../../../src/formats/store-log.ts";
 import type { DurableRecord } from "./record-tree.ts";
 
 /** The part of a node's `StoreState` that decides which entries the store needs. */

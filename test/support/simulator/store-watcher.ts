@@ -1,7 +1,7 @@
 /** Simulates a client that watches the key-value store, and is sometimes slow to read. */
 
 import type { Random } from "../../../src/base/random.ts";
-import type { WatchResponse } from "../../../src/network/protocol/kv/messages.ts";
+import type { WatchResponse } from "../../../src/formats/kv/messages.ts";
 import { DEFAULT_CALL } from "../../../src/kv/etcd/server/failures.ts";
 import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { EMPTY_REVISION, type WatchMessage, type WatchRecord } from "../../chaos/kv-history.ts";

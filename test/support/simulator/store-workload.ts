@@ -5,11 +5,7 @@
 
 import type { Random } from "../../../src/base/random.ts";
 import type { EtcdApi, EtcdCall } from "../../../src/kv/etcd/api.ts";
-import {
-  EtcdError,
-  etcdError,
-  type EtcdErrorName,
-} from "../../../src/network/protocol/kv/errors.ts";
+import { EtcdError, etcdError, type EtcdErrorName } from "../../../src/formats/kv/errors.ts";
 import {
   COMPARE_TARGET,
   type DeleteRangeResponse,
@@ -18,8 +14,8 @@ import {
   type PutResponse,
   type RangeResponse,
   type RequestOp,
-} from "../../../src/network/protocol/kv/messages.ts";
-import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/network/protocol/kv/limits.ts";
+} from "../../../src/formats/kv/messages.ts";
+import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/formats/kv/limits.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import {

@@ -4,7 +4,7 @@
  */
 
 import type { Disk, DiskFile } from "../../../src/base/os/disk.ts";
-import { readU64 } from "../../../src/network/protocol/bytes.ts";
+import { readU64 } from "../../../src/formats/bytes.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -14,8 +14,8 @@ import {
   RECORD_KIND,
   type RecordHeader,
   type RecordKind,
-} from "../../../src/network/protocol/record.ts";
-import { clusterIdOf } from "../../../src/network/protocol/cluster-id.ts";
+} from "../../../src/formats/record.ts";
+import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { parseSegmentName } from "../../../src/storage/log/file-names.ts";

@@ -7,11 +7,7 @@
 import { expect } from "vitest";
 import type { LogIndex } from "../../../src/base/types.ts";
 import type { Disk } from "../../../src/base/os/disk.ts";
-import {
-  encodeCopy,
-  encodeCopyList,
-  RangeCleaner,
-} from "../../../src/network/protocol/cleaning.ts";
+import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../src/formats/cleaning.ts";
 import {
   type ControlCommand,
   readControlCommand,
@@ -20,15 +16,15 @@ import {
   encodeCleaning,
   encodeMembers,
   encodeTrim,
-} from "../../../src/network/protocol/control-command.ts";
+} from "../../../src/formats/control-command.ts";
 import {
   checksumSeed,
   readRecordHeader,
   RECORD_KIND,
   type RecordHeader,
   type RecordKind,
-} from "../../../src/network/protocol/record.ts";
-import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
+} from "../../../src/formats/record.ts";
+import { UNUSED_STORE } from "../../../src/formats/store-log.ts";
 import type { Configuration, TermRun } from "../../../src/raft/types.ts";
 import { ReplicatedState } from "../../../src/storage/state/replicated-state.ts";
 import type { ClientSession } from "../../../src/storage/state/session-table.ts";

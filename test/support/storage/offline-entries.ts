@@ -2,7 +2,7 @@
 
 import { entriesOf, readLog } from "../../../src/client/reader.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import type { ReadRequest } from "../../../src/network/protocol/requests.ts";
+import type { ReadRequest } from "../../../src/formats/requests.ts";
 import type { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
 
 /** Returns all user entries that `log` retains. */

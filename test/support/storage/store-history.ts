@@ -2,8 +2,8 @@
 
 import { encode } from "../../../src/base/schema.ts";
 import { encodeSnapshot } from "../../../src/kv/store/snapshot.ts";
-import { encodeSuccessor } from "../../../src/network/protocol/control-command.ts";
-import { encodeCommand, type StoreCommand } from "../../../src/network/protocol/kv/commands.ts";
+import { encodeSuccessor } from "../../../src/formats/control-command.ts";
+import { encodeCommand, type StoreCommand } from "../../../src/formats/kv/commands.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -12,13 +12,13 @@ import {
   RECORD_KIND,
   recordHeadersOf,
   type RecordKind,
-} from "../../../src/network/protocol/record.ts";
+} from "../../../src/formats/record.ts";
 import {
   clearPayload,
   encodeChunk,
   snapshotPayload,
   type StoreState,
-} from "../../../src/network/protocol/store-log.ts";
+} from "../../../src/formats/store-log.ts";
 import { ReplicatedState } from "../../../src/storage/state/replicated-state.ts";
 import { initialStateOf } from "../../../src/storage/directory/initial-state.ts";
 import type { LogRead } from "../../../src/storage/types.ts";

@@ -4,11 +4,7 @@
  * the text.
  */
 
-import type {
-  NodeState,
-  NodeTraceEvent,
-  Recording,
-} from "../../../src/network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, Recording } from "../../../src/formats/trace/events.ts";
 import { buildReplay } from "../../../src/teaching/trace/replay.ts";
 import type { Step } from "../../../src/teaching/trace/steps.ts";
 

@@ -8,7 +8,7 @@ import type {
   Recording,
   TracedMessage,
   TraceEvent,
-} from "../../../src/network/protocol/trace/events.ts";
+} from "../../../src/formats/trace/events.ts";
 
 /** The fields of an event that a test may set, with only the relevant part of the state. */
 export type EventFields = Partial<

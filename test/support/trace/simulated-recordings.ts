@@ -9,7 +9,7 @@ import {
   Simulation,
   type SimulationEvent,
 } from "../../../src/teaching/simulator/simulation.ts";
-import type { Recording, TraceEvent } from "../../../src/network/protocol/trace/events.ts";
+import type { Recording, TraceEvent } from "../../../src/formats/trace/events.ts";
 import { buildReplay } from "../../../src/teaching/trace/replay.ts";
 import { recordingOf } from "./sample-events.ts";
 

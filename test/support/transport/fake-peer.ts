@@ -1,7 +1,7 @@
 /** A test double for a remote process that holds a key but need not send valid frames. */
 
 import type { Address } from "../../../src/base/hosts.ts";
-import type { NodeHello } from "../../../src/network/protocol/hello.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
 import { Handshake, type HandshakeOptions } from "../../../src/network/transport/handshake.ts";
 import { unauthenticatedKey } from "../../../src/network/transport/key.ts";
 import type { SecureSession } from "../../../src/network/transport/secure-session.ts";

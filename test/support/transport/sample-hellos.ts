@@ -1,7 +1,7 @@
 /** Builds the IDs, hellos and handshake payloads with which test nodes describe themselves. */
 
 import type { ClusterId, NodeIdentity } from "../../../src/base/types.ts";
-import type { NodeHello, PeerInfo } from "../../../src/network/protocol/hello.ts";
+import type { NodeHello, PeerInfo } from "../../../src/formats/hello.ts";
 
 /** Returns a 16-byte ID in hexadecimal, in which every byte is `byte`. */
 export const hex16 = (byte: number) => byte.toString(16).padStart(2, "0").repeat(16);

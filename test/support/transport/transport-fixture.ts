@@ -2,7 +2,7 @@
  * Sets up nodes on a fake network for the transport tests, and provides frames for them to send.
  */
 
-import type { Frame } from "../../../src/network/protocol/frames.ts";
+import type { Frame } from "../../../src/formats/frames.ts";
 import { FakeNetwork, type FakeNetworkOptions, type TestProcess } from "./fake-network.ts";
 
 /** Returns a Raft heartbeat frame. Tests use `round` to tell heartbeats apart. */

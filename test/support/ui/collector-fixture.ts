@@ -4,7 +4,7 @@ import type { NodeId } from "../../../src/base/types.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
-import type { TraceEvent } from "../../../src/network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../../src/formats/trace/events.ts";
 import { performAction } from "../../../src/teaching/ui/actions.ts";
 import type {
   Action,

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../../src/client/client.ts";
 import { isClusterReplaced } from "../../../src/client/errors.ts";
-import { clusterIdOf } from "../../../src/network/protocol/cluster-id.ts";
+import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { Call } from "../../../src/client/call.ts";
-import type { AppendRequest } from "../../../src/network/protocol/requests.ts";
-import type { Rejection } from "../../../src/network/protocol/responses.ts";
+import type { AppendRequest } from "../../../src/formats/requests.ts";
+import type { Rejection } from "../../../src/formats/responses.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 
 describe("Call.outcome", () => {

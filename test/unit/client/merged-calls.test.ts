@@ -9,7 +9,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError, isRaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
 import type { AppendResult } from "../../../src/client/types.ts";
-import type { Rejection } from "../../../src/network/protocol/responses.ts";
+import type { Rejection } from "../../../src/formats/responses.ts";
 import type { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import {

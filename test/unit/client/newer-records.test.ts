@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { LogOptions } from "../../../src/client/options.ts";
 import { entriesOf, readLog } from "../../../src/client/reader.ts";
-import type { ReadRequest } from "../../../src/network/protocol/requests.ts";
+import type { ReadRequest } from "../../../src/formats/requests.ts";
 import { pageOfKinds } from "../../support/client/record-page.ts";
 
 /** The kinds of the records at the indexes 1 to 4. No release uses kind 200 yet. */

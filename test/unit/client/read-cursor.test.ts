@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { ReadCursor, type RecordsResponse } from "../../../src/client/read-cursor.ts";
-import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/formats/record.ts";
 
 describe("ReadCursor.advance", () => {
   const fields = { term: 1, kind: RECORD_KIND.client, timeMs: 1, clientId: "a".repeat(32) };

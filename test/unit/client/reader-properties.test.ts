@@ -8,7 +8,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogEntry } from "../../../src/client/types.ts";
 import type { LogOptions } from "../../../src/client/options.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import { SMALL_PAGE_BYTES } from "../../support/client/connect-client.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 

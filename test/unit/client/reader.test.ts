@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
-import { RECORD_KIND } from "../../../src/network/protocol/record.ts";
+import { RECORD_KIND } from "../../../src/formats/record.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import { createClientWithEntries } from "../../support/client/connect-client.ts";

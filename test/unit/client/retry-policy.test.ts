@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { createAppendRequest } from "../../../src/client/gap-filler.ts";
 import { RetryPolicy } from "../../../src/client/retry-policy.ts";
-import type { ReadRequest, Request } from "../../../src/network/protocol/requests.ts";
+import type { ReadRequest, Request } from "../../../src/formats/requests.ts";
 
 const QUERY: Request = { type: "leader" };
 const POSITION = { clientId: "0".repeat(32), firstSequence: 1, sessionStartIndex: 1 };

@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { AppendResult } from "../../../src/client/types.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
+import type { Response } from "../../../src/formats/responses.ts";
 import { MAX_SESSIONS } from "../../support/client/intercepted-cluster.ts";
 import { createClient, createClientWithEntry } from "../../support/client/connect-client.ts";
 

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { acceptsDroppedKey, diagnoseKeyRotation } from "../../../src/client/status-keys.ts";
 import type { NodeStatus } from "../../../src/client/types.ts";
-import type { NodeReport, ServiceReport } from "../../../src/network/protocol/status-report.ts";
+import type { NodeReport, ServiceReport } from "../../../src/formats/status-report.ts";
 import { stub } from "../../support/stub.ts";
 
 /** Returns a report from a cluster whose only member is node 1. */

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { findUnconfirmedNodes } from "../../../src/client/status-revocations.ts";
-import type { LogPoint } from "../../../src/network/protocol/revocations.ts";
-import type { NodeReport, ServiceReport } from "../../../src/network/protocol/status-report.ts";
+import type { LogPoint } from "../../../src/formats/revocations.ts";
+import type { NodeReport, ServiceReport } from "../../../src/formats/status-report.ts";
 import { stub } from "../../support/stub.ts";
 
 const LOG_END = { term: 3, index: 10 };

@@ -6,12 +6,8 @@ import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
 import { mergeStatus } from "../../../src/client/status.ts";
 import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
 import { clusterReadiness, nodeReadiness } from "../../../src/tools/http/readiness.ts";
-import type {
-  NodeReport,
-  ServiceReport,
-  TlsReport,
-} from "../../../src/network/protocol/status-report.ts";
-import { UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
+import type { NodeReport, ServiceReport, TlsReport } from "../../../src/formats/status-report.ts";
+import { UNUSED_STORE } from "../../../src/formats/store-log.ts";
 import { KEY, nodeReportOf, peerReportOf } from "../../support/client/sample-messages.ts";
 
 const USAGE = {

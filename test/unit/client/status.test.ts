@@ -5,7 +5,7 @@ import { diagnoseJoining, diagnoseCluster } from "../../../src/client/status-dia
 import type { ReceivedReport } from "../../../src/client/status-reports.ts";
 import { isComplete, mergeStatus } from "../../../src/client/status.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
-import type { NodeReport, PeerReport } from "../../../src/network/protocol/status-report.ts";
+import type { NodeReport, PeerReport } from "../../../src/formats/status-report.ts";
 import {
   incarnationOf,
   KEY,

@@ -8,15 +8,15 @@ import { decode, encode } from "../../../src/base/schema.ts";
 import { type StoreEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
 import { Store } from "../../../src/kv/store/store.ts";
 import { systemClock } from "../../../src/base/os/clock.ts";
-import { encodeCommand } from "../../../src/network/protocol/kv/commands.ts";
+import { encodeCommand } from "../../../src/formats/kv/commands.ts";
 import {
   type NodeMessage,
   nodeMessages,
   type ServiceMessage,
   serviceMessages,
-} from "../../../src/network/protocol/kv/pipe-messages.ts";
-import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/network/protocol/record.ts";
-import { type StoreState, UNUSED_STORE } from "../../../src/network/protocol/store-log.ts";
+} from "../../../src/formats/kv/pipe-messages.ts";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../src/formats/record.ts";
+import { type StoreState, UNUSED_STORE } from "../../../src/formats/store-log.ts";
 import { findCrashes } from "../../support/e2e/crashes.ts";
 import { until } from "../../support/e2e/wait.ts";
 

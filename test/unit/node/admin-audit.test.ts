@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { AdminAudit, callerOf } from "../../../src/node/admin-audit.ts";
 import type { NodeEvent } from "../../../src/node/events.ts";
 import { rejection } from "../../../src/node/responses.ts";
-import type { AdminRequest } from "../../../src/network/protocol/permissions.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
+import type { AdminRequest } from "../../../src/formats/permissions.ts";
+import type { Response } from "../../../src/formats/responses.ts";
 import type { Connection } from "../../../src/network/transport/types.ts";
 
 const address = { host: "10.0.0.7", port: 50_000 };

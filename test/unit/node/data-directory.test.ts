@@ -13,7 +13,7 @@ import { systemClock } from "../../../src/base/os/clock.ts";
 import type { Disk, DiskSpace } from "../../../src/base/os/disk.ts";
 import { systemEntropy } from "../../../src/base/os/entropy.ts";
 import { openRealDisk } from "../../../src/base/os/real-disk.ts";
-import { textChecksum } from "../../../src/network/protocol/bytes.ts";
+import { textChecksum } from "../../../src/formats/bytes.ts";
 import { readIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { nodeOptionsWith } from "../../support/node/node-options.ts";

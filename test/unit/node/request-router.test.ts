@@ -8,14 +8,14 @@ import { OutgoingRequests } from "../../../src/node/outgoing-requests.ts";
 import type { Peers } from "../../../src/node/peers.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import { RequestRouter, type RequestRouterDependencies } from "../../../src/node/request-router.ts";
-import type { OutgoingFrame } from "../../../src/network/protocol/frames.ts";
+import type { OutgoingFrame } from "../../../src/formats/frames.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
-} from "../../../src/network/protocol/request-codec.ts";
-import type { Request } from "../../../src/network/protocol/requests.ts";
-import type { Response } from "../../../src/network/protocol/responses.ts";
+} from "../../../src/formats/request-codec.ts";
+import type { Request } from "../../../src/formats/requests.ts";
+import type { Response } from "../../../src/formats/responses.ts";
 import type { Endpoint } from "../../../src/network/transport/endpoint.ts";
 import type { Connection } from "../../../src/network/transport/types.ts";
 import { TRACE_REPORT } from "../../support/fuzz/sample-trace.ts";

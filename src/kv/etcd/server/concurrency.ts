@@ -15,13 +15,8 @@
 
 import { type Clock, sleep } from "../../../base/os/clock.ts";
 import { Pool, type PoolUser } from "../../../network/service/pool.ts";
-import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../network/protocol/kv/commands.ts";
-import {
-  deadlineError,
-  EtcdError,
-  etcdError,
-  GRPC_STATUS,
-} from "../../../network/protocol/kv/errors.ts";
+import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../formats/kv/commands.ts";
+import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import {
   compareBytes,
   contenderRange,
@@ -29,7 +24,7 @@ import {
   NO_BYTES,
   toInterval,
   withSuffix,
-} from "../../../network/protocol/kv/keys.ts";
+} from "../../../formats/kv/keys.ts";
 import {
   type CampaignRequest,
   type CampaignResponse,
@@ -54,7 +49,7 @@ import {
   SORT_TARGET,
   type TxnResponse,
   type UnlockRequest,
-} from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/messages.ts";
 import type { ConcurrencyApi, EtcdApi, EtcdCall } from "../api.ts";
 import type { Store } from "../../store/store.ts";
 import type { RevisionEvents } from "../../store/writes.ts";

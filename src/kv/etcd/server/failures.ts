@@ -7,7 +7,7 @@ import {
   EtcdError,
   etcdError,
   type EtcdErrorName,
-} from "../../../network/protocol/kv/errors.ts";
+} from "../../../formats/kv/errors.ts";
 
 /** The longest time for which a call waits for the cluster. It equals etcd's default. */
 export const MAX_CLUSTER_WAIT_MS = 7_000;

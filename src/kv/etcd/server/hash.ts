@@ -2,9 +2,9 @@
 
 import { crc32 } from "node:zlib";
 import type { Steps } from "../../../base/steps.ts";
-import { BinaryWriter } from "../../../network/protocol/kv/binary.ts";
-import type { EtcdErrorName } from "../../../network/protocol/kv/errors.ts";
-import type { HashKvResponse, Revision } from "../../../network/protocol/kv/messages.ts";
+import { BinaryWriter } from "../../../formats/kv/binary.ts";
+import type { EtcdErrorName } from "../../../formats/kv/errors.ts";
+import type { HashKvResponse, Revision } from "../../../formats/kv/messages.ts";
 import type { Store } from "../../store/store.ts";
 
 /** The number of bytes to hash before pausing, so that other requests can run. */

@@ -1,11 +1,7 @@
 /** Serves one LeaseKeepAlive call. */
 
 import type { ResponseStream, StreamHandler } from "../api.ts";
-import type {
-  LeaseId,
-  LeaseIdRequest,
-  LeaseTtlResponse,
-} from "../../../network/protocol/kv/messages.ts";
+import type { LeaseId, LeaseIdRequest, LeaseTtlResponse } from "../../../formats/kv/messages.ts";
 
 /** The number of unanswered renewals at which a stream stops reading requests. */
 export const MAX_PENDING_RENEWALS = 1_000;

@@ -6,13 +6,13 @@
  */
 
 import type { Steps } from "../../../base/steps.ts";
-import type { EtcdErrorName } from "../../../network/protocol/kv/errors.ts";
+import type { EtcdErrorName } from "../../../formats/kv/errors.ts";
 import type {
   RangeRequest,
   RangeResponse,
   TxnRequest,
   TxnResponse,
-} from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/messages.ts";
 import { DeferredResult } from "../../store/deferred-result.ts";
 import type { Store } from "../../store/store.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import { isIp, isLoopbackHost, nearestHosts } from "../../../base/hosts.ts";
-import type { MemberRegistration } from "../../../network/protocol/kv/members.ts";
+import type { MemberRegistration } from "../../../formats/kv/members.ts";
 
 type Server = Pick<MemberRegistration, "loopbackId" | "clientUrls">;
 

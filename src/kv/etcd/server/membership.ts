@@ -9,9 +9,9 @@
 import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { type Clock, sleep } from "../../../base/os/clock.ts";
-import type { StoreCommand } from "../../../network/protocol/kv/commands.ts";
-import { MAX_MEMBERS, type MemberRegistration } from "../../../network/protocol/kv/members.ts";
-import type { EtcdMember } from "../../../network/protocol/kv/messages.ts";
+import type { StoreCommand } from "../../../formats/kv/commands.ts";
+import { MAX_MEMBERS, type MemberRegistration } from "../../../formats/kv/members.ts";
+import type { EtcdMember } from "../../../formats/kv/messages.ts";
 import type { StoreMember } from "../../store/member-registry.ts";
 import type { Store } from "../../store/store.ts";
 import type { StoreReplica } from "../../replica/replica.ts";

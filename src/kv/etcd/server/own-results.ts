@@ -1,8 +1,8 @@
 /** Evaluates the deferred results of the commands that this server has proposed for its clients. */
 
 import { runToCompletion } from "../../../base/steps.ts";
-import { EtcdError, GRPC_STATUS } from "../../../network/protocol/kv/errors.ts";
-import type { Revision } from "../../../network/protocol/kv/messages.ts";
+import { EtcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
+import type { Revision } from "../../../formats/kv/messages.ts";
 import { Pool, type PoolUser } from "../../../network/service/pool.ts";
 import type { EtcdCall } from "../api.ts";
 import type { DeferredResult, ReadingResponse } from "../../store/deferred-result.ts";

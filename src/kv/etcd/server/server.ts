@@ -18,9 +18,9 @@ import {
   etcdError,
   type EtcdErrorName,
   unsupportedError,
-} from "../../../network/protocol/kv/errors.ts";
-import { hasAnyPrefix } from "../../../network/protocol/kv/keys.ts";
-import { ALARM_ACTION } from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/errors.ts";
+import { hasAnyPrefix } from "../../../formats/kv/keys.ts";
+import { ALARM_ACTION } from "../../../formats/kv/messages.ts";
 import type {
   AlarmRequest,
   AlarmResponse,
@@ -49,16 +49,16 @@ import type {
   TxnResponse,
   WatchRequest,
   WatchResponse,
-} from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/messages.ts";
 import {
   encodeCommand,
   type StoreCommand,
   type StoreResponses,
   type StoreResult,
-} from "../../../network/protocol/kv/commands.ts";
-import type { StoreUsage } from "../../../network/protocol/status-report.ts";
+} from "../../../formats/kv/commands.ts";
+import type { StoreUsage } from "../../../formats/status-report.ts";
 import type { RequestMeter } from "../../request-meter.ts";
-import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../network/protocol/kv/limits.ts";
+import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../formats/kv/limits.ts";
 import { DeferredResult } from "../../store/deferred-result.ts";
 import { isForeignLease, leasedPutsOf } from "../../store/lease-access.ts";
 import { SMALL_READ_KEYS } from "../../store/range.ts";
@@ -70,7 +70,7 @@ import {
   validatePut,
   validateRange,
   validateTxn,
-} from "../../../network/protocol/kv/validation.ts";
+} from "../../../formats/kv/validation.ts";
 import { ConcurrencyServices } from "./concurrency.ts";
 import { DEFAULT_CALL, timeoutOf, toEtcdError } from "./failures.ts";
 import { hashHistory } from "./hash.ts";
@@ -78,7 +78,7 @@ import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
 import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { OwnResults } from "./own-results.ts";
-import type { StoreReply } from "../../../network/protocol/kv/queries.ts";
+import type { StoreReply } from "../../../formats/kv/queries.ts";
 import { LeaderQueries } from "../../leases/leader-queries.ts";
 import { ReplicaError } from "../../replica/errors.ts";
 import type { StoreReplica } from "../../replica/replica.ts";

@@ -1,11 +1,8 @@
 /** Serves the method Snapshot, which `etcdctl snapshot save` calls. */
 
 import type { Clock } from "../../../base/os/clock.ts";
-import { etcdError } from "../../../network/protocol/kv/errors.ts";
-import type {
-  EtcdSnapshotResponse,
-  ResponseHeader,
-} from "../../../network/protocol/kv/messages.ts";
+import { etcdError } from "../../../formats/kv/errors.ts";
+import type { EtcdSnapshotResponse, ResponseHeader } from "../../../formats/kv/messages.ts";
 import { writeSnapshotFile } from "../snapshot-file/writer.ts";
 import type { Store } from "../../store/store.ts";
 

@@ -6,7 +6,7 @@ import {
   WATCH_FILTER,
   type WatchCreateRequest,
   type WatchEvent,
-} from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/messages.ts";
 import { sizeOf } from "../../store/key-space.ts";
 import { BufferUsage } from "../../store/unpin.ts";
 

@@ -7,8 +7,8 @@ import type {
   ResponseHeader,
   Revision,
   WatchCreateRequest,
-} from "../../../network/protocol/kv/messages.ts";
-import type { KeyInterval } from "../../../network/protocol/kv/keys.ts";
+} from "../../../formats/kv/messages.ts";
+import type { KeyInterval } from "../../../formats/kv/keys.ts";
 import { CATCH_UP_STEP_EVENTS, type WatchHistory } from "../../server/watch-history.ts";
 import type { RevisionEvents } from "../../store/writes.ts";
 import { IntervalIndex } from "../../server/interval-index.ts";

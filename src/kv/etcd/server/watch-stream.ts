@@ -13,7 +13,7 @@ import { assert } from "../../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
 import type { PoolUser } from "../../../network/service/pool.ts";
 import { DENIED_WATCH, type ResponseStream, type StreamHandler } from "../api.ts";
-import { etcdError } from "../../../network/protocol/kv/errors.ts";
+import { etcdError } from "../../../formats/kv/errors.ts";
 import {
   type Revision,
   WATCH_FILTER,
@@ -21,9 +21,9 @@ import {
   type WatchEvent,
   type WatchRequest,
   type WatchResponse,
-} from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/messages.ts";
 import type { RevisionEvents } from "../../store/writes.ts";
-import { rangeContains, toInterval } from "../../../network/protocol/kv/keys.ts";
+import { rangeContains, toInterval } from "../../../formats/kv/keys.ts";
 import { READ_BYTES_PER_KEY } from "./large-reads.ts";
 import {
   type Fragments,

@@ -4,9 +4,9 @@
  */
 
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import type { ImportedLease } from "../../../network/protocol/kv/import.ts";
-import { NO_BYTES } from "../../../network/protocol/kv/keys.ts";
-import type { KeyValue, Revision } from "../../../network/protocol/kv/messages.ts";
+import type { ImportedLease } from "../../../formats/kv/import.ts";
+import { NO_BYTES } from "../../../formats/kv/keys.ts";
+import type { KeyValue, Revision } from "../../../formats/kv/messages.ts";
 import type { BucketEntry } from "./bbolt.ts";
 import { corruptFileError } from "./errors.ts";
 

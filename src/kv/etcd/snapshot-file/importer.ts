@@ -11,9 +11,9 @@ import {
   type RevisionRange,
   requiredQuotaBytes,
   revisionsAfterImport,
-} from "../../../network/protocol/kv/import.ts";
-import { OVERHEAD_BYTES } from "../../../network/protocol/kv/limits.ts";
-import type { Revision } from "../../../network/protocol/kv/messages.ts";
+} from "../../../formats/kv/import.ts";
+import { OVERHEAD_BYTES } from "../../../formats/kv/limits.ts";
+import type { Revision } from "../../../formats/kv/messages.ts";
 import { sizeOf } from "../../store/key-space.ts";
 import { ImportError } from "./errors.ts";
 import type { SnapshotFile, SnapshotSummary } from "./reader.ts";

@@ -8,11 +8,11 @@ import {
   isValidVersion,
   MAX_IMPORTED_REVISION,
   type RevisionRange,
-} from "../../../network/protocol/kv/import.ts";
-import { type KeyString, toKeyString } from "../../../network/protocol/kv/keys.ts";
-import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../network/protocol/kv/limits.ts";
-import type { KeyValue, Revision } from "../../../network/protocol/kv/messages.ts";
-import { EMPTY_REVISION } from "../../../network/protocol/kv/queries.ts";
+} from "../../../formats/kv/import.ts";
+import { type KeyString, toKeyString } from "../../../formats/kv/keys.ts";
+import { MAX_REQUEST_BYTES, OVERHEAD_BYTES } from "../../../formats/kv/limits.ts";
+import type { KeyValue, Revision } from "../../../formats/kv/messages.ts";
+import { EMPTY_REVISION } from "../../../formats/kv/queries.ts";
 import { sizeOf } from "../../store/key-space.ts";
 import { BboltReader, type ReadableFile, readExactly } from "./bbolt-reader.ts";
 import {

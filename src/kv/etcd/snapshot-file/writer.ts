@@ -2,8 +2,8 @@
 
 import { createHash } from "node:crypto";
 import { sortInSteps } from "../../../base/steps.ts";
-import type { ImportedLease } from "../../../network/protocol/kv/import.ts";
-import type { KeyValue } from "../../../network/protocol/kv/messages.ts";
+import type { ImportedLease } from "../../../formats/kv/import.ts";
+import type { KeyValue } from "../../../formats/kv/messages.ts";
 import type { KeySpaceContents } from "../../store/key-space.ts";
 import { type Buckets, measureBbolt, writeBbolt } from "./bbolt-writer.ts";
 import type { BucketEntry } from "./bbolt.ts";

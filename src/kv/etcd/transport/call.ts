@@ -22,7 +22,7 @@ import {
   etcdError,
   GRPC_STATUS,
   type GrpcStatus,
-} from "../../../network/protocol/kv/errors.ts";
+} from "../../../formats/kv/errors.ts";
 import type { RecordResult, RequestMeter } from "../../request-meter.ts";
 import { decodeJson } from "./codecs.ts";
 import type { MessageReader } from "./framing.ts";

@@ -16,10 +16,10 @@ import {
   toJson,
 } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
-import { EtcdError, etcdError, GRPC_STATUS } from "../../../network/protocol/kv/errors.ts";
-import { MAX_TXN_OPERATIONS } from "../../../network/protocol/kv/limits.ts";
-import type { Plain } from "../../../network/protocol/kv/plain.ts";
-import { TxnRequestSchema } from "../../../network/protocol/kv/proto/etcd_pb.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
+import { MAX_TXN_OPERATIONS } from "../../../formats/kv/limits.ts";
+import type { Plain } from "../../../formats/kv/plain.ts";
+import { TxnRequestSchema } from "../../../formats/kv/proto/etcd_pb.ts";
 import { type AnyMessage, fromPlain, mappingOf, toPlain } from "./conversion.ts";
 
 /** The plain form of the messages that a generated schema describes. */

@@ -2,7 +2,7 @@
 
 import type { DescField, DescMessage, Message } from "@bufbuild/protobuf";
 import { scalarZeroValue } from "@bufbuild/protobuf/reflect";
-import { ID_FIELDS, RENAMED_FIELDS } from "../../../network/protocol/kv/plain.ts";
+import { ID_FIELDS, RENAMED_FIELDS } from "../../../formats/kv/plain.ts";
 
 /**
  * A Protocol Buffers message of any type, as an object of `@bufbuild/protobuf` or a plain object.

@@ -2,8 +2,8 @@
 
 import type { DescMessage } from "@bufbuild/protobuf";
 import { gunzipSync } from "node:zlib";
-import { MAX_REQUEST_BYTES } from "../../../network/protocol/kv/limits.ts";
-import { EtcdError, etcdError, GRPC_STATUS } from "../../../network/protocol/kv/errors.ts";
+import { MAX_REQUEST_BYTES } from "../../../formats/kv/limits.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import {
   checkFieldCount,
   decodeJson,

@@ -14,7 +14,7 @@ import {
   type ServerHttp2Stream,
 } from "node:http2";
 import { type AccessCheck, toRequestHeaders } from "../../../network/service/access.ts";
-import { EtcdError, GRPC_STATUS } from "../../../network/protocol/kv/errors.ts";
+import { EtcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, encodeGrpcParts, GrpcReader } from "./framing.ts";
 import { findMethod } from "./methods.ts";

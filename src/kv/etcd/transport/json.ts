@@ -10,7 +10,7 @@ import {
 } from "node:http";
 import type { Socket } from "node:net";
 import { type AccessCheck, toRequestHeaders } from "../../../network/service/access.ts";
-import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../../network/protocol/kv/errors.ts";
+import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../../formats/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";
 import { encodeJson, invalidJson } from "./codecs.ts";

@@ -3,23 +3,11 @@
 import type { DescMessage, DescMethod } from "@bufbuild/protobuf";
 import { sleep, systemClock } from "../../../base/os/clock.ts";
 import type { EtcdApi, EtcdCall, ResponseStream, StreamHandler } from "../api.ts";
-import {
-  EtcdError,
-  etcdError,
-  GRPC_STATUS,
-  unsupportedError,
-} from "../../../network/protocol/kv/errors.ts";
-import { Election } from "../../../network/protocol/kv/proto/election_pb.ts";
-import {
-  Auth,
-  Cluster,
-  KV,
-  Lease,
-  Maintenance,
-  Watch,
-} from "../../../network/protocol/kv/proto/etcd_pb.ts";
-import { Health, HealthResponse_Status } from "../../../network/protocol/kv/proto/health_pb.ts";
-import { Lock } from "../../../network/protocol/kv/proto/lock_pb.ts";
+import { EtcdError, etcdError, GRPC_STATUS, unsupportedError } from "../../../formats/kv/errors.ts";
+import { Election } from "../../../formats/kv/proto/election_pb.ts";
+import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../../formats/kv/proto/etcd_pb.ts";
+import { Health, HealthResponse_Status } from "../../../formats/kv/proto/health_pb.ts";
+import { Lock } from "../../../formats/kv/proto/lock_pb.ts";
 import type { PlainOf } from "./codecs.ts";
 import { ServerStream } from "./server-stream.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import { Counter, Gauge, Registry } from "prom-client";
-import type { StoreRequestStats } from "../../../network/protocol/status-report.ts";
+import type { StoreRequestStats } from "../../../formats/status-report.ts";
 import { formatProcessMetrics } from "../../../network/service/process-metrics.ts";
 import { RecordedHistogram } from "../../../network/service/recorded-histogram.ts";
 import { ETCD_VERSION, type ServerMetrics } from "../api.ts";

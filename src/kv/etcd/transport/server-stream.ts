@@ -1,6 +1,6 @@
 /** Serves a method that has one request and a stream of responses, from an async iterable. */
 
-import { EtcdError, GRPC_STATUS } from "../../../network/protocol/kv/errors.ts";
+import { EtcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import type { ResponseStream, StreamHandler } from "../api.ts";
 
 /** Takes the next response only when the client has room for it, and stops if the call ends. */

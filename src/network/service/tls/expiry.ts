@@ -3,7 +3,7 @@
 import type { X509Certificate } from "node:crypto";
 import { printable } from "../../../base/text.ts";
 import type { WallMs } from "../../../base/types.ts";
-import { type CertificateReport, MAX_CERTIFICATES } from "../../protocol/status-report.ts";
+import { type CertificateReport, MAX_CERTIFICATES } from "../../../formats/status-report.ts";
 
 /** The length at which the subject of a certificate is cut off. */
 const MAX_SUBJECT_CHARACTERS = 100;

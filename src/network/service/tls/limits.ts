@@ -5,7 +5,7 @@
  *     raft:limits?prefix=/app/&prefix=/shared/&read-only
  */
 
-import type { KeyString } from "../../protocol/kv/keys.ts";
+import type { KeyString } from "../../../formats/kv/keys.ts";
 
 /** What the holder of a limited certificate may do in the key-value store. */
 export interface AccessLimits {

@@ -12,7 +12,7 @@ import {
   isUpToDate,
   type RevocationList,
   type RevocationReport,
-} from "../../protocol/revocations.ts";
+} from "../../../formats/revocations.ts";
 import { ReportLimiter } from "../report-limiter.ts";
 import { summarizeCertificate } from "./serials.ts";
 

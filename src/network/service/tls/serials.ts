@@ -6,7 +6,7 @@ import {
   type CertificateSummary,
   MAX_NAME_CHARACTERS,
   MAX_SERIAL_DIGITS,
-} from "../../protocol/revocations.ts";
+} from "../../../formats/revocations.ts";
 import { commonNameOf } from "./clients.ts";
 
 /** Our serial numbers have this many digits, followed by the check digits. */

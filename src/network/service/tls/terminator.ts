@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { messageOf } from "../../../base/text.ts";
 import type { WallMs } from "../../../base/types.ts";
 import type { Clock } from "../../../base/os/clock.ts";
-import { MAX_NAMED_CLIENTS, type TlsReport } from "../../protocol/status-report.ts";
+import { MAX_NAMED_CLIENTS, type TlsReport } from "../../../formats/status-report.ts";
 import { type Finding, FINDING_MEMORY_MS } from "../service.ts";
 import { CallLog, type CallReport, type CertifiedClient, clientNameOf } from "./clients.ts";
 import {

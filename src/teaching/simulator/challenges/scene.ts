@@ -2,7 +2,7 @@
 
 import type { NodeId } from "../../../base/types.ts";
 import { isCut } from "../../trace/cuts.ts";
-import type { EntryLabel, NodeState } from "../../../network/protocol/trace/events.ts";
+import type { EntryLabel, NodeState } from "../../../formats/trace/events.ts";
 import { termAt } from "../../trace/node-state.ts";
 import type { NodeView, Scene } from "../../trace/steps.ts";
 

@@ -6,7 +6,7 @@
  */
 
 import type { NodeId } from "../../../base/types.ts";
-import type { TraceEvent } from "../../../network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../../formats/trace/events.ts";
 import { hasCertainCause, linkCauses } from "./causes.ts";
 import { linkClients } from "./clients.ts";
 import { type Lanes, type LinkedEvent, laneOf, splitIntoLanes } from "./lanes.ts";

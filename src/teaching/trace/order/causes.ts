@@ -2,7 +2,7 @@
 
 import { partitionPoint } from "../../../base/lists.ts";
 import type { NodeId, Term } from "../../../base/types.ts";
-import type { TracedMessage } from "../../../network/protocol/trace/events.ts";
+import type { TracedMessage } from "../../../formats/trace/events.ts";
 import { isNodeEvent, type Lanes, type LinkedEvent, type LinkedNodeEvent } from "./lanes.ts";
 
 /** The recorded copies of one message. */

@@ -2,7 +2,7 @@
 
 import { groupBy, partitionPoint } from "../../../base/lists.ts";
 import type { LogIndex } from "../../../base/types.ts";
-import { MAX_LABEL_BYTES, type ObserverEvent } from "../../../network/protocol/trace/events.ts";
+import { MAX_LABEL_BYTES, type ObserverEvent } from "../../../formats/trace/events.ts";
 import { isNodeEvent, type Lanes, type LinkedEvent, type LinkedNodeEvent } from "./lanes.ts";
 
 /** The longest time between a request and an append that only their text connects. */

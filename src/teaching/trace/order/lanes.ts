@@ -5,11 +5,7 @@
 
 import { groupBy } from "../../../base/lists.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type {
-  NodeState,
-  NodeTraceEvent,
-  TraceEvent,
-} from "../../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, TraceEvent } from "../../../formats/trace/events.ts";
 
 /** An event, together with its links to other events. */
 export interface LinkedEvent<Event extends TraceEvent = TraceEvent> {

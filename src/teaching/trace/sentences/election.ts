@@ -3,7 +3,7 @@
 import { formatNumber } from "../../../base/text.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { CoreEvent, LogComparison } from "../../../raft/ready.ts";
-import type { NodeState, NodeTraceEvent } from "../../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent } from "../../../formats/trace/events.ts";
 import { MAX_GROUP_DURATION_MS, type NodeGroup } from "../groups.ts";
 import { quorumOf } from "../node-state.ts";
 import type { LinkedNodeEvent } from "../order/lanes.ts";

@@ -2,7 +2,7 @@
 
 import { capitalize } from "../../../base/text.ts";
 import type { LogIndex, NodeId } from "../../../base/types.ts";
-import type { NodeState, TracedMessage } from "../../../network/protocol/trace/events.ts";
+import type { NodeState, TracedMessage } from "../../../formats/trace/events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { majorityIndexOf, quorumOf, syncedIndexOf, termAt } from "../node-state.ts";
 import type { LinkedNodeEvent } from "../order/lanes.ts";

@@ -2,7 +2,7 @@
 
 import { formatNumber } from "../../../base/text.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { NodeTraceEvent } from "../../../network/protocol/trace/events.ts";
+import type { NodeTraceEvent } from "../../../formats/trace/events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { changeOf, type Topic } from "../topics.ts";
 import {

@@ -4,7 +4,7 @@ import { formatList } from "../../../base/lists.ts";
 import { formatNumber } from "../../../base/text.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { isCut } from "../cuts.ts";
-import type { ObserverEvent, TracedMessage } from "../../../network/protocol/trace/events.ts";
+import type { ObserverEvent, TracedMessage } from "../../../formats/trace/events.ts";
 import type { Scene } from "../steps.ts";
 import {
   type SentenceContext,

@@ -4,11 +4,7 @@ import { formatNodes } from "../../../base/lists.ts";
 import { capitalize } from "../../../base/text.ts";
 import type { LogIndex, NodeId } from "../../../base/types.ts";
 import { formatEntryText } from "../entry-text.ts";
-import type {
-  NodeState,
-  NodeTraceEvent,
-  TracedMessage,
-} from "../../../network/protocol/trace/events.ts";
+import type { NodeState, NodeTraceEvent, TracedMessage } from "../../../formats/trace/events.ts";
 import type { NodeGroup } from "../groups.ts";
 import { termAt } from "../node-state.ts";
 import type { SceneTracker } from "../scenes.ts";

@@ -13,7 +13,7 @@ import type {
   EntryLabel,
   NodeState,
   TraceEvent,
-} from "../../../network/protocol/trace/events.ts";
+} from "../../../formats/trace/events.ts";
 import type { FinishedReplay } from "../../trace/steps.ts";
 
 /**

@@ -1,7 +1,7 @@
 /** Stores the newest events of a cluster, for any number of pages to read. Performs no I/O. */
 
 import type { NodeId } from "../../../base/types.ts";
-import type { TraceEvent } from "../../../network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../../formats/trace/events.ts";
 import type { LiveUpdate } from "./api.ts";
 
 /** The number of events that the server retains. */

@@ -1,8 +1,8 @@
 /** Defines the invariants of this implementation that go beyond the Raft paper. */
 
 import { MAX_PAYLOADS_BYTES } from "../../../../src/base/limits.ts";
-import { decodeCopyList } from "../../../../src/network/protocol/cleaning.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { decodeCopyList } from "../../../../src/formats/cleaning.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import type { DurableRecord } from "../record-tree.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../../../src/base/types.ts";
 import { MAX_PENDING_RECORDS } from "../../../../src/node/replica/append-queue.ts";

@@ -7,7 +7,7 @@
  */
 
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../../src/base/types.ts";
-import { isSessionKind } from "../../../../src/network/protocol/record.ts";
+import { isSessionKind } from "../../../../src/formats/record.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
 import type { Member } from "../../../../src/raft/types.ts";

@@ -4,8 +4,8 @@
  */
 
 import type { LogIndex } from "../../../../src/base/types.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
-import { type SnapshotChunk, decodeChunk } from "../../../../src/network/protocol/store-log.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
+import { type SnapshotChunk, decodeChunk } from "../../../../src/formats/store-log.ts";
 import {
   firstNeededIndexOf,
   formatStart,

@@ -5,8 +5,8 @@
 
 import type { LogIndex } from "../../../../src/base/types.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
-import { encodeTrim } from "../../../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { encodeTrim } from "../../../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import { between, pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { firstNeededIndexOf } from "../store-start.ts";
 import { faultBudgetOf } from "./fault-budget.ts";

@@ -6,7 +6,7 @@
 import type { Random } from "../../../../src/base/random.ts";
 import type { LogIndex } from "../../../../src/base/types.ts";
 import { between, pick } from "../../../../src/teaching/simulator/random-streams.ts";
-import { clusterIdOf } from "../../../../src/network/protocol/cluster-id.ts";
+import { clusterIdOf } from "../../../../src/formats/cluster-id.ts";
 import { HARD_STATE_FILE } from "../../../../src/storage/directory/hard-state.ts";
 import { readIdentity } from "../../../../src/storage/directory/identity.ts";
 import {

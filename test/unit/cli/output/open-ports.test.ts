@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { diagnoseOpenPorts, notePublicMetrics } from "../../../../src/cli/output/open-ports.ts";
-import type { NodeReport, ServiceReport } from "../../../../src/network/protocol/status-report.ts";
+import type { NodeReport, ServiceReport } from "../../../../src/formats/status-report.ts";
 
 type Port = readonly [ServiceReport["kind"], ServiceReport["access"], host?: string];
 

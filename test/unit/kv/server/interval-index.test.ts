@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { IntervalIndex } from "../../../../src/kv/server/interval-index.ts";
-import { type KeyInterval, toInterval } from "../../../../src/network/protocol/kv/keys.ts";
+import { type KeyInterval, toInterval } from "../../../../src/formats/kv/keys.ts";
 import { bytes } from "../../../support/etcd/store-fixture.ts";
 
 function search(index: IntervalIndex<KeyInterval>, key: string): KeyInterval[] {

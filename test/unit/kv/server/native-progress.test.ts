@@ -8,7 +8,7 @@ import {
 import type { StoreReplica } from "../../../../src/kv/replica/replica.ts";
 import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
 import type { Store } from "../../../../src/kv/store/store.ts";
-import { decodeReplies, encodeQueries } from "../../../../src/network/protocol/kv/query-codec.ts";
+import { decodeReplies, encodeQueries } from "../../../../src/formats/kv/query-codec.ts";
 import { stub } from "../../../support/stub.ts";
 
 describe("NativeQueries", () => {

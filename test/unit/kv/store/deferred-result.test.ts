@@ -4,12 +4,12 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DeferredResult } from "../../../../src/kv/store/deferred-result.ts";
 import type { StoreInput } from "../../../../src/kv/store/store.ts";
-import { SIZE_LIMITS } from "../../../../src/network/protocol/kv/limits.ts";
+import { SIZE_LIMITS } from "../../../../src/formats/kv/limits.ts";
 import {
   type DeleteRangeResponse,
   SORT_ORDER,
   type TxnResponse,
-} from "../../../../src/network/protocol/kv/messages.ts";
+} from "../../../../src/formats/kv/messages.ts";
 import { countExaminedKeys } from "../../../support/etcd/examined-keys.ts";
 import { randomCommand } from "../../../support/etcd/store-commands.ts";
 import {

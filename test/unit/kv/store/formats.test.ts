@@ -7,13 +7,13 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeSnapshot, InvalidSnapshotError } from "../../../../src/kv/store/snapshot.ts";
 import { type SnapshotBlock, writeBlocks } from "../../../../src/kv/store/snapshot-blocks.ts";
-import { BinaryReader, BinaryWriter } from "../../../../src/network/protocol/kv/binary.ts";
+import { BinaryReader, BinaryWriter } from "../../../../src/formats/kv/binary.ts";
 import {
   decodeCommand,
   encodeCommand,
   type StoreCommand,
-} from "../../../../src/network/protocol/kv/commands.ts";
-import { validateTxn } from "../../../../src/network/protocol/kv/validation.ts";
+} from "../../../../src/formats/kv/commands.ts";
+import { validateTxn } from "../../../../src/formats/kv/validation.ts";
 import {
   blocksOf,
   bytes,

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { HistoryRetention } from "../../../../src/kv/store/history-retention.ts";
-import { SIZE_LIMITS } from "../../../../src/network/protocol/kv/limits.ts";
+import { SIZE_LIMITS } from "../../../../src/formats/kv/limits.ts";
 import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
 
 const LIMITS = { defaultQuotaBytes: 512_000, maxHistoryBytes: 16_000 };

@@ -3,16 +3,16 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
-import { encodeCommand } from "../../../../src/network/protocol/kv/commands.ts";
+import { encodeCommand } from "../../../../src/formats/kv/commands.ts";
 import {
   EMPTY_IMPORT,
   encodeRecords,
   IMPORT_STEP,
   type ImportRecord,
   type ImportRequest,
-} from "../../../../src/network/protocol/kv/import.ts";
-import { MAX_REQUEST_BYTES } from "../../../../src/network/protocol/kv/limits.ts";
-import { revisionFromClock } from "../../../../src/network/protocol/successor.ts";
+} from "../../../../src/formats/kv/import.ts";
+import { MAX_REQUEST_BYTES } from "../../../../src/formats/kv/limits.ts";
+import { revisionFromClock } from "../../../../src/formats/successor.ts";
 import {
   clientOf,
   fileOf,

@@ -4,8 +4,8 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { KeySpace } from "../../../../src/kv/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
-import { NO_BYTES, toInterval, toKeyString } from "../../../../src/network/protocol/kv/keys.ts";
-import type { KeyValue } from "../../../../src/network/protocol/kv/messages.ts";
+import { NO_BYTES, toInterval, toKeyString } from "../../../../src/formats/kv/keys.ts";
+import type { KeyValue } from "../../../../src/formats/kv/messages.ts";
 import { bytes, deleteRequest } from "../../../support/etcd/store-fixture.ts";
 
 const KEY_COUNT = 3_000;

@@ -7,8 +7,8 @@ import { toFragments } from "../../../../src/kv/etcd/server/watch-events.ts";
 import { KeySpace } from "../../../../src/kv/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
 import { MAX_PINNED_RATIO } from "../../../../src/kv/store/unpin.ts";
-import type { StoreCommand } from "../../../../src/network/protocol/kv/commands.ts";
-import type { KeyValue, WatchCreateRequest } from "../../../../src/network/protocol/kv/messages.ts";
+import type { StoreCommand } from "../../../../src/formats/kv/commands.ts";
+import type { KeyValue, WatchCreateRequest } from "../../../../src/formats/kv/messages.ts";
 import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import {
   bytes,

@@ -2,8 +2,8 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { SIZE_LIMITS } from "../../../../src/network/protocol/kv/limits.ts";
-import { isReadOnlyTxn } from "../../../../src/network/protocol/kv/validation.ts";
+import { SIZE_LIMITS } from "../../../../src/formats/kv/limits.ts";
+import { isReadOnlyTxn } from "../../../../src/formats/kv/validation.ts";
 import { randomCommand, randomRange } from "../../../support/etcd/store-commands.ts";
 import { StoreFixture, TINY_LAYOUT } from "../../../support/etcd/store-fixture.ts";
 import { StoreModel } from "../../../support/etcd/store-model.ts";

@@ -3,8 +3,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
 import { MAX_ADDED_RANGES, MAX_DELETED_RANGES } from "../../../../src/kv/store/deleted-ranges.ts";
-import { rangeContains } from "../../../../src/network/protocol/kv/keys.ts";
-import type { KeyValue } from "../../../../src/network/protocol/kv/messages.ts";
+import { rangeContains } from "../../../../src/formats/kv/keys.ts";
+import type { KeyValue } from "../../../../src/formats/kv/messages.ts";
 import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import { op, rangeRequest, StoreFixture } from "../../../support/etcd/store-fixture.ts";
 

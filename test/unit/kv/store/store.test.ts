@@ -8,7 +8,7 @@ import {
   type RequestOp,
   SORT_ORDER,
   SORT_TARGET,
-} from "../../../../src/network/protocol/kv/messages.ts";
+} from "../../../../src/formats/kv/messages.ts";
 import {
   bytes,
   condition,

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { type Clock, systemClock } from "../../../../src/base/os/clock.ts";
 import { isSuspended } from "../../../../src/base/os/process.ts";
-import { MAX_TEXT_CHARACTERS } from "../../../../src/network/protocol/status-report.ts";
+import { MAX_TEXT_CHARACTERS } from "../../../../src/formats/status-report.ts";
 import {
   HangDetector,
   MAX_IDLE_PROBES,

@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
-import type { LinkFrame } from "../../../../src/network/protocol/frames.ts";
+import type { LinkFrame } from "../../../../src/formats/frames.ts";
 import { acquireBuffer } from "../../../../src/network/transport/buffer-pool.ts";
 import { ChunkReceiver } from "../../../../src/network/transport/chunk-receiver.ts";
 import { ChunkSender } from "../../../../src/network/transport/chunk-sender.ts";

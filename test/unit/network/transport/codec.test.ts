@@ -6,17 +6,17 @@
 import { describe, expect, it } from "vitest";
 import { pack, type MsgpackValue } from "../../../../src/base/msgpack.ts";
 import { decode, encode } from "../../../../src/base/schema.ts";
-import type { Frame } from "../../../../src/network/protocol/frames.ts";
-import { peerInfoSchema, type NodeHello } from "../../../../src/network/protocol/hello.ts";
+import type { Frame } from "../../../../src/formats/frames.ts";
+import { peerInfoSchema, type NodeHello } from "../../../../src/formats/hello.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from "../../../../src/network/protocol/request-codec.ts";
-import { requests as requestKinds } from "../../../../src/network/protocol/requests.ts";
-import { responses as responseKinds } from "../../../../src/network/protocol/responses.ts";
-import { MAX_EARLIER_GAPS } from "../../../../src/network/protocol/schemas.ts";
+} from "../../../../src/formats/request-codec.ts";
+import { requests as requestKinds } from "../../../../src/formats/requests.ts";
+import { responses as responseKinds } from "../../../../src/formats/responses.ts";
+import { MAX_EARLIER_GAPS } from "../../../../src/formats/schemas.ts";
 import {
   decodeBodyWithSchema,
   decodeBody,

@@ -5,12 +5,8 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import {
-  encodePayloads,
-  encodeRecord,
-  RECORD_KIND,
-} from "../../../../src/network/protocol/record.ts";
-import { encodeRequest, encodeResponse } from "../../../../src/network/protocol/request-codec.ts";
+import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../../src/formats/record.ts";
+import { encodeRequest, encodeResponse } from "../../../../src/formats/request-codec.ts";
 import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,

@@ -9,7 +9,7 @@ import { MAX_CLIENT_CONNECTIONS } from "../../../../src/network/transport/connec
 import { toHex } from "../../../../src/network/transport/bytes.ts";
 import { pack, type MsgpackValue } from "../../../../src/base/msgpack.ts";
 import type { Connection } from "../../../../src/network/transport/types.ts";
-import type { Frame } from "../../../../src/network/protocol/frames.ts";
+import type { Frame } from "../../../../src/formats/frames.ts";
 import type { FakeNetwork } from "../../../support/transport/fake-network.ts";
 import {
   appendFrame,

@@ -20,11 +20,7 @@ import {
   type QueryMethod,
 } from "../../../../src/network/discovery/beacon.ts";
 import type { Disk } from "../../../../src/base/os/disk.ts";
-import {
-  encodeCopy,
-  encodeCopyList,
-  RangeCleaner,
-} from "../../../../src/network/protocol/cleaning.ts";
+import { encodeCopy, encodeCopyList, RangeCleaner } from "../../../../src/formats/cleaning.ts";
 import {
   decodeControlCommand,
   encodeBackup,
@@ -35,20 +31,16 @@ import {
   encodeMembers,
   encodeSuccessor,
   encodeTrim,
-} from "../../../../src/network/protocol/control-command.ts";
-import { FIRST_FORMAT } from "../../../../src/network/protocol/format.ts";
-import {
-  allFrames,
-  raftMessages,
-  type WireFrame,
-} from "../../../../src/network/protocol/frames.ts";
-import type { StoreQuery, StoreReply } from "../../../../src/network/protocol/kv/queries.ts";
+} from "../../../../src/formats/control-command.ts";
+import { FIRST_FORMAT } from "../../../../src/formats/format.ts";
+import { allFrames, raftMessages, type WireFrame } from "../../../../src/formats/frames.ts";
+import type { StoreQuery, StoreReply } from "../../../../src/formats/kv/queries.ts";
 import {
   decodeQueries,
   decodeReplies,
   encodeQueries,
   encodeReplies,
-} from "../../../../src/network/protocol/kv/query-codec.ts";
+} from "../../../../src/formats/kv/query-codec.ts";
 import {
   encodePayloads,
   encodeRecord,
@@ -58,28 +50,21 @@ import {
   recordHeadersOf,
   verifyRecords,
   RECORD_KIND,
-} from "../../../../src/network/protocol/record.ts";
+} from "../../../../src/formats/record.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from "../../../../src/network/protocol/request-codec.ts";
-import {
-  type Request,
-  requests as requestSchema,
-} from "../../../../src/network/protocol/requests.ts";
+} from "../../../../src/formats/request-codec.ts";
+import { type Request, requests as requestSchema } from "../../../../src/formats/requests.ts";
 import {
   type RejectionCode,
   type Response,
   responses as responseSchema,
-} from "../../../../src/network/protocol/responses.ts";
-import { NO_REVOCATIONS, revocationChange } from "../../../../src/network/protocol/revocations.ts";
-import {
-  clearPayload,
-  encodeChunk,
-  snapshotPayload,
-} from "../../../../src/network/protocol/store-log.ts";
+} from "../../../../src/formats/responses.ts";
+import { NO_REVOCATIONS, revocationChange } from "../../../../src/formats/revocations.ts";
+import { clearPayload, encodeChunk, snapshotPayload } from "../../../../src/formats/store-log.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import {
   CORRUPTION_MARKER_FILE,

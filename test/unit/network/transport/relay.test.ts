@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import { type Address, formatAddress } from "../../../../src/base/hosts.ts";
-import type { Frame } from "../../../../src/network/protocol/frames.ts";
+import type { Frame } from "../../../../src/formats/frames.ts";
 import { MESSAGE_TYPE } from "../../../../src/network/transport/datagram.ts";
 import { connectedPair, sendTo, twoNodes } from "../../../support/transport/transport-fixture.ts";
 import { type FakeNetwork, type TestProcess } from "../../../support/transport/fake-network.ts";

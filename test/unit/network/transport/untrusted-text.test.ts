@@ -12,13 +12,13 @@ import {
   decodeDiscovery,
   encodeBeacon,
 } from "../../../../src/network/discovery/beacon.ts";
-import { peerInfoSchema } from "../../../../src/network/protocol/hello.ts";
+import { peerInfoSchema } from "../../../../src/formats/hello.ts";
 import {
   decodeRequest,
   decodeResponse,
   encodeRequest,
   encodeResponse,
-} from "../../../../src/network/protocol/request-codec.ts";
+} from "../../../../src/formats/request-codec.ts";
 import { decodeBody, encodeFrame } from "../../../../src/network/transport/codec.ts";
 import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
 import {

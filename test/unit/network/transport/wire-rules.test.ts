@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { Address } from "../../../../src/base/hosts.ts";
 import { pack } from "../../../../src/base/msgpack.ts";
-import type { Frame } from "../../../../src/network/protocol/frames.ts";
+import type { Frame } from "../../../../src/formats/frames.ts";
 import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,

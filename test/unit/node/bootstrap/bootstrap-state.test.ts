@@ -11,7 +11,7 @@ import {
 } from "../../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../../src/node/bootstrap/bootstrap-state.ts";
-import type { NodeHello } from "../../../../src/network/protocol/hello.ts";
+import type { NodeHello } from "../../../../src/formats/hello.ts";
 import { CLUSTER, receiveHellos, helloOf } from "../../../support/node/bootstrap-fixture.ts";
 
 /** Returns a bootstrap record. Each incarnation starts with its node's ID, for example "2a". */

@@ -9,7 +9,7 @@ import {
   type BootstrapperDependencies,
 } from "../../../../src/node/bootstrap/bootstrapper.ts";
 import { DEFAULT_TIMINGS } from "../../../../src/node/types.ts";
-import type { NodeHello } from "../../../../src/network/protocol/hello.ts";
+import type { NodeHello } from "../../../../src/formats/hello.ts";
 import type { Configuration } from "../../../../src/raft/types.ts";
 import { keyTagOf, unauthenticatedKey } from "../../../../src/network/transport/key.ts";
 import { beaconOf } from "../../../support/discovery/discovery-fixture.ts";

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../../src/base/types.ts";
 import { createBootstrapRecord } from "../../../../src/node/bootstrap/bootstrap-record.ts";
 import { resolveIdConflict } from "../../../../src/node/bootstrap/id-conflict.ts";
-import { clusterIdOf } from "../../../../src/network/protocol/cluster-id.ts";
+import { clusterIdOf } from "../../../../src/formats/cluster-id.ts";
 import { CLUSTER, helloOf } from "../../../support/node/bootstrap-fixture.ts";
 
 /** Returns a bootstrap record. Each incarnation starts with its node's ID, for example "2a". */

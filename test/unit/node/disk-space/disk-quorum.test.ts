@@ -5,7 +5,7 @@ import {
   DiskQuorum,
   type DiskQuorumDependencies,
 } from "../../../../src/node/disk-space/disk-quorum.ts";
-import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
+import { UNUSED_STORE } from "../../../../src/formats/store-log.ts";
 import { stub } from "../../../support/stub.ts";
 
 /** Creates the `DiskQuorum` of node 1, which leads the cluster and has a log of 1,000 bytes. */

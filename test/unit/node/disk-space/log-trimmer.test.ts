@@ -10,9 +10,9 @@ import {
   type LogTrimmerDependencies,
 } from "../../../../src/node/disk-space/log-trimmer.ts";
 import { firstRetainedBySegment } from "../../../../src/node/disk-space/trim-points.ts";
-import { encodeRetention, encodeTrim } from "../../../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
-import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
+import { encodeRetention, encodeTrim } from "../../../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
+import { UNUSED_STORE } from "../../../../src/formats/store-log.ts";
 import { NO_CLEANING } from "../../../../src/storage/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 

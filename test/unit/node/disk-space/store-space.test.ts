@@ -12,7 +12,7 @@ import {
   snapshotTimeoutMs,
   snapshotHeadroomBytes,
 } from "../../../../src/node/disk-space/store-space.ts";
-import { type StoreState, UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
+import { type StoreState, UNUSED_STORE } from "../../../../src/formats/store-log.ts";
 import { NO_CLEANING } from "../../../../src/storage/state/retention.ts";
 import { stub } from "../../../support/stub.ts";
 

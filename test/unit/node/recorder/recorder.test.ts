@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { Recorder } from "../../../../src/node/recorder/recorder.ts";
 import { MAX_RECORDED_REPEATS } from "../../../../src/node/recorder/repeat-filter.ts";
 import { TOKENS_PER_PEER } from "../../../../src/node/recorder/sampler.ts";
-import { encodePayloads, NO_CLIENT, RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { encodePayloads, NO_CLIENT, RECORD_KIND } from "../../../../src/formats/record.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import { LogCache } from "../../../../src/storage/log/cache.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
@@ -12,7 +12,7 @@ import {
   MAX_LABELS,
   MAX_TERM_RUNS,
   type NodeTraceEvent,
-} from "../../../../src/network/protocol/trace/events.ts";
+} from "../../../../src/formats/trace/events.ts";
 import { createLogFixture } from "../../../support/storage/log-fixture.ts";
 import {
   CoreFixture,

@@ -6,9 +6,9 @@
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord, IndexGap } from "../../../../src/base/types.ts";
 import { mergeSuccessors, awaitedSuccessorOf } from "../../../../src/node/recovery/successors.ts";
-import type { NodeHello } from "../../../../src/network/protocol/hello.ts";
-import { clusterIdOf, logIdOf } from "../../../../src/network/protocol/cluster-id.ts";
-import { indexGaps } from "../../../../src/network/protocol/successor.ts";
+import type { NodeHello } from "../../../../src/formats/hello.ts";
+import { clusterIdOf, logIdOf } from "../../../../src/formats/cluster-id.ts";
+import { indexGaps } from "../../../../src/formats/successor.ts";
 import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
 
 type HelloFields = Pick<NodeHello, "bootstrapRecord" | "successors">;

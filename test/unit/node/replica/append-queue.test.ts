@@ -5,9 +5,9 @@ import {
   AppendQueue,
   type AppendQueueDependencies,
 } from "../../../../src/node/replica/append-queue.ts";
-import { encodeCommand } from "../../../../src/network/protocol/kv/commands.ts";
-import { encodePayloads, NO_CLIENT } from "../../../../src/network/protocol/record.ts";
-import type { Response } from "../../../../src/network/protocol/responses.ts";
+import { encodeCommand } from "../../../../src/formats/kv/commands.ts";
+import { encodePayloads, NO_CLIENT } from "../../../../src/formats/record.ts";
+import type { Response } from "../../../../src/formats/responses.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { op, txnRequest } from "../../../support/etcd/store-fixture.ts";
 import {

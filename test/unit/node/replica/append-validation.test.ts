@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { encode } from "../../../../src/base/schema.ts";
 import { validateAppend } from "../../../../src/node/replica/append-validation.ts";
-import { encodePayloads } from "../../../../src/network/protocol/record.ts";
-import { clearPayload, snapshotPayload } from "../../../../src/network/protocol/store-log.ts";
+import { encodePayloads } from "../../../../src/formats/record.ts";
+import { clearPayload, snapshotPayload } from "../../../../src/formats/store-log.ts";
 
 const SNAPSHOT = encode(snapshotPayload, {
   revision: 1,

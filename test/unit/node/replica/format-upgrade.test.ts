@@ -1,15 +1,11 @@
 /** Tests when a leader raises the format of the log, and what it does about older members. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type * as Format from "../../../../src/network/protocol/format.ts";
-import { encodeBackup, encodeFormat } from "../../../../src/network/protocol/control-command.ts";
-import {
-  CURRENT_FORMAT,
-  FIRST_FORMAT,
-  formatToVersion,
-} from "../../../../src/network/protocol/format.ts";
-import { RECORD_KIND, recordHeadersOf } from "../../../../src/network/protocol/record.ts";
-import type { Response } from "../../../../src/network/protocol/responses.ts";
+import type * as Format from "../../../../src/formats/format.ts";
+import { encodeBackup, encodeFormat } from "../../../../src/formats/control-command.ts";
+import { CURRENT_FORMAT, FIRST_FORMAT, formatToVersion } from "../../../../src/formats/format.ts";
+import { RECORD_KIND, recordHeadersOf } from "../../../../src/formats/record.ts";
+import type { Response } from "../../../../src/formats/responses.ts";
 import { ReplicaFixture, type ReplicaNode } from "../../../support/node/replica-fixture.ts";
 
 const STEP_MS = 10;
@@ -20,7 +16,7 @@ const MAX_STEPS = 6_000;
 const release = vi.hoisted(() => ({ newestFormat: 0 }));
 
 // The code under test plays the release after the first one.
-vi.mock("../../../../src/network/protocol/format.ts", async (load) => {
+vi.mock("../../../../src/formats/format.ts", async (load) => {
   const actual = await load<typeof Format>();
   return {
     ...actual,

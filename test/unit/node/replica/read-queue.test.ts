@@ -3,8 +3,8 @@
 import { describe, expect, it } from "vitest";
 import { ReadQueue } from "../../../../src/node/replica/read-queue.ts";
 import { TIME_SLICE_MS } from "../../../../src/node/time-slice.ts";
-import type { ReadRequest } from "../../../../src/network/protocol/requests.ts";
-import type { Response } from "../../../../src/network/protocol/responses.ts";
+import type { ReadRequest } from "../../../../src/formats/requests.ts";
+import type { Response } from "../../../../src/formats/responses.ts";
 import type { Connection } from "../../../../src/network/transport/types.ts";
 import { FakeLeader } from "../../../support/node/fake-leader.ts";
 import { stub } from "../../../support/stub.ts";

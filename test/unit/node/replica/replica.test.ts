@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
-import type { RetentionRequest } from "../../../../src/network/protocol/requests.ts";
-import type { Response } from "../../../../src/network/protocol/responses.ts";
+import type { RetentionRequest } from "../../../../src/formats/requests.ts";
+import type { Response } from "../../../../src/formats/responses.ts";
 import { ReplicaFixture } from "../../../support/node/replica-fixture.ts";
 
 /**

@@ -9,15 +9,15 @@ import {
   Replication,
   type ReplicationDependencies,
 } from "../../../../src/node/replica/replication.ts";
-import { encodeMembers } from "../../../../src/network/protocol/control-command.ts";
-import type { Frame } from "../../../../src/network/protocol/frames.ts";
+import { encodeMembers } from "../../../../src/formats/control-command.ts";
+import type { Frame } from "../../../../src/formats/frames.ts";
 import {
   checksumSeed,
   encodePayloads,
   encodeRecord,
   NO_CLIENT,
   RECORD_KIND,
-} from "../../../../src/network/protocol/record.ts";
+} from "../../../../src/formats/record.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import type { AppendAction } from "../../../../src/raft/types.ts";

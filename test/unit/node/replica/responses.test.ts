@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import type { Respond } from "../../../../src/node/responses.ts";
-import { encodePayloads } from "../../../../src/network/protocol/record.ts";
-import type { Response } from "../../../../src/network/protocol/responses.ts";
+import { encodePayloads } from "../../../../src/formats/record.ts";
+import type { Response } from "../../../../src/formats/responses.ts";
 import type { MembershipChange } from "../../../../src/raft/types.ts";
 import { ReplicaFixture } from "../../../support/node/replica-fixture.ts";
 

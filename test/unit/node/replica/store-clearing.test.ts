@@ -6,12 +6,8 @@ import {
   type ClearDependencies,
   proposeClear,
 } from "../../../../src/node/replica/store-clearing.ts";
-import {
-  clearPayload,
-  type StoreState,
-  UNUSED_STORE,
-} from "../../../../src/network/protocol/store-log.ts";
-import { revisionFromClock } from "../../../../src/network/protocol/successor.ts";
+import { clearPayload, type StoreState, UNUSED_STORE } from "../../../../src/formats/store-log.ts";
+import { revisionFromClock } from "../../../../src/formats/successor.ts";
 import { stub } from "../../../support/stub.ts";
 
 const NOW_MS = Date.UTC(2030, 0);

@@ -1,8 +1,8 @@
 /** Tests when the feed lets a store service start. */
 
 import { describe, expect, it } from "vitest";
-import type { NodeMessage } from "../../../../src/network/protocol/kv/pipe-messages.ts";
-import { type StoreState, UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
+import type { NodeMessage } from "../../../../src/formats/kv/pipe-messages.ts";
+import { type StoreState, UNUSED_STORE } from "../../../../src/formats/store-log.ts";
 import { type FeedSource, StoreFeed } from "../../../../src/node/store/feed.ts";
 import { stub } from "../../../support/stub.ts";
 

@@ -13,8 +13,8 @@ import {
   nodeMessages,
   type ServiceMessage,
   serviceMessages,
-} from "../../../../src/network/protocol/kv/pipe-messages.ts";
-import { MAX_STORE_BODY_BYTES } from "../../../../src/network/protocol/requests.ts";
+} from "../../../../src/formats/kv/pipe-messages.ts";
+import { MAX_STORE_BODY_BYTES } from "../../../../src/formats/requests.ts";
 import { pack } from "../../../../src/base/msgpack.ts";
 import { stub } from "../../../support/stub.ts";
 

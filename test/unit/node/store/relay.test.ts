@@ -3,9 +3,9 @@
 import { describe, expect, it } from "vitest";
 import type { StoreLink } from "../../../../src/node/store/link.ts";
 import { StoreRelay } from "../../../../src/node/store/relay.ts";
-import { encodeQueries } from "../../../../src/network/protocol/kv/query-codec.ts";
-import type { Response } from "../../../../src/network/protocol/responses.ts";
-import { UNUSED_STORE } from "../../../../src/network/protocol/store-log.ts";
+import { encodeQueries } from "../../../../src/formats/kv/query-codec.ts";
+import type { Response } from "../../../../src/formats/responses.ts";
+import { UNUSED_STORE } from "../../../../src/formats/store-log.ts";
 import { stub } from "../../../support/stub.ts";
 
 type Arguments = Parameters<StoreRelay["handleQueries"]>;

@@ -7,7 +7,7 @@ import {
   NO_CLIENT,
   readRecordHeader,
   RECORD_KIND,
-} from "../../../../src/network/protocol/record.ts";
+} from "../../../../src/formats/record.ts";
 import { LogCache } from "../../../../src/storage/log/cache.ts";
 
 const LIMITS = { maxCacheBytes: 1_048_576, cachePageBytes: 4_096 };

@@ -1,14 +1,14 @@
 /** Tests upgrades and downgrades between releases that support different data formats. */
 
 import { describe, expect, it, vi } from "vitest";
-import type * as Format from "../../../../src/network/protocol/format.ts";
-import { encodeFormat } from "../../../../src/network/protocol/control-command.ts";
+import type * as Format from "../../../../src/formats/format.ts";
+import { encodeFormat } from "../../../../src/formats/control-command.ts";
 import {
   CURRENT_FORMAT,
   FIRST_FORMAT,
   unsupportedFormatReason,
-} from "../../../../src/network/protocol/format.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+} from "../../../../src/formats/format.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
@@ -30,7 +30,7 @@ const LARGE_ENTRY = "x".repeat(6_000);
 /** The newest format that the simulated release supports. Tests change it to switch releases. */
 const release = vi.hoisted(() => ({ maxFormat: 0 }));
 
-vi.mock("../../../../src/network/protocol/format.ts", async (load) => ({
+vi.mock("../../../../src/formats/format.ts", async (load) => ({
   ...(await load<typeof Format>()),
   isSupportedFormat: (format: number) => format <= release.maxFormat,
 }));

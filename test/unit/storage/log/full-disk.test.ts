@@ -5,8 +5,8 @@
 
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
-import { encodeBackup, encodeRetention } from "../../../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { encodeBackup, encodeRetention } from "../../../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import type { StoreOptions } from "../../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";

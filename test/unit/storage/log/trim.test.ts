@@ -4,8 +4,8 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { encodeMembers, encodeTrim } from "../../../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { encodeMembers, encodeTrim } from "../../../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import type { FakeDisk } from "../../../support/storage/fake-disk.ts";

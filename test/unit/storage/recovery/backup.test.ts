@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
 import { type Disk, CorruptionError } from "../../../../src/base/os/disk.ts";
-import { RECORD_KIND, type RecordKind } from "../../../../src/network/protocol/record.ts";
+import { RECORD_KIND, type RecordKind } from "../../../../src/formats/record.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";

@@ -6,9 +6,9 @@
 import { describe, expect, it } from "vitest";
 import type { BootstrapRecord } from "../../../../src/base/types.ts";
 import { type Disk, CorruptionError } from "../../../../src/base/os/disk.ts";
-import { encodeRetention, encodeTrim } from "../../../../src/network/protocol/control-command.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
-import { logIdOf } from "../../../../src/network/protocol/cluster-id.ts";
+import { encodeRetention, encodeTrim } from "../../../../src/formats/control-command.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
+import { logIdOf } from "../../../../src/formats/cluster-id.ts";
 import { CorruptionMarker } from "../../../../src/storage/directory/corruption-marker.ts";
 import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
 import {
@@ -16,7 +16,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../../../src/storage/directory/identity.ts";
-import { MAX_EARLIER_GAPS } from "../../../../src/network/protocol/schemas.ts";
+import { MAX_EARLIER_GAPS } from "../../../../src/formats/schemas.ts";
 import {
   countEntriesBetween,
   gapEndFromClock,
@@ -25,7 +25,7 @@ import {
   isSuccessorOf,
   successorRevision,
   whichIsSuccessor,
-} from "../../../../src/network/protocol/successor.ts";
+} from "../../../../src/formats/successor.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
 import type { LogStore } from "../../../../src/storage/log/store.ts";
 import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/recovery/backup.ts";

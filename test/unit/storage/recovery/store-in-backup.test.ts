@@ -7,7 +7,7 @@ import {
   isStoreUsed,
   lastIncludedIndexOf,
   type StoreState,
-} from "../../../../src/network/protocol/store-log.ts";
+} from "../../../../src/formats/store-log.ts";
 import { loadStore } from "../../../../src/tools/recovery/offline-store.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";

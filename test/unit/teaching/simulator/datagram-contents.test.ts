@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../../src/base/msgpack.ts";
-import type { WireFrame } from "../../../../src/network/protocol/frames.ts";
+import type { WireFrame } from "../../../../src/formats/frames.ts";
 import {
   type Contents,
   DatagramContents,

@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { CoreEvent } from "../../../../src/raft/ready.ts";
-import type { TraceEvent } from "../../../../src/network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../../../src/formats/trace/events.ts";
 import { buildReplay } from "../../../../src/teaching/trace/replay.ts";
 import type { Step } from "../../../../src/teaching/trace/steps.ts";
 import {

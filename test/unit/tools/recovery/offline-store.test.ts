@@ -2,12 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { runToCompletion } from "../../../../src/base/steps.ts";
-import {
-  EMPTY_IMPORT,
-  encodeRecords,
-  IMPORT_STEP,
-} from "../../../../src/network/protocol/kv/import.ts";
-import { RECORD_KIND } from "../../../../src/network/protocol/record.ts";
+import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../../../src/formats/kv/import.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import {
   findDeletion,
   loadStore,

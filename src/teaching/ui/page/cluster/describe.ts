@@ -4,7 +4,7 @@ import { printable } from "../../../../base/text.ts";
 import type { NodeId, Term } from "../../../../base/types.ts";
 import { isCutOff } from "../../../trace/cuts.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
-import type { EntryLabel } from "../../../../network/protocol/trace/events.ts";
+import type { EntryLabel } from "../../../../formats/trace/events.ts";
 import { quorumOf, termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 

@@ -6,7 +6,7 @@ import type { NodeId } from "../../../../base/types.ts";
 import type { SentMessage } from "../../../playground/run.ts";
 import { isCut } from "../../../trace/cuts.ts";
 import { formatEntryText } from "../../../trace/entry-text.ts";
-import { MESSAGE_NAMES } from "../../../../network/protocol/trace/format.ts";
+import { MESSAGE_NAMES } from "../../../../formats/trace/format.ts";
 import type { Arrow, NodeView, Scene } from "../../../trace/steps.ts";
 import { describeNode, formatBadge, formatRole } from "./describe.ts";
 import {

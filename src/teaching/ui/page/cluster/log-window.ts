@@ -1,7 +1,7 @@
 /** Chooses the part of the logs that fits on the screen, and looks up the entries in it. */
 
 import type { LogIndex, Term } from "../../../../base/types.ts";
-import type { NodeState } from "../../../../network/protocol/trace/events.ts";
+import type { NodeState } from "../../../../formats/trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../trace/steps.ts";
 

@@ -4,7 +4,7 @@ import type { RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatNumber } from "../../../../base/text.ts";
 import type { LogIndex, NodeId, Term } from "../../../../base/types.ts";
-import type { EntryLabel } from "../../../../network/protocol/trace/events.ts";
+import type { EntryLabel } from "../../../../formats/trace/events.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { ComparedEntry, NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";

@@ -4,7 +4,7 @@ import { formatNumber } from "../../../../base/text.ts";
 import type { LogIndex } from "../../../../base/types.ts";
 import type { SentMessage } from "../../../playground/run.ts";
 import { isCut } from "../../../trace/cuts.ts";
-import { formatMessage, MESSAGE_NAMES } from "../../../../network/protocol/trace/format.ts";
+import { formatMessage, MESSAGE_NAMES } from "../../../../formats/trace/format.ts";
 import { termAt } from "../../../trace/node-state.ts";
 import type { Arrow, NodeView, Replay, Scene } from "../../../trace/steps.ts";
 import { formatLabel, formatRole } from "../cluster/describe.ts";

@@ -3,7 +3,7 @@
 import type { ComponentChildren, RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { formatNumber } from "../../../../base/text.ts";
-import type { NodeState } from "../../../../network/protocol/trace/events.ts";
+import type { NodeState } from "../../../../formats/trace/events.ts";
 import type { Replay, Scene } from "../../../trace/steps.ts";
 import { formatColumnIndex } from "../cluster/logs.tsx";
 import type { Subject } from "../cluster/selection.ts";

@@ -1,11 +1,7 @@
 /** Accumulates the events and labels of successive updates, within limits. Performs no I/O. */
 
 import type { LogIndex, Term } from "../../../../base/types.ts";
-import type {
-  EntryLabel,
-  Recording,
-  TraceEvent,
-} from "../../../../network/protocol/trace/events.ts";
+import type { EntryLabel, Recording, TraceEvent } from "../../../../formats/trace/events.ts";
 import type { LiveUpdate } from "../../portable/api.ts";
 import { EventHistory } from "../../portable/event-history.ts";
 

@@ -3,7 +3,7 @@
 import { LESSONS } from "../../../playground/lessons.ts";
 import type { FlippedRun, Outcome, Run } from "../../../playground/run.ts";
 import type { SafetyProperty } from "../../../playground/safety.ts";
-import type { Recording } from "../../../../network/protocol/trace/events.ts";
+import type { Recording } from "../../../../formats/trace/events.ts";
 import { findPeriods } from "../../../trace/periods.ts";
 import { buildReplay } from "../../../trace/replay.ts";
 import type { Replay, Step } from "../../../trace/steps.ts";

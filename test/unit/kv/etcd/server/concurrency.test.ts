@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { EtcdApi } from "../../../../../src/kv/etcd/api.ts";
 import { ConcurrencyServices } from "../../../../../src/kv/etcd/server/concurrency.ts";
 import { DEFAULT_CALL } from "../../../../../src/kv/etcd/server/failures.ts";
-import type { RangeResponse } from "../../../../../src/network/protocol/kv/messages.ts";
+import type { RangeResponse } from "../../../../../src/formats/kv/messages.ts";
 import { poolUserOf } from "../../../../../src/network/service/pool.ts";
 import { FakeTime } from "../../../../support/client/fake-time.ts";
 import { bytes, StoreFixture } from "../../../../support/etcd/store-fixture.ts";

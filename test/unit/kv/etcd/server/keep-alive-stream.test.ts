@@ -1,8 +1,8 @@
 /** Tests the order and the flow control of a LeaseKeepAlive call. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { etcdError } from "../../../../../src/network/protocol/kv/errors.ts";
-import type { LeaseTtlResponse } from "../../../../../src/network/protocol/kv/messages.ts";
+import { etcdError } from "../../../../../src/formats/kv/errors.ts";
+import type { LeaseTtlResponse } from "../../../../../src/formats/kv/messages.ts";
 import {
   KeepAliveStream,
   MAX_PENDING_RENEWALS,

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import type { Steps } from "../../../../../src/base/steps.ts";
 import { rangeInSteps, txnInSteps } from "../../../../../src/kv/etcd/server/large-reads.ts";
-import { SORT_ORDER, SORT_TARGET } from "../../../../../src/network/protocol/kv/messages.ts";
+import { SORT_ORDER, SORT_TARGET } from "../../../../../src/formats/kv/messages.ts";
 import {
   condition,
   formatKvs,

@@ -4,10 +4,7 @@ import * as fc from "fast-check";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { runToCompletion, type Steps } from "../../../../../src/base/steps.ts";
 import type { ResponseStream } from "../../../../../src/kv/etcd/api.ts";
-import {
-  WATCH_FILTER,
-  type WatchResponse,
-} from "../../../../../src/network/protocol/kv/messages.ts";
+import { WATCH_FILTER, type WatchResponse } from "../../../../../src/formats/kv/messages.ts";
 import {
   MAX_IMMEDIATE_EVENTS,
   MAX_WATCHES,

@@ -5,7 +5,7 @@ import { META } from "../../../../../src/kv/etcd/snapshot-file/bbolt.ts";
 import { encodeRevision, encodeVersion } from "../../../../../src/kv/etcd/snapshot-file/entries.ts";
 import { KeySpace } from "../../../../../src/kv/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../../src/kv/store/layout.ts";
-import { MAX_REQUEST_BYTES } from "../../../../../src/network/protocol/kv/limits.ts";
+import { MAX_REQUEST_BYTES } from "../../../../../src/formats/kv/limits.ts";
 import {
   clientOf,
   cyclicFile,

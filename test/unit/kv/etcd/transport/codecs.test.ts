@@ -4,7 +4,7 @@ import { type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import * as fc from "fast-check";
 import type protobuf from "protobufjs";
 import { describe, expect, it } from "vitest";
-import { etcdError } from "../../../../../src/network/protocol/kv/errors.ts";
+import { etcdError } from "../../../../../src/formats/kv/errors.ts";
 import { type Method, METHODS } from "../../../../../src/kv/etcd/transport/methods.ts";
 import {
   decodeJson,
@@ -13,8 +13,8 @@ import {
   encodeProtobuf,
 } from "../../../../../src/kv/etcd/transport/codecs.ts";
 import { JsonReader } from "../../../../../src/kv/etcd/transport/framing.ts";
-import { EMPTY_RANGE } from "../../../../../src/network/protocol/kv/commands.ts";
-import * as schemas from "../../../../../src/network/protocol/kv/proto/etcd_pb.ts";
+import { EMPTY_RANGE } from "../../../../../src/formats/kv/commands.ts";
+import * as schemas from "../../../../../src/formats/kv/proto/etcd_pb.ts";
 import { definitionOf, type MethodName } from "../../../../support/etcd/grpc-client.ts";
 import { fromHex } from "../../../../support/etcd/transport-fixture.ts";
 

@@ -6,13 +6,9 @@ import { constants } from "node:http2";
 import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, vi } from "vitest";
-import {
-  EtcdError,
-  etcdError,
-  GRPC_STATUS,
-} from "../../../../../src/network/protocol/kv/errors.ts";
+import { EtcdError, etcdError, GRPC_STATUS } from "../../../../../src/formats/kv/errors.ts";
 import { encodeGrpcMessage } from "../../../../../src/kv/etcd/transport/framing.ts";
-import { PutRequestSchema } from "../../../../../src/network/protocol/kv/proto/etcd_pb.ts";
+import { PutRequestSchema } from "../../../../../src/formats/kv/proto/etcd_pb.ts";
 import { FAKE_HEADER } from "../../../../support/etcd/fake-etcd-api.ts";
 import {
   grpcHeadersFrame,

@@ -1,7 +1,7 @@
 /** Tests the JSON transport over real connections, with a fake API. */
 
 import { describe, expect, it, vi } from "vitest";
-import { etcdError } from "../../../../../src/network/protocol/kv/errors.ts";
+import { etcdError } from "../../../../../src/formats/kv/errors.ts";
 import { httpPost, TransportFixture } from "../../../../support/etcd/transport-fixture.ts";
 
 const WAIT = { timeout: 20_000, interval: 5 };

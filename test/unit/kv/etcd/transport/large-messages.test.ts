@@ -13,7 +13,7 @@ import {
   measure,
   PART_BYTES,
 } from "../../../../../src/kv/etcd/transport/large-messages.ts";
-import * as schemas from "../../../../../src/network/protocol/kv/proto/etcd_pb.ts";
+import * as schemas from "../../../../../src/formats/kv/proto/etcd_pb.ts";
 import { FAKE_HEADER as header } from "../../../../support/etcd/fake-etcd-api.ts";
 
 const kvs = Array.from({ length: 1_000 }, (_, at) => ({

@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { GRPC_STATUS } from "../../../../../src/network/protocol/kv/errors.ts";
+import { GRPC_STATUS } from "../../../../../src/formats/kv/errors.ts";
 import { listenEtcd } from "../../../../../src/kv/etcd/transport/listener.ts";
 import { FakeEtcdApi } from "../../../../support/etcd/fake-etcd-api.ts";
 import {

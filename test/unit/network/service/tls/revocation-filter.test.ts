@@ -5,7 +5,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { connect, type ConnectionOptions } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { type Clock, systemClock } from "../../../../../src/base/os/clock.ts";
-import type { RevocationReport } from "../../../../../src/network/protocol/revocations.ts";
+import type { RevocationReport } from "../../../../../src/formats/revocations.ts";
 import { listenTcp } from "../../../../../src/network/service/listen.ts";
 import type { Credentials } from "../../../../../src/network/service/tls/credentials.ts";
 import {

@@ -1,7 +1,7 @@
 /** Tests the order of hand-written events whose times are misleading. */
 
 import { describe, expect, it } from "vitest";
-import type { TraceEvent } from "../../../../../src/network/protocol/trace/events.ts";
+import type { TraceEvent } from "../../../../../src/formats/trace/events.ts";
 import { orderEvents } from "../../../../../src/teaching/trace/order/causal-order.ts";
 import {
   heartbeat,

@@ -1,7 +1,7 @@
 /** Tests the server's bounded buffer of events. */
 
 import { describe, expect, it } from "vitest";
-import type { NodeState, TraceEvent } from "../../../../../src/network/protocol/trace/events.ts";
+import type { NodeState, TraceEvent } from "../../../../../src/formats/trace/events.ts";
 import { EventHistory } from "../../../../../src/teaching/ui/portable/event-history.ts";
 
 function timerEvent(node: number, timeMs: number): TraceEvent {

@@ -1,7 +1,7 @@
 /** Tests the words with which the page describes a node. */
 
 import { describe, expect, it } from "vitest";
-import type { NodeState } from "../../../../../../src/network/protocol/trace/events.ts";
+import type { NodeState } from "../../../../../../src/formats/trace/events.ts";
 import type { NodeView, Scene } from "../../../../../../src/teaching/trace/steps.ts";
 import { describeNode } from "../../../../../../src/teaching/ui/page/cluster/describe.ts";
 import { sceneOf } from "../../../../../support/browser/scenes.ts";

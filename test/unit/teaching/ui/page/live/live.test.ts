@@ -5,7 +5,7 @@ import type {
   EntryLabel,
   NodeState,
   TraceEvent,
-} from "../../../../../../src/network/protocol/trace/events.ts";
+} from "../../../../../../src/formats/trace/events.ts";
 import { findPeriods } from "../../../../../../src/teaching/trace/periods.ts";
 import type { Step } from "../../../../../../src/teaching/trace/steps.ts";
 import type { LiveNode } from "../../../../../../src/teaching/ui/portable/api.ts";
