@@ -22,7 +22,7 @@ import {
   type TerminationSignal,
   onTerminationSignal,
 } from "../base/os/signals.ts";
-import { ListenError } from "../network/service/listen.ts";
+import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../tools/lock-runner/watchdog-protocol.ts";
 import { ArgumentReader } from "./args/argument-reader.ts";
 import { FLAG_VARIABLES } from "./args/options.ts";

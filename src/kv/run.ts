@@ -17,7 +17,7 @@ import {
   servingAt,
   type StorePipe,
   withFindings,
-} from "../network/service/service.ts";
+} from "../service/service.ts";
 import { ApiGate } from "./etcd/gate.ts";
 import { EtcdPort, type PortEvent, type PortOptions } from "./etcd/port.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";

@@ -23,7 +23,7 @@ import {
 } from "../formats/kv/pipe-messages.ts";
 import { SNAPSHOT_LIMITS, type SnapshotLimits } from "../formats/snapshots.ts";
 import { incompleteReasonOf, type StoreState } from "../formats/store-log.ts";
-import type { ServiceStatus, StorePipe } from "../network/service/service.ts";
+import type { ServiceStatus, StorePipe } from "../service/service.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";
 import { EtcdServer } from "./etcd/server/server.ts";
 import { type ReplicaError, UnusableEntryError } from "./replica/errors.ts";

@@ -3,7 +3,7 @@
 import { connect } from "node:tls";
 import { gzipSync } from "node:zlib";
 import { describe, it, onTestFinished } from "vitest";
-import type { Credentials } from "../../src/network/service/tls/credentials.ts";
+import type { Credentials } from "../../src/service/tls/credentials.ts";
 import { Bystander } from "../support/etcd/bystander.ts";
 import { SecureCluster } from "../support/etcd/secure-cluster.ts";
 import {

@@ -5,7 +5,7 @@ import { connect as connectTcp, type Socket } from "node:net";
 import { connect, createSecureContext, type SecureContext } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { MAX_PORT_CONNECTIONS } from "../../src/base/limits.ts";
-import { connectionBudget } from "../../src/network/service/descriptors.ts";
+import { connectionBudget } from "../../src/service/descriptors.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { sleep, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { Bystander } from "../support/etcd/bystander.ts";

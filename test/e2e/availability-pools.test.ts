@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
 import { connect as connectTls } from "node:tls";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import type { Credentials } from "../../src/network/service/tls/credentials.ts";
+import type { Credentials } from "../../src/service/tls/credentials.ts";
 import { waitForText } from "../support/e2e/cluster-fixture.ts";
 import { Bystander } from "../support/etcd/bystander.ts";
 import { GrpcClient } from "../support/etcd/grpc-client.ts";

@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
-import type { CredentialPaths } from "../../src/network/service/tls/files.ts";
+import type { CredentialPaths } from "../../src/service/tls/files.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { createFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";

@@ -13,7 +13,7 @@ import { connect as connectTls } from "node:tls";
 import { afterEach, describe, expect, it } from "vitest";
 import { encodeBeacon, encodeQuery } from "../../src/network/discovery/beacon.ts";
 import { systemEntropy } from "../../src/base/os/entropy.ts";
-import type { Credentials } from "../../src/network/service/tls/credentials.ts";
+import type { Credentials } from "../../src/service/tls/credentials.ts";
 import { MESSAGE_TYPE, WIRE_VERSION } from "../../src/network/transport/datagram.ts";
 import { parseKeyFile } from "../../src/network/transport/key-file.ts";
 import { type ClusterKey, toClientKey } from "../../src/network/transport/key.ts";

@@ -400,7 +400,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "http-proxy-counts-as-local",
     description: "A gateway without a token serves remote clients through a local reverse proxy.",
-    file: "src/network/service/access.ts",
+    file: "src/service/access.ts",
     find: ".some((client) => !loopback.test(client))",
     replace: ".slice(0, 1).some((client) => !loopback.test(client))",
     detectedBy: ["test/unit/tools/http/access.test.ts"],

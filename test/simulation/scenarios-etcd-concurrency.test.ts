@@ -5,7 +5,7 @@ import { MAX_UNREAD_CHANGES } from "../../src/kv/etcd/server/concurrency.ts";
 import { DEFAULT_CALL, MAX_CLUSTER_WAIT_MS } from "../../src/kv/etcd/server/failures.ts";
 import { EMPTY_RANGE } from "../../src/formats/kv/commands.ts";
 import { deadlineError } from "../../src/formats/kv/errors.ts";
-import { poolUserOf } from "../../src/network/service/pool.ts";
+import { poolUserOf } from "../../src/service/pool.ts";
 import { MAX_PENDING_CALLS } from "../../src/kv/etcd/server/server.ts";
 import {
   LEADER_CALL,

@@ -9,7 +9,7 @@ import { MAX_UNAPPLIED_MS } from "../../src/node/replica/store-backlog.ts";
 import { encodeCommand } from "../../src/formats/kv/commands.ts";
 import { MAX_UNAPPLIED_WORK } from "../../src/formats/kv/work.ts";
 import { encodePayloads } from "../../src/formats/record.ts";
-import { poolUserOf } from "../../src/network/service/pool.ts";
+import { poolUserOf } from "../../src/service/pool.ts";
 import { appendRequest, connectProposer, send } from "../support/etcd/raw-appends.ts";
 import { outcomeOf } from "../support/etcd/simulated-etcd-fixture.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

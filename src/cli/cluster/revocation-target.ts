@@ -5,13 +5,9 @@ import { printable, quoted } from "../../base/text.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import type { CertificateSummary } from "../../formats/revocations.ts";
-import { authoritySecrets } from "../../network/service/tls/credentials.ts";
-import { parseCertificates } from "../../network/service/tls/files.ts";
-import {
-  hasCheckDigits,
-  parseSerial,
-  summarizeCertificate,
-} from "../../network/service/tls/serials.ts";
+import { authoritySecrets } from "../../service/tls/credentials.ts";
+import { parseCertificates } from "../../service/tls/files.ts";
+import { hasCheckDigits, parseSerial, summarizeCertificate } from "../../service/tls/serials.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { readUserFile } from "../host/user-file.ts";
@@ -102,7 +98,7 @@ export async function findDoubt(
     return operatorFiles.length > 0 || hasCheckDigits(serial)
       ? null
       : `'raft key cert' has not issued the serial number ${serial}, because its check digits are wrong\nLook for a typing mistake, or give the certificate's file. No port of the nodes that respond trusts another CA.`;
-  const { Authority } = await import("../../network/service/tls/authority.ts");
+  const { Authority } = await import("../../service/tls/authority.ts");
   const authorities = await Promise.all(authoritySecrets(key).map((s) => Authority.derive(s)));
   const isOwn = authorities.some(({ fingerprint }) => issuerName.endsWith(fingerprint));
   // An operator's CA may have intermediate CAs, of which the status knows nothing.

@@ -16,7 +16,7 @@ import {
   type Revocation,
   type RevocationList,
 } from "../../formats/revocations.ts";
-import { hasCheckDigits } from "../../network/service/tls/serials.ts";
+import { hasCheckDigits } from "../../service/tls/serials.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";

@@ -2,7 +2,7 @@
 
 import { formatDurationArgument, parseTimeout } from "../../base/parse.ts";
 import { formatAddress, type IpFamily } from "../../base/hosts.ts";
-import { PARENT_VARIABLE } from "../../network/service/child.ts";
+import { PARENT_VARIABLE } from "../../service/child.ts";
 import { namesIpv6Address, parsePeers } from "../../base/peer-spec.ts";
 import type { NodeId } from "../../base/types.ts";
 import { RaftClient } from "../../client/client.ts";

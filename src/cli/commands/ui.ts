@@ -4,8 +4,8 @@
  */
 
 import { userAtHost } from "../../base/os/host.ts";
-import { type ParentLink, runService } from "../../network/service/child.ts";
-import { type Service, servingAt, withFindings } from "../../network/service/service.ts";
+import { type ParentLink, runService } from "../../service/child.ts";
+import { type Service, servingAt, withFindings } from "../../service/service.ts";
 import type { PageAddress } from "../../teaching/ui/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";

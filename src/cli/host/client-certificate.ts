@@ -20,9 +20,9 @@ import {
   writeNewFile,
 } from "../../base/os/file-system.ts";
 import { toKeyString } from "../../formats/kv/keys.ts";
-import { authoritySecrets, type Credentials } from "../../network/service/tls/credentials.ts";
-import { type CredentialPaths, parseCertificates } from "../../network/service/tls/files.ts";
-import type { AccessLimits } from "../../network/service/tls/limits.ts";
+import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
+import { type CredentialPaths, parseCertificates } from "../../service/tls/files.ts";
+import type { AccessLimits } from "../../service/tls/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_ETCD_PORT } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
@@ -134,7 +134,7 @@ export async function createClientCertificate(
         : `no cluster key was found\n${formatMissingKeyAdvice(suggestions)}`;
     throw new CommandError(`cannot issue a certificate, because ${reason}`, EXIT.rejected);
   }
-  const { Authority } = await import("../../network/service/tls/authority.ts");
+  const { Authority } = await import("../../service/tls/authority.ts");
   const authority = await Authority.derive(secret);
   const nowMs = clock.wallMs();
   const expiresMs = Math.max(nowMs, EARLIEST_ISSUE_MS) + lifetimeMs;

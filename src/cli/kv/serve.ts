@@ -10,7 +10,7 @@ import type { StoreEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../tools/http/parent-node.ts";
 import { FileLock } from "../../base/os/file-lock.ts";
 import { loopbackId } from "../../base/os/loopback-id.ts";
-import { type ParentLink, runService } from "../../network/service/child.ts";
+import { type ParentLink, runService } from "../../service/child.ts";
 import { pickFlags } from "../args/options.ts";
 import { parseEtcdAddress } from "../args/values.ts";
 import { type ClusterTarget, readTarget } from "../cluster/target.ts";

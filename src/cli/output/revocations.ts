@@ -3,7 +3,7 @@
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount } from "../../diagnostics/format.ts";
 import type { CertificateSummary, RevocationChange } from "../../formats/revocations.ts";
-import type { RevocationEvent } from "../../network/service/tls/revocation-filter.ts";
+import type { RevocationEvent } from "../../service/tls/revocation-filter.ts";
 import type { LogMessage } from "./logger.ts";
 
 /** Returns a phrase such as `the certificate "app" (serial number 4A1B)`. */

@@ -4,7 +4,7 @@ import type { NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../base/os/clock.ts";
-import type { ParentLink } from "../../network/service/child.ts";
+import type { ParentLink } from "../../service/child.ts";
 import { type ActionDependencies, performAction } from "../../teaching/ui/actions.ts";
 import type {
   Action,

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { orNull } from "../../base/os/disk.ts";
 import { makeDirectory, readSmallFile, writeFileAtomically } from "../../base/os/file-system.ts";
-import { findFreePort } from "../../network/service/listen.ts";
+import { findFreePort } from "../../service/listen.ts";
 
 /** The file with the port that `--etcd 0` stands for. */
 const PORT_FILE = "etcd-port";

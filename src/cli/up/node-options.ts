@@ -22,7 +22,7 @@ import { isSameFile } from "../../base/os/file-system.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { MAX_DATAGRAM_BYTES } from "../../formats/frames.ts";
 import type { RaftTimings } from "../../raft/types.ts";
-import { endpointUrls } from "../../network/service/endpoint.ts";
+import { endpointUrls } from "../../service/endpoint.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, DEFAULT_ETCD_PORT, FLAGS, pickFlags } from "../args/options.ts";
 import {

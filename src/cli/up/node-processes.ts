@@ -6,7 +6,7 @@ import { messageOf } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { ENV_FILE_VARIABLE, OFF } from "../../client/lookup/variables.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
-import type { LocalClusterControl } from "../../network/service/pipe.ts";
+import type { LocalClusterControl } from "../../service/pipe.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { readLockState } from "../host/local-nodes.ts";

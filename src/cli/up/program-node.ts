@@ -12,7 +12,7 @@ import { StartError } from "../../node/start-error.ts";
 import { startSystemNode } from "../../node/system.ts";
 import type { NodeHandle } from "../../node/types.ts";
 import { dieWithParent } from "../../base/os/posix/process-tree.ts";
-import { Pipe } from "../../network/service/pipe.ts";
+import { Pipe } from "../../service/pipe.ts";
 import { parseKeyFile } from "../../network/transport/key-file.ts";
 import { type ClusterKey, unauthenticatedKey } from "../../network/transport/key.ts";
 import type { CommandContext } from "../command.ts";

@@ -1,7 +1,7 @@
 /** The steps that `raft http`, `raft kv serve` and `raft ui` share before they start a service. */
 
 import { checkParentBuild } from "../../base/os/same-build.ts";
-import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../network/service/child.ts";
+import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/child.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";

@@ -5,12 +5,12 @@ import { formatAddress } from "../../base/hosts.ts";
 import { printable } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { localHosts } from "../../base/os/host.ts";
-import { certificateHosts } from "../../network/service/endpoint.ts";
-import type { CredentialSource } from "../../network/service/tls/credentials.ts";
-import { fileCredentials } from "../../network/service/tls/files.ts";
-import { issuedCredentials } from "../../network/service/tls/issued.ts";
-import type { RevocationSource } from "../../network/service/tls/revocation-filter.ts";
-import type { TlsEvent, TlsTerminator } from "../../network/service/tls/terminator.ts";
+import { certificateHosts } from "../../service/endpoint.ts";
+import type { CredentialSource } from "../../service/tls/credentials.ts";
+import { fileCredentials } from "../../service/tls/files.ts";
+import { issuedCredentials } from "../../service/tls/issued.ts";
+import type { RevocationSource } from "../../service/tls/revocation-filter.ts";
+import type { TlsEvent, TlsTerminator } from "../../service/tls/terminator.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
 import type { Logger, LogMessage } from "../output/logger.ts";
@@ -39,7 +39,7 @@ export async function startTls(
   if (port.security === "plain" || isAlwaysInsecure) return null;
   if (!isChildService(context)) checkCredentials(port, target);
   // Import lazily, so that a service without TLS does not load node:tls.
-  const { TlsTerminator } = await import("../../network/service/tls/terminator.ts");
+  const { TlsTerminator } = await import("../../service/tls/terminator.ts");
   const source = chooseSource(port, target, log);
   const onEvent = (event: TlsEvent): void => log(formatEvent(event, port, target));
   return TlsTerminator.start(source, context.clock, onEvent, revocations);

@@ -1,7 +1,7 @@
 /**
  * Runs the services of `raft up` as child processes, so that no request of their clients delays the
  * node's event loop. A child is `raft kv serve`, or an ordinary `raft http` or `raft ui`. This file
- * has their command lines and log messages, and src/network/service has their life cycle.
+ * has their command lines and log messages, and src/service has their life cycle.
  */
 
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
@@ -13,9 +13,9 @@ import type { NodeServices, NodeHandle } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
 import type { ServiceReport } from "../../formats/status-report.ts";
-import { PARENT_VARIABLE, type ParentInfo } from "../../network/service/child.ts";
-import { type HostOptions, ServiceHost } from "../../network/service/host.ts";
-import type { LocalClusterControl } from "../../network/service/pipe.ts";
+import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
+import { type HostOptions, ServiceHost } from "../../service/host.ts";
+import type { LocalClusterControl } from "../../service/pipe.ts";
 import { formatKeyFile } from "../../network/transport/key-file.ts";
 import { FLAG_VARIABLES } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
@@ -133,7 +133,7 @@ export class Services implements NodeServices {
     if (!withMetrics)
       return { report: node.report(), measures: node.stats(), isNonMember: node.isNonMember() };
     // Import lazily, so that a node whose metrics are never requested does not load prom-client.
-    const { formatProcessMetrics } = await import("../../network/service/process-metrics.ts");
+    const { formatProcessMetrics } = await import("../../service/process-metrics.ts");
     const processMetrics = await formatProcessMetrics();
     const metrics = await node.metrics();
     const storeRequests = this.#hosts.get("store")?.requests() ?? [];

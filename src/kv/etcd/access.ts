@@ -24,8 +24,8 @@ import {
   type UnlockRequest,
   type WatchRequest,
 } from "../../formats/kv/messages.ts";
-import type { CertifiedClient } from "../../network/service/tls/clients.ts";
-import type { AccessLimits } from "../../network/service/tls/limits.ts";
+import type { CertifiedClient } from "../../service/tls/clients.ts";
+import type { AccessLimits } from "../../service/tls/limits.ts";
 
 /** One thing that a request may do. Writing a key includes reading it, as with `prevKv`. */
 type Use =

@@ -42,8 +42,8 @@ import type {
   WatchResponse,
 } from "../../formats/kv/messages.ts";
 import type { StoreUsage } from "../../formats/status-report.ts";
-import type { PoolUser } from "../../network/service/pool.ts";
-import type { CertifiedClient } from "../../network/service/tls/clients.ts";
+import type { PoolUser } from "../../service/pool.ts";
+import type { CertifiedClient } from "../../service/tls/clients.ts";
 
 /** The release of etcd whose behavior the server follows, and which it reports to clients. */
 export const ETCD_VERSION = "3.5.30";

@@ -22,8 +22,8 @@ import {
   listeningHosts,
   reachableHosts,
   type ServiceEndpoint,
-} from "../../network/service/endpoint.ts";
-import type { Finding } from "../../network/service/service.ts";
+} from "../../service/endpoint.ts";
+import type { Finding } from "../../service/service.ts";
 
 /** The time after which a server looks up the names in its certificate again. */
 const LOOKUP_INTERVAL_MS = 10_000;

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "../../base/os/clock.ts";
-import { Pool } from "../../network/service/pool.ts";
+import { Pool } from "../../service/pool.ts";
 import {
   type EtcdApi,
   type EtcdCall,

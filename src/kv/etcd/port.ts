@@ -10,15 +10,11 @@
 import { isLoopback } from "../../base/hosts.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
 import { localHosts } from "../../base/os/host.ts";
-import {
-  type ServiceEndpoint,
-  endpointUrls,
-  findAddressProblems,
-} from "../../network/service/endpoint.ts";
-import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../network/service/hang-detector.ts";
-import { ListenError } from "../../network/service/listen.ts";
-import type { Finding, ServiceStatus } from "../../network/service/service.ts";
-import type { TlsTerminator } from "../../network/service/tls/terminator.ts";
+import { type ServiceEndpoint, endpointUrls, findAddressProblems } from "../../service/endpoint.ts";
+import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
+import { ListenError } from "../../service/listen.ts";
+import type { Finding, ServiceStatus } from "../../service/service.ts";
+import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { RequestMeter } from "../request-meter.ts";
 import type { EtcdApi } from "./api.ts";
 import {

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../base/os/clock.ts";
 import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
-import { Pool, type PoolUser } from "../../network/service/pool.ts";
+import { Pool, type PoolUser } from "../../service/pool.ts";
 
 /**
  * The size of the replies at which a turn ends. An examined key counts as `OVERHEAD_BYTES`. The

@@ -11,7 +11,7 @@ import type { RaftClient } from "../../client/client.ts";
 import { RaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { ParentLink } from "../../network/service/child.ts";
+import type { ParentLink } from "../../service/child.ts";
 import type { Action, ActionResult } from "./portable/api.ts";
 import type { Collector } from "./collector.ts";
 

@@ -1,6 +1,6 @@
 /** Decides from which addresses the page may be used. The README has the threat model. */
 
-import { checkLocalRequest, type RequestHeaders } from "../../network/service/access.ts";
+import { checkLocalRequest, type RequestHeaders } from "../../service/access.ts";
 import { PAGE_ORIGIN_HEADER } from "./portable/api.ts";
 
 /** Matches an origin that is safe to repeat in a command. */

@@ -5,8 +5,8 @@
  */
 
 import { isSameSecret } from "../../base/os/secrets.ts";
-import { bearerToken, checkLocalRequest, checkTlsRequest } from "../../network/service/access.ts";
-import type { CertifiedClient } from "../../network/service/tls/clients.ts";
+import { bearerToken, checkLocalRequest, checkTlsRequest } from "../../service/access.ts";
+import type { CertifiedClient } from "../../service/tls/clients.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */

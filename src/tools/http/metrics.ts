@@ -10,10 +10,7 @@ import { storeUsageOf } from "../../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../../node/types.ts";
 import type { RejectionCode } from "../../formats/responses.ts";
 import type { NodeReport, ServiceReport, TlsReport } from "../../formats/status-report.ts";
-import {
-  type HistogramSeries,
-  RecordedHistogram,
-} from "../../network/service/recorded-histogram.ts";
+import { type HistogramSeries, RecordedHistogram } from "../../service/recorded-histogram.ts";
 import type { ParentStatus } from "./parent-node.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */

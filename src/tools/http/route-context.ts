@@ -3,7 +3,7 @@
 import type { Context, Hono } from "hono";
 import type { RaftClient } from "../../client/client.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { TlsTerminator } from "../../network/service/tls/terminator.ts";
+import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { ParentNode } from "./parent-node.ts";
 import type { HttpExchange } from "./transfer-budget.ts";
 

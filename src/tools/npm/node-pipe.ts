@@ -9,7 +9,7 @@ import type { NodeEnd, NodeEvent } from "../../node/events.ts";
 import type { StartErrorCode } from "../../node/start-error.ts";
 import type { NodeMetrics, NodeOptions, NodeStats } from "../../node/types.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
-import type { PipeCodec } from "../../network/service/pipe.ts";
+import type { PipeCodec } from "../../service/pipe.ts";
 
 /** The encoding of the requests. Node.js and Bun cannot read each other's structured clones. */
 export const JSON_CODEC: PipeCodec = {

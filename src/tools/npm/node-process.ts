@@ -9,7 +9,7 @@ import type { NodeEnd, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import type { NodeMetrics, NodeStats } from "../../node/types.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
-import { Pipe } from "../../network/service/pipe.ts";
+import { Pipe } from "../../service/pipe.ts";
 import { spawnError } from "./executable.ts";
 import { JSON_CODEC } from "./node-pipe.ts";
 import type { NodeMethods, ProgramMethods, ProgramSettings } from "./node-pipe.ts";

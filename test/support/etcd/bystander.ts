@@ -13,7 +13,7 @@
  */
 
 import { expect, onTestFinished } from "vitest";
-import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
 import { type RunningProcess, sleep } from "../e2e/cluster-fixture.ts";
 import { GrpcClient } from "./grpc-client.ts";
 import type { SecureCluster } from "./secure-cluster.ts";

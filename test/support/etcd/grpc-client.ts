@@ -18,7 +18,7 @@ import { createConnection } from "node:net";
 import type * as rpc from "etcd3";
 import protobuf from "protobufjs";
 import type { Address } from "../../../src/base/hosts.ts";
-import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
 import { DEFAULT_TIMEOUT_MS } from "../e2e/wait.ts";
 
 /** The request and response of each method that takes one request. */

@@ -2,8 +2,8 @@
 
 import { mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
-import type { CredentialPaths } from "../../../src/network/service/tls/files.ts";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
+import type { CredentialPaths } from "../../../src/service/tls/files.ts";
 import { freePorts } from "../../bench/free-ports.ts";
 import { createFixture, type RunningProcess, waitForText } from "../e2e/cluster-fixture.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";

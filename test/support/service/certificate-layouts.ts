@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
 
 /** The types of keys, with the arguments of `openssl genpkey -algorithm`. */
 const KEY_TYPES = {

@@ -8,9 +8,9 @@ import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { CLIENT_CERTIFICATE_LIFETIME_MS } from "../../../src/base/limits.ts";
-import { Authority } from "../../../src/network/service/tls/authority.ts";
-import type { Credentials } from "../../../src/network/service/tls/credentials.ts";
-import type { CredentialPaths } from "../../../src/network/service/tls/files.ts";
+import { Authority } from "../../../src/service/tls/authority.ts";
+import type { Credentials } from "../../../src/service/tls/credentials.ts";
+import type { CredentialPaths } from "../../../src/service/tls/files.ts";
 import { type ClusterKey, generateKey } from "../../../src/network/transport/key.ts";
 
 /** The key of a cluster. */

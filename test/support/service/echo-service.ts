@@ -2,8 +2,8 @@
 
 import { serialize } from "node:v8";
 import { systemClock } from "../../../src/base/os/clock.ts";
-import { ParentLink, runService } from "../../../src/network/service/child.ts";
-import { servingAt } from "../../../src/network/service/service.ts";
+import { ParentLink, runService } from "../../../src/service/child.ts";
+import { servingAt } from "../../../src/service/service.ts";
 
 const parent = new ParentLink({ nodeId: 1, incarnation: null, clusterId: null }, systemClock);
 let status = servingAt("echo");

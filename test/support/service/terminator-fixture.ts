@@ -4,9 +4,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { AddressInfo, Socket } from "node:net";
 import { systemClock } from "../../../src/base/os/clock.ts";
-import { listenTcp } from "../../../src/network/service/listen.ts";
-import { type CredentialPaths, fileCredentials } from "../../../src/network/service/tls/files.ts";
-import { TlsTerminator } from "../../../src/network/service/tls/terminator.ts";
+import { listenTcp } from "../../../src/service/listen.ts";
+import { type CredentialPaths, fileCredentials } from "../../../src/service/tls/files.ts";
+import { TlsTerminator } from "../../../src/service/tls/terminator.ts";
 
 /** A program and its arguments. */
 export type CommandLine = readonly [string, ...string[]];

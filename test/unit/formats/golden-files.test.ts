@@ -13,9 +13,9 @@ import { BlockReader, type SnapshotBlock } from "../../../src/kv/store/snapshot-
 import type { Disk } from "../../../src/base/os/disk.ts";
 import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
 import { encodeRecords, IMPORT_STEP } from "../../../src/formats/kv/import.ts";
-import { Authority } from "../../../src/network/service/tls/authority.ts";
-import { formatLimitsUri, parseLimits } from "../../../src/network/service/tls/limits.ts";
-import { createSerial, summarizeCertificate } from "../../../src/network/service/tls/serials.ts";
+import { Authority } from "../../../src/service/tls/authority.ts";
+import { formatLimitsUri, parseLimits } from "../../../src/service/tls/limits.ts";
+import { createSerial, summarizeCertificate } from "../../../src/service/tls/serials.ts";
 import { BackupWriter } from "../../../src/storage/recovery/backup.ts";
 import { writeManifest } from "../../../src/storage/recovery/manifest.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";

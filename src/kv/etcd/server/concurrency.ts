@@ -14,7 +14,7 @@
  */
 
 import { type Clock, sleep } from "../../../base/os/clock.ts";
-import { Pool, type PoolUser } from "../../../network/service/pool.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import { EMPTY_COMPARE, EMPTY_RANGE } from "../../../formats/kv/commands.ts";
 import { deadlineError, EtcdError, etcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import {

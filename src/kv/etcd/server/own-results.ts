@@ -3,7 +3,7 @@
 import { runToCompletion } from "../../../base/steps.ts";
 import { EtcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import type { Revision } from "../../../formats/kv/messages.ts";
-import { Pool, type PoolUser } from "../../../network/service/pool.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import type { EtcdCall } from "../api.ts";
 import type { DeferredResult, ReadingResponse } from "../../store/deferred-result.ts";
 import { READ_BYTES_PER_KEY } from "./large-reads.ts";

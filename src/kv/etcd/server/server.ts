@@ -2,7 +2,7 @@
 
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../base/os/clock.ts";
-import { Pool } from "../../../network/service/pool.ts";
+import { Pool } from "../../../service/pool.ts";
 import {
   ETCD_VERSION,
   type EtcdApi,

@@ -1,7 +1,7 @@
 /** Holds what the watch streams of one server share: the index of watches, and the timers. */
 
 import type { Clock } from "../../../base/os/clock.ts";
-import { Pool, type PoolUser } from "../../../network/service/pool.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 import type {
   KeyRange,
   ResponseHeader,

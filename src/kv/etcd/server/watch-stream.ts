@@ -11,7 +11,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { runToCompletion, type Steps } from "../../../base/steps.ts";
-import type { PoolUser } from "../../../network/service/pool.ts";
+import type { PoolUser } from "../../../service/pool.ts";
 import { DENIED_WATCH, type ResponseStream, type StreamHandler } from "../api.ts";
 import { etcdError } from "../../../formats/kv/errors.ts";
 import {

@@ -6,8 +6,8 @@
 import type { Readable, Writable } from "node:stream";
 import type { Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../base/os/clock.ts";
-import { Pool, type PoolUser } from "../../../network/service/pool.ts";
-import type { CertifiedClient } from "../../../network/service/tls/clients.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
+import type { CertifiedClient } from "../../../service/tls/clients.ts";
 import { authorize, reportRefusal } from "../access.ts";
 import {
   DENIED_WATCH,

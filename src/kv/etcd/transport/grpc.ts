@@ -13,7 +13,7 @@ import {
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from "node:http2";
-import { type AccessCheck, toRequestHeaders } from "../../../network/service/access.ts";
+import { type AccessCheck, toRequestHeaders } from "../../../service/access.ts";
 import { EtcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { encodeGrpcMessage, encodeGrpcParts, GrpcReader } from "./framing.ts";

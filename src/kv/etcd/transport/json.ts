@@ -9,7 +9,7 @@ import {
   STATUS_CODES,
 } from "node:http";
 import type { Socket } from "node:net";
-import { type AccessCheck, toRequestHeaders } from "../../../network/service/access.ts";
+import { type AccessCheck, toRequestHeaders } from "../../../service/access.ts";
 import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../../formats/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
 import { JsonReader } from "./framing.ts";

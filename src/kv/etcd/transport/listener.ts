@@ -6,16 +6,16 @@
 import type { AddressInfo, Server, Socket } from "node:net";
 import { MAX_PORT_CONNECTIONS } from "../../../base/limits.ts";
 import { type Clock, sleep, systemClock } from "../../../base/os/clock.ts";
-import { allowOnlyPrograms } from "../../../network/service/access.ts";
+import { allowOnlyPrograms } from "../../../service/access.ts";
 import {
   connectionBudget,
   findExhaustedDescriptors,
   RAISE_LIMIT_ADVICE,
-} from "../../../network/service/descriptors.ts";
-import { type ListenError, listenTcp } from "../../../network/service/listen.ts";
-import { ReportLimiter } from "../../../network/service/report-limiter.ts";
-import type { Finding } from "../../../network/service/service.ts";
-import type { TlsTerminator } from "../../../network/service/tls/terminator.ts";
+} from "../../../service/descriptors.ts";
+import { type ListenError, listenTcp } from "../../../service/listen.ts";
+import { ReportLimiter } from "../../../service/report-limiter.ts";
+import type { Finding } from "../../../service/service.ts";
+import type { TlsTerminator } from "../../../service/tls/terminator.ts";
 import type { EtcdApi } from "../api.ts";
 import { RequestMeter } from "../../request-meter.ts";
 import { CallRegistry, type Limits } from "./call.ts";

@@ -5,8 +5,8 @@
 
 import { Counter, Gauge, Registry } from "prom-client";
 import type { StoreRequestStats } from "../../../formats/status-report.ts";
-import { formatProcessMetrics } from "../../../network/service/process-metrics.ts";
-import { RecordedHistogram } from "../../../network/service/recorded-histogram.ts";
+import { formatProcessMetrics } from "../../../service/process-metrics.ts";
+import { RecordedHistogram } from "../../../service/recorded-histogram.ts";
 import { ETCD_VERSION, type ServerMetrics } from "../api.ts";
 import { type Method, METHODS } from "./methods.ts";
 

@@ -1,6 +1,6 @@
 /** Explains in the server's log how a client has exceeded a limit of the port. */
 
-import { describeShortage, type Shortage } from "../../../network/service/pool.ts";
+import { describeShortage, type Shortage } from "../../../service/pool.ts";
 
 const EXPLANATIONS = {
   resets:

@@ -2,7 +2,7 @@
 
 import type { Steps } from "../../../base/steps.ts";
 import type { Clock } from "../../../base/os/clock.ts";
-import { Pool, type PoolUser } from "../../../network/service/pool.ts";
+import { Pool, type PoolUser } from "../../../service/pool.ts";
 
 /** The time for which large calls may run before the event loop serves other requests. */
 const SLICE_MS = 2;

@@ -1,6 +1,6 @@
 /** Measures the memory that the byte arrays of some responses keep alive. */
 
-import type { Pool, PoolUser } from "../../../network/service/pool.ts";
+import type { Pool, PoolUser } from "../../../service/pool.ts";
 
 /**
  * The buffers that responses refer to. Each counts once, because a thousand responses with the same

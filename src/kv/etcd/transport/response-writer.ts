@@ -6,7 +6,7 @@
 import type { DescMessage } from "@bufbuild/protobuf";
 import type { Steps } from "../../../base/steps.ts";
 import { EtcdError, GRPC_STATUS } from "../../../formats/kv/errors.ts";
-import type { Pool, PoolUser } from "../../../network/service/pool.ts";
+import type { Pool, PoolUser } from "../../../service/pool.ts";
 import { mappingOf, type MessageMapping } from "./conversion.ts";
 import { divide, type DividedMessage, measure, PART_BYTES } from "./large-messages.ts";
 import type { AdmissionQueue, Reservation, StepScheduler } from "./pacing.ts";

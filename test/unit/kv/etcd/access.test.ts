@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { authorize } from "../../../../src/kv/etcd/access.ts";
 import { decodeJson } from "../../../../src/kv/etcd/transport/codecs.ts";
 import { type Method, METHODS } from "../../../../src/kv/etcd/transport/methods.ts";
-import type { CertifiedClient } from "../../../../src/network/service/tls/clients.ts";
-import type { AccessLimits } from "../../../../src/network/service/tls/limits.ts";
+import type { CertifiedClient } from "../../../../src/service/tls/clients.ts";
+import type { AccessLimits } from "../../../../src/service/tls/limits.ts";
 import {
   bytes,
   op,

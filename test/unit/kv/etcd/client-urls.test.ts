@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { chooseVerifiableUrls, type Machine } from "../../../../src/kv/etcd/client-urls.ts";
 import { urlsForClient } from "../../../../src/kv/etcd/server/member-urls.ts";
-import { endpointUrls, findAddressProblems } from "../../../../src/network/service/endpoint.ts";
+import { endpointUrls, findAddressProblems } from "../../../../src/service/endpoint.ts";
 import { certify } from "../../../support/service/certificates.ts";
 
 const NAMES: Readonly<Record<string, string[]>> = {

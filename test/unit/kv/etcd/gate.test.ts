@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { EtcdApi, StreamHandler } from "../../../../src/kv/etcd/api.ts";
 import { EtcdError, GRPC_STATUS } from "../../../../src/formats/kv/errors.ts";
 import { ApiGate, MAX_GATE_WAIT_MS } from "../../../../src/kv/etcd/gate.ts";
-import { poolUserOf } from "../../../../src/network/service/pool.ts";
+import { poolUserOf } from "../../../../src/service/pool.ts";
 import type { WatchRequest } from "../../../../src/formats/kv/messages.ts";
 import { FakeTime } from "../../../support/client/fake-time.ts";
 import { stub } from "../../../support/stub.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { TURN_BYTES, TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
 import { systemClock } from "../../../../src/base/os/clock.ts";
-import { poolUserOf } from "../../../../src/network/service/pool.ts";
+import { poolUserOf } from "../../../../src/service/pool.ts";
 
 describe("TurnBudget", () => {
   it("lets other clients run while a limited name waits for its next turn", async () => {

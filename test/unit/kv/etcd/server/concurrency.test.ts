@@ -5,7 +5,7 @@ import type { EtcdApi } from "../../../../../src/kv/etcd/api.ts";
 import { ConcurrencyServices } from "../../../../../src/kv/etcd/server/concurrency.ts";
 import { DEFAULT_CALL } from "../../../../../src/kv/etcd/server/failures.ts";
 import type { RangeResponse } from "../../../../../src/formats/kv/messages.ts";
-import { poolUserOf } from "../../../../../src/network/service/pool.ts";
+import { poolUserOf } from "../../../../../src/service/pool.ts";
 import { FakeTime } from "../../../../support/client/fake-time.ts";
 import { bytes, StoreFixture } from "../../../../support/etcd/store-fixture.ts";
 

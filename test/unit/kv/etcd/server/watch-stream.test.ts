@@ -18,7 +18,7 @@ import {
 } from "../../../../../src/kv/etcd/server/watch-stream.ts";
 import { RESPONSE_BYTES } from "../../../../../src/kv/etcd/server/watch-events.ts";
 import { CATCH_UP_STEP_EVENTS } from "../../../../../src/kv/server/watch-history.ts";
-import { poolUserOf } from "../../../../../src/network/service/pool.ts";
+import { poolUserOf } from "../../../../../src/service/pool.ts";
 import { FakeTime } from "../../../../support/client/fake-time.ts";
 import {
   createWatch,

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { AdmissionQueue, StepScheduler } from "../../../../../src/kv/etcd/transport/pacing.ts";
 import { ServerStream } from "../../../../../src/kv/etcd/transport/server-stream.ts";
 import { systemClock } from "../../../../../src/base/os/clock.ts";
-import { poolUserOf } from "../../../../../src/network/service/pool.ts";
+import { poolUserOf } from "../../../../../src/service/pool.ts";
 
 const settle = () => new Promise(setImmediate);
 
