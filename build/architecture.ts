@@ -57,7 +57,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "network/transport/",
     ...FOUNDATION,
   ],
-  "teaching/ui/": [
+  "web/": [
     "teaching/trace/",
     "teaching/simulator/",
     "teaching/playground/",
@@ -95,7 +95,7 @@ const ALLOWED_IMPORTS: Readonly<Record<string, readonly string[]>> = {
       "teaching/playground/",
       "tools/npm/",
       "kv/",
-      "teaching/ui/",
+      "web/",
       "tools/recovery/",
       "service/",
       "storage/",
@@ -129,11 +129,11 @@ const PURE = [
   "teaching/trace/",
   "formats/trace/",
   "teaching/playground/",
-  "teaching/ui/portable/",
+  "web/portable/",
   "kv/store/",
   "formats/kv/",
 ];
-const BROWSER = ["teaching/ui/page/", "teaching/ui/portable/"];
+const BROWSER = ["web/page/", "web/portable/"];
 
 const RUNTIME_GLOBALS = [
   ...["Date", "Buffer", "process", "performance", "console", "Bun", "globalThis", "fetch"],
@@ -169,7 +169,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
     message: "Only the servers may use HTTP or TCP.",
     except: [
       "tools/http/gateway.ts",
-      "teaching/ui/server.ts",
+      "web/server.ts",
       "kv/etcd/transport/",
       "service/listen.ts",
       "service/tls/",
@@ -191,7 +191,7 @@ const SIDE_EFFECTS: readonly Restriction[] = [
   {
     message: "Take a Clock as a parameter.",
     // The web page runs in a browser, so the simulator never runs it.
-    except: ["base/os/clock.ts", "teaching/ui/page/"],
+    except: ["base/os/clock.ts", "web/page/"],
     properties: ["Date.now", "performance.now", "process.hrtime", "Bun.nanoseconds"],
   },
   {
@@ -285,20 +285,20 @@ const RESTRICTIONS: readonly Restriction[] = [
     allowTypeImports: true,
   },
   {
-    message: "Of src/teaching/ui, only the worker may load the simulator.",
-    within: ["teaching/ui/"],
-    except: ["teaching/ui/worker/"],
+    message: "Of src/web, only the worker may load the simulator.",
+    within: ["web/"],
+    except: ["web/worker/"],
     paths: ["teaching/simulator/"],
   },
   {
     message: "Only the bundler may select the browser adapter.",
-    except: ["teaching/ui/worker/"],
-    paths: ["teaching/ui/worker/"],
+    except: ["web/worker/"],
+    paths: ["web/worker/"],
   },
   {
     message: "Only the page and `raft simulate` may load the copy of the simulator with switches.",
-    except: ["teaching/ui/html.ts", "teaching/ui/bundled-simulator.ts", "cli/commands/simulate.ts"],
-    paths: ["teaching/ui/bundled-simulator.ts", "teaching/ui/browser-code.ts"],
+    except: ["web/html.ts", "web/bundled-simulator.ts", "cli/commands/simulate.ts"],
+    paths: ["web/bundled-simulator.ts", "web/browser-code.ts"],
   },
   {
     message: "Node 20 lacks this function.",

@@ -1,9 +1,9 @@
 /**
  * Bundles one file for a browser, and prints the code and the licenses of its libraries as JSON.
  *
- *     bun build/browser-bundle.ts src/teaching/ui/worker/main.ts
+ *     bun build/browser-bundle.ts src/web/worker/main.ts
  *
- * src/teaching/ui/bundle.ts runs this script during the build. It is a separate process, because
+ * src/web/bundle.ts runs this script during the build. It is a separate process, because
  * src must not import from this folder, and because the build needs the result while its own
  * bundler runs.
  *
@@ -12,13 +12,13 @@
  */
 import { isBuiltin } from "node:module";
 import { basename, dirname, join, relative, resolve } from "node:path";
-import type { Bundle } from "../src/teaching/ui/bundle.ts";
-import { REPLACEMENTS } from "../src/teaching/ui/worker/adapter/replacements.ts";
+import type { Bundle } from "../src/web/bundle.ts";
+import { REPLACEMENTS } from "../src/web/worker/adapter/replacements.ts";
 import { readLicenses } from "./licenses.ts";
 import { editingPlugin, insertSwitches, SWITCHED_FILES } from "./source-edits.ts";
 
 const root = resolve(import.meta.dir, "..");
-const ADAPTER = "src/teaching/ui/worker/adapter";
+const ADAPTER = "src/web/worker/adapter";
 
 /**
  * Applies the adapter's replacements. It rejects every other runtime module, because Bun would

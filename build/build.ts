@@ -38,8 +38,7 @@ const AHEAD_OF_TIME = { aot: true, aotHarden: "bounds-checks" };
 const AHEAD_OF_TIME_TARGET = "linux-x64";
 
 /** The modules whose exports are computed during the build, because they run build scripts. */
-const PRECOMPUTED_MODULES =
-  /src[\\/](teaching[\\/]ui[\\/]browser-code|cli[\\/]help[\\/]licenses)\.ts$/;
+const PRECOMPUTED_MODULES = /src[\\/](web[\\/]browser-code|cli[\\/]help[\\/]licenses)\.ts$/;
 
 /**
  * Replaces each of `PRECOMPUTED_MODULES` with the values of its exports. Bun's macros would do the

@@ -17,7 +17,7 @@ const vitest = [process.execPath, "--bun", bin("vitest"), "run", "--pool=threads
 const checks: [name: string, command: string[]][] = [
   ["types", [bin("tsc"), "--noEmit", "-p", "tsconfig.json"]],
   ["types of the Raft core, without runtime APIs", [bin("tsc"), "--noEmit", "-p", "src/raft"]],
-  ["types of the page, with browser APIs", [bin("tsc"), "--noEmit", "-p", "src/teaching/ui/page"]],
+  ["types of the page, with browser APIs", [bin("tsc"), "--noEmit", "-p", "src/web/page"]],
   ["lint", [bin("oxlint"), "-c", "build/oxlint.json", "--type-aware", ...folders]],
   // Node 20 cannot load a configuration that is written in TypeScript.
   [

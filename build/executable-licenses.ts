@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { PAGE_LICENSES } from "../src/teaching/ui/html.ts";
+import { PAGE_LICENSES } from "../src/web/html.ts";
 import { formatLicenses, readLicenses, readStandardLicense } from "./licenses.ts";
 
 const root = resolve(import.meta.dir, "..");

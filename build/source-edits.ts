@@ -11,7 +11,7 @@ import {
 } from "../src/teaching/playground/rules.ts";
 
 /** The module that says which rules are off. Only edited files and the bundler refer to it. */
-const SWITCHES_MODULE = "src/teaching/ui/worker/adapter/switches.ts";
+const SWITCHES_MODULE = "src/web/worker/adapter/switches.ts";
 
 /**
  * Returns `source` with the given edits, in their order.

@@ -60,7 +60,7 @@ const longUnits = [
   "test/unit/node/replica/responses.test.ts",
   "test/unit/storage/{log/disk-reader,log/full-disk,recovery/backup,recovery/store-in-backup}.test.ts",
   "test/unit/network/transport/{codec,endpoint}.test.ts",
-  "test/unit/teaching/ui/collector.test.ts",
+  "test/unit/web/collector.test.ts",
 ];
 
 /** Checks of the project that need a program from conda-forge. `npm test` omits them. */

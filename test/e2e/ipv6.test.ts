@@ -7,7 +7,7 @@ import { randomBytes } from "node:crypto";
 import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import type { LiveUpdate } from "../../src/teaching/ui/portable/api.ts";
+import type { LiveUpdate } from "../../src/web/portable/api.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import {

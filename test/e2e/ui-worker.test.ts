@@ -7,9 +7,9 @@ import type { Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
 import { initialRunOf, type Outcome, type Run } from "../../src/teaching/playground/run.ts";
-import { bundle } from "../../src/teaching/ui/bundle.ts";
-import { renderPage } from "../../src/teaching/ui/html.ts";
-import { WORKER_ELEMENT_ID } from "../../src/teaching/ui/portable/api.ts";
+import { bundle } from "../../src/web/bundle.ts";
+import { renderPage } from "../../src/web/html.ts";
+import { WORKER_ELEMENT_ID } from "../../src/web/portable/api.ts";
 import {
   BrowserFixture,
   lacksBrowser,
@@ -76,7 +76,7 @@ describe.skipIf(lacksBrowser("the playground's worker"))("Simulator", () => {
     const [file, script] = [join(directory, "page.html"), join(directory, "script.ts")];
     const html = (await writePlayground()).replace(/<script type="module">.*<\/script>/s, "");
     writeFileSync(file, edit(html));
-    const source = JSON.stringify(join(root, "src/teaching/ui/page/playground/simulator.ts"));
+    const source = JSON.stringify(join(root, "src/web/page/playground/simulator.ts"));
     writeFileSync(script, `import { Simulator } from ${source}; self.simulator = new Simulator();`);
     const page = await browser.open(pathToFileURL(file).href, { offline: true, expectedErrors });
     await page.evaluate(bundle(script).code);

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFailed } from "vitest";
-import type { Health } from "../../src/teaching/ui/portable/api.ts";
+import type { Health } from "../../src/web/portable/api.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {
   createFixture,

@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { simulate } from "../../src/teaching/simulator/simulate.ts";
-import { bundle } from "../../src/teaching/ui/bundle.ts";
+import { bundle } from "../../src/web/bundle.ts";
 import { root } from "../support/guides.ts";
 import { PATH } from "../support/package/project-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";

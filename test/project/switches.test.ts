@@ -12,7 +12,7 @@ import { editsOfRule, RULE_NAMES } from "../../src/teaching/playground/rules.ts"
 import { root } from "../support/guides.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
-const SWITCHES = "src/teaching/ui/worker/adapter/switches.ts";
+const SWITCHES = "src/web/worker/adapter/switches.ts";
 const ENTRY_POINTS = ["src/cli/main.ts", "src/index.ts", "src/server.ts", "src/testing.ts"];
 
 const read = (file: string): string => readFileSync(join(root, file), "utf8");
@@ -40,9 +40,7 @@ describe("a real node", () => {
     expect(files).toEqual(
       expect.arrayContaining([...SWITCHED_FILES, "src/teaching/simulator/switches.ts"]),
     );
-    expect(files.filter((file) => /^(src\/teaching\/ui\/worker|build|test)\//.test(file))).toEqual(
-      [],
-    );
+    expect(files.filter((file) => /^(src\/web\/worker|build|test)\//.test(file))).toEqual([]);
   });
 
   it("does not even load the list of rules, or the worker's code as text", () => {

@@ -37,7 +37,7 @@ describe("the simulator's determinism", () => {
       /\bMath\.(log|exp|pow|sin|cos|tan|sinh|cosh|tanh|a?cosh|cbrt|hypot|atan2?)\w*\(/;
     // The page only draws a recording, and TLS needs real sockets. Neither affects a simulation.
     const offenders = files
-      .filter((file) => file.endsWith(".ts") && !/^(teaching\/ui\/page|service\/tls)\//.test(file))
+      .filter((file) => file.endsWith(".ts") && !/^(web\/page|service\/tls)\//.test(file))
       .filter((file) => inexactMath.test(readFileSync(SOURCES + file, "utf8")));
     expect(offenders).toEqual([]);
     for (const value of [2 ** -32, 1e-6, 0.001, 0.3, 0.75, 0.999, 1, 1.5, 20])

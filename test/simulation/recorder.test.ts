@@ -4,7 +4,7 @@ import { describe, expect, it, vi } from "vitest";
 import type { NodeId } from "../../src/base/types.ts";
 import { decodeResponse, encodeResponse } from "../../src/formats/request-codec.ts";
 import type { NodeTraceEvent, TracedMessage } from "../../src/formats/trace/events.ts";
-import { RETAINED_EVENTS } from "../../src/teaching/ui/page/live/history.ts";
+import { RETAINED_EVENTS } from "../../src/web/page/live/history.ts";
 import { TRACE_REPORT } from "../support/fuzz/sample-trace.ts";
 import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { numberedEntries, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";

@@ -1,7 +1,7 @@
 /** Tests the requests of the Keys view, and the page's use of them, on a simulated cluster. */
 
 import { describe, expect, it, vi } from "vitest";
-import { parseKeysRequest, serveKeys } from "../../src/teaching/ui/keys.ts";
+import { parseKeysRequest, serveKeys } from "../../src/web/keys.ts";
 import {
   describeConflict,
   preconditionOf,
@@ -9,8 +9,8 @@ import {
   readViewport,
   type SendKeysRequest,
   type Viewport,
-} from "../../src/teaching/ui/page/keys/reading.ts";
-import { type KeysRequest, MAX_VALUE_BYTES } from "../../src/teaching/ui/portable/keys-api.ts";
+} from "../../src/web/page/keys/reading.ts";
+import { type KeysRequest, MAX_VALUE_BYTES } from "../../src/web/portable/keys-api.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
 
 const ALL: Viewport = { token: "", generation: 0, prefix: "", from: "", selected: "" };

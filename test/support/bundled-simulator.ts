@@ -2,8 +2,8 @@
 
 import type { Flip, FlippedRun, Run } from "../../src/teaching/playground/run.ts";
 import type { DetailedOutcome } from "../../src/teaching/simulator/simulate.ts";
-import type { BundledSimulator } from "../../src/teaching/ui/bundled-simulator.ts";
-import type { WorkerRequest } from "../../src/teaching/ui/portable/api.ts";
+import type { BundledSimulator } from "../../src/web/bundled-simulator.ts";
+import type { WorkerRequest } from "../../src/web/portable/api.ts";
 
 /** The time without a request after which the worker ends, so that the process can exit. */
 const IDLE_MS = 1_000;
@@ -26,9 +26,7 @@ function enqueue(request: WorkerRequest): ReturnType<BundledSimulator["request"]
   const reply = lastRequest.then(async () => {
     clearTimeout(idleTimer);
     // The import builds the bundle, which most tests of the playground do not need.
-    simulator ??= new (
-      await import("../../src/teaching/ui/bundled-simulator.ts")
-    ).BundledSimulator();
+    simulator ??= new (await import("../../src/web/bundled-simulator.ts")).BundledSimulator();
     return simulator.request(request).finally(() => {
       idleTimer = setTimeout(() => {
         simulator?.close();

@@ -314,7 +314,7 @@ async function simulateRun(run: Run, { clock, signal }: CommandContext): Promise
       signal.throwIfAborted();
     });
   // The code in this process has no switches.
-  const { BundledSimulator } = await import("../../teaching/ui/bundled-simulator.ts");
+  const { BundledSimulator } = await import("../../web/bundled-simulator.ts");
   const simulator = new BundledSimulator();
   try {
     return (await simulator.request(run, signal)).outcome as DetailedOutcome;

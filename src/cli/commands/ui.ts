@@ -6,7 +6,7 @@
 import { userAtHost } from "../../base/os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { type Service, servingAt, withFindings } from "../../service/service.ts";
-import type { PageAddress } from "../../teaching/ui/server.ts";
+import type { PageAddress } from "../../web/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseClusterName, parseOrigin } from "../args/values.ts";
@@ -84,7 +84,7 @@ async function startPage(
   context: CommandContext,
 ) {
   const { LiveCluster } = await import("../ui/live-cluster.ts");
-  const { openPageServer } = await import("../../teaching/ui/server.ts");
+  const { openPageServer } = await import("../../web/server.ts");
   const live = new LiveCluster(args, context, parent?.nodeId === null ? parent : undefined);
   const server = openPageServer(address, { live }, context.clock);
   const closing = new AbortController();

@@ -7,10 +7,10 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { asParagraph } from "../../diagnostics/format.ts";
 import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
-import type { ActionFormatter } from "../../teaching/ui/actions.ts";
-import type { HealthFormatter } from "../../teaching/ui/collector.ts";
-import type { LiveUpdate } from "../../teaching/ui/portable/api.ts";
-import { toLines } from "../../teaching/ui/portable/message-lines.ts";
+import type { ActionFormatter } from "../../web/actions.ts";
+import type { HealthFormatter } from "../../web/collector.ts";
+import type { LiveUpdate } from "../../web/portable/api.ts";
+import { toLines } from "../../web/portable/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";

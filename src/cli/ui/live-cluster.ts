@@ -5,17 +5,12 @@ import type { RaftClient } from "../../client/client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../base/os/clock.ts";
 import type { ParentLink } from "../../service/child.ts";
-import { type ActionDependencies, performAction } from "../../teaching/ui/actions.ts";
-import type {
-  Action,
-  ActionResult,
-  ClusterUpdate,
-  LiveUpdate,
-} from "../../teaching/ui/portable/api.ts";
-import { Collector } from "../../teaching/ui/collector.ts";
-import { serveKeys } from "../../teaching/ui/keys.ts";
-import type { KeysRequest, KeysResponse } from "../../teaching/ui/portable/keys-api.ts";
-import type { LiveSource } from "../../teaching/ui/server.ts";
+import { type ActionDependencies, performAction } from "../../web/actions.ts";
+import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../../web/portable/api.ts";
+import { Collector } from "../../web/collector.ts";
+import { serveKeys } from "../../web/keys.ts";
+import type { KeysRequest, KeysResponse } from "../../web/portable/keys-api.ts";
+import type { LiveSource } from "../../web/server.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { readTarget } from "../cluster/target.ts";
 import { type CommandClient, withClient } from "../cluster/with-client.ts";

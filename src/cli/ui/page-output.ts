@@ -1,6 +1,6 @@
 /** The options `--html` and `--ui`, with which `raft simulate` and `raft test` show a run. */
 
-import { PAGE_SIGNATURE, type StaticContent } from "../../teaching/ui/portable/api.ts";
+import { PAGE_SIGNATURE, type StaticContent } from "../../web/portable/api.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, type FlagDefinition } from "../args/options.ts";
 import { parseOrigin } from "../args/values.ts";
@@ -64,7 +64,7 @@ export async function showPage(
   context: CommandContext,
 ): Promise<void> {
   if (htmlPath !== null) {
-    const { renderPage } = await import("../../teaching/ui/html.ts");
+    const { renderPage } = await import("../../web/html.ts");
     writeOutputFile("the HTML file", htmlPath, renderPage(content));
     if (!isQuiet)
       context.terminal.printMessage(`Wrote ${subject} to ${htmlPath}. Open it in a browser.`);

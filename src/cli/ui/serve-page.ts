@@ -3,8 +3,8 @@
 import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../base/os/host.ts";
-import type { StaticContent } from "../../teaching/ui/portable/api.ts";
-import { openPageServer, type PageAddress, type PageServer } from "../../teaching/ui/server.ts";
+import type { StaticContent } from "../../web/portable/api.ts";
+import { openPageServer, type PageAddress, type PageServer } from "../../web/server.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, formatProxyAdvice, openBrowser } from "./browser.ts";

@@ -1,7 +1,7 @@
 /**
  * Stands in for the switches of the rules, which the production code does not have. The bundler
  * replaces this file in the worker's copy of the simulator
- * (src/teaching/ui/worker/adapter/switches.ts).
+ * (src/web/worker/adapter/switches.ts).
  */
 
 import type { RuleName } from "../playground/rules.ts";

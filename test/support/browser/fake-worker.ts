@@ -1,8 +1,8 @@
 /** Gives the playground a worker that does not simulate, for cases that no scenario produces. */
 
 import type { Outcome } from "../../../src/teaching/playground/run.ts";
-import { renderPage } from "../../../src/teaching/ui/html.ts";
-import { WORKER_ELEMENT_ID, type WorkerReply } from "../../../src/teaching/ui/portable/api.ts";
+import { renderPage } from "../../../src/web/html.ts";
+import { WORKER_ELEMENT_ID, type WorkerReply } from "../../../src/web/portable/api.ts";
 
 /** Returns a playground whose worker always sends `reply`. With null, it never responds. */
 export function renderWithReply(reply: WorkerReply | null): string {

@@ -1,7 +1,7 @@
 /** Starts `raft ui` and calls its API as the page does, for the tests that need no browser. */
 
-import type { Action, ActionResult, LiveUpdate } from "../../../src/teaching/ui/portable/api.ts";
-import { findLeader } from "../../../src/teaching/ui/page/live/cluster.ts";
+import type { Action, ActionResult, LiveUpdate } from "../../../src/web/portable/api.ts";
+import { findLeader } from "../../../src/web/page/live/cluster.ts";
 import type { ProcessFixture, RunOptions, RunningProcess } from "./cluster-fixture.ts";
 import { GatewayClient } from "./http-fixture.ts";
 import { until } from "./wait.ts";

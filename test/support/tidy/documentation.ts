@@ -14,10 +14,7 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     check: forEachFile(/\.tsx?$/, (text) =>
       /^(#!.*\n)?\/\*\*\s+\S/.test(text) ? [] : ["does not open with a comment"],
     ),
-    invalid: [
-      { "src/raft/a.ts": 'import { a } from "./b.ts";' },
-      { "src/teaching/ui/page/a.tsx": "" },
-    ],
+    invalid: [{ "src/raft/a.ts": 'import { a } from "./b.ts";' }, { "src/web/page/a.tsx": "" }],
     valid: [{ "src/cli/main.ts": "#!/usr/bin/env bun\n/** The entry point. */" }],
   },
   {
@@ -25,7 +22,7 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     check: forEachFile(/\.tsx?$/, findUndocumentedExports),
     invalid: [
       { "src/raft/a.ts": "/** The purpose of the file. */\n\nexport const A = 1;" },
-      { "src/teaching/ui/page/a.tsx": "/** The purpose of the file. */\n\nexport function A() {}" },
+      { "src/web/page/a.tsx": "/** The purpose of the file. */\n\nexport function A() {}" },
       { "test/support/a.ts": "// Not TSDoc.\nexport async function a() {}" },
     ],
     valid: [

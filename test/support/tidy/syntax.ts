@@ -22,14 +22,12 @@ export const SYNTAX_RULES: readonly Rule[] = [
       findAll(text, /^import (?!type )[^;]*\/ui\/(html|server|serve-page)\.ts";/gm),
     ),
     invalid: [{ "src/cli/commands/a.ts": 'import { a } from "../ui/serve-page.ts";' }],
-    valid: [
-      { "src/cli/commands/a.ts": 'const { a } = await import("../../teaching/ui/html.ts");' },
-    ],
+    valid: [{ "src/cli/commands/a.ts": 'const { a } = await import("../../web/html.ts");' }],
   },
   {
     title: "code that the simulator runs does not read the clock with new Date()",
     check: forEachFile(
-      /^src\/(?!docs\/examples\/|teaching\/ui\/page\/|base\/os\/clock\.ts).*\.tsx?$/,
+      /^src\/(?!docs\/examples\/|web\/page\/|base\/os\/clock\.ts).*\.tsx?$/,
       (text) => findAll(stripCommentsAndStrings(text), /\bnew Date\(\)/g),
     ),
     invalid: [{ "src/client/a.ts": "const now = new Date();" }],
@@ -51,13 +49,13 @@ export const SYNTAX_RULES: readonly Rule[] = [
   },
   {
     title: "the web page never inserts text as HTML",
-    check: forEachFile(/^src\/teaching\/ui\/page\/.*\.tsx?$/, (text) =>
+    check: forEachFile(/^src\/web\/page\/.*\.tsx?$/, (text) =>
       findAll(text, /(inner|outer|insertAdjacent)HTML|document\.write/gi),
     ),
     invalid: [
-      { "src/teaching/ui/page/a.tsx": "<p dangerouslySetInnerHTML={{ __html: text }} />" },
-      { "src/teaching/ui/page/a.ts": "element.innerHTML = text;" },
+      { "src/web/page/a.tsx": "<p dangerouslySetInnerHTML={{ __html: text }} />" },
+      { "src/web/page/a.ts": "element.innerHTML = text;" },
     ],
-    valid: [{ "src/teaching/ui/page/a.tsx": "<p>{text}</p>" }],
+    valid: [{ "src/web/page/a.tsx": "<p>{text}</p>" }],
   },
 ];

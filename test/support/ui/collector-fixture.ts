@@ -5,14 +5,14 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import type { TraceEvent } from "../../../src/formats/trace/events.ts";
-import { performAction } from "../../../src/teaching/ui/actions.ts";
+import { performAction } from "../../../src/web/actions.ts";
 import type {
   Action,
   ActionResult,
   ClusterUpdate,
   LiveNode,
-} from "../../../src/teaching/ui/portable/api.ts";
-import { Collector } from "../../../src/teaching/ui/collector.ts";
+} from "../../../src/web/portable/api.ts";
+import { Collector } from "../../../src/web/collector.ts";
 import type { ScenarioFixture } from "../simulator/scenario-fixture.ts";
 
 /** The interval at which the fixture polls the collector, in simulated milliseconds. */

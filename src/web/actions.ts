@@ -1,0 +1,120 @@
+/**
+ * Validates and performs the actions of the page. Each is an ordinary client operation with the
+ * user's key, so the cluster permits exactly what it permits on the command line. Only a restart
+ * goes to the parent process instead.
+ */
+
+import { MAX_NODE_ID } from "../base/limits.ts";
+import { messageOf } from "../base/text.ts";
+import type { NodeId } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
+import { RaftError } from "../client/errors.ts";
+import type { ClusterStatus } from "../client/types.ts";
+import type { Clock } from "../base/os/clock.ts";
+import type { ParentLink } from "../service/child.ts";
+import type { Action, ActionResult } from "./portable/api.ts";
+import type { Collector } from "./collector.ts";
+
+/** The number of characters of an appended entry that its events repeat. */
+const MAX_EVENT_TEXT_CHARACTERS = 200;
+
+/** Formats the results of actions, with commands to paste. The command line implements this. */
+export interface ActionFormatter {
+  /** Explains a failure, and says whether it is safe to retry. */
+  readonly formatError: (error: RaftError) => string;
+  /** Says how to start node `id` again. `status` is from before the node was stopped. */
+  readonly formatRestartAdvice: (id: NodeId, status: ClusterStatus) => string;
+}
+
+/** The objects on which {@link performAction} works. */
+export interface ActionDependencies {
+  readonly client: Pick<RaftClient, "send" | "transferLeadership" | "status" | "stopNode">;
+  readonly collector: Collector;
+  readonly formatter: ActionFormatter;
+  readonly clock: Clock;
+  /** The connection to `raft up --local`, if that command serves the page. */
+  readonly localCluster?: Pick<ParentLink, "announceStop" | "restartNode"> | undefined;
+}
+
+/** Returns the action that a parsed request body describes, or null if the body is invalid. */
+export function parseAction(body: unknown): Action | null {
+  if (typeof body !== "object" || body === null) return null;
+  const { type, text, to, id, term, kill } = body as Record<string, unknown>;
+  if (type === "append" && typeof text === "string") return { type, text };
+  if (type === "transfer" && (to === null || isIntegerUpTo(to, MAX_NODE_ID))) return { type, to };
+  if (type === "restart" && isIntegerUpTo(id, MAX_NODE_ID)) return { type, id };
+  const isLeader = isIntegerUpTo(id, MAX_NODE_ID) && isIntegerUpTo(term, Number.MAX_SAFE_INTEGER);
+  if (type === "stop" && isLeader && typeof kill === "boolean") return { type, id, term, kill };
+  return null;
+}
+
+function isIntegerUpTo(value: unknown, max: number): value is number {
+  return typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max;
+}
+
+/** Performs an action. Reports a `RaftError` as a result, and rejects only because of a bug. */
+export async function performAction(
+  action: Action,
+  dependencies: ActionDependencies,
+): Promise<ActionResult> {
+  const { client, collector, formatter } = dependencies;
+  try {
+    if (action.type === "append") return await append(action.text, dependencies);
+    if (action.type === "stop") return await stopLeader(action, dependencies);
+    if (action.type === "restart") return await restartNode(action.id, dependencies);
+    const { id, term, wasAlreadyLeader } = await client.transferLeadership(action.to);
+    const when = wasAlreadyLeader ? "already" : "now";
+    return { outcome: "done", message: `Node ${id} is ${when} the leader of term ${term}.` };
+  } catch (error) {
+    if (!(error instanceof RaftError)) throw error;
+    const outcome = error.code === "OUTCOME_UNKNOWN" ? "unknown" : "failed";
+    return { outcome, message: formatter.formatError(error) };
+  } finally {
+    collector.refresh();
+  }
+}
+
+async function append(
+  entry: string,
+  { client, collector, clock }: ActionDependencies,
+): Promise<ActionResult> {
+  const text = entry.slice(0, MAX_EVENT_TEXT_CHARACTERS);
+  collector.record({ type: "request", text, timeMs: clock.monotonicMs() });
+  const response = () => ({ type: "response", text, timeMs: clock.monotonicMs() }) as const;
+  try {
+    const { index, term, persistedOn, tookMs } = await client.send(entry);
+    collector.record({ ...response(), index, result: { term, persistedOn, tookMs } });
+    return { outcome: "done", message: `Entry ${index} was committed in term ${term}.` };
+  } catch (error) {
+    const hasFailed = error instanceof RaftError && error.code !== "OUTCOME_UNKNOWN";
+    const [reason] = messageOf(error).split("\n");
+    collector.record({ ...response(), index: null, hasFailed, error: reason });
+    throw error;
+  }
+}
+
+async function restartNode(
+  id: NodeId,
+  { localCluster }: ActionDependencies,
+): Promise<ActionResult> {
+  const failure =
+    (await localCluster?.restartNode(id)) ?? "only the page of raft up --local can start a node";
+  if (failure === "") return { outcome: "done", message: `Restarted node ${id}.` };
+  return { outcome: "failed", message: `Node ${id} was not restarted: ${failure}` };
+}
+
+async function stopLeader(
+  { id, term, kill }: Extract<Action, { type: "stop" }>,
+  { client, collector, formatter, localCluster }: ActionDependencies,
+): Promise<ActionResult> {
+  const status = await client.status();
+  if (status.leader !== id || status.term !== term) {
+    const message = `No node was stopped, because node ${id} is no longer the leader of term ${term}.`;
+    return { outcome: "failed", message };
+  }
+  localCluster?.announceStop(id);
+  // Address the node by its ID. `stopLeader` would stop a successor that is elected meanwhile.
+  await collector.observeStop(id, kill, () => client.stopNode(id, { kill }));
+  const restart = formatter.formatRestartAdvice(id, status);
+  return { outcome: "done", message: `${kill ? "Killed" : "Stopped"} node ${id}.\n${restart}` };
+}

@@ -1,0 +1,84 @@
+/** Puts the state of a node into words, for the diagram, the logs and screen readers. */
+
+import { printable } from "../../../base/text.ts";
+import type { NodeId, Term } from "../../../base/types.ts";
+import { isCutOff } from "../../../teaching/trace/cuts.ts";
+import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
+import type { EntryLabel } from "../../../formats/trace/events.ts";
+import { quorumOf, termAt } from "../../../teaching/trace/node-state.ts";
+import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+
+/** The number of colors that the terms take turns with. `tokens.css` defines them. */
+const TERM_COLORS = 8;
+
+/** Returns the value of the attribute `data-term-color`, which sets the CSS variable `--term`. */
+export function termColor(term: Term): number {
+  return term % TERM_COLORS;
+}
+
+/** Returns the role of a node in one or two words, or the reason why it is down. */
+export function formatRole({ id, state, down, isOldLeader, isPreVoteFolded }: NodeView): string {
+  if (down !== null) return down;
+  if (state === null) return "unknown";
+  if (isPreVoteFolded) return "timed out";
+  if (isOldLeader) return "old leader";
+  if (state.role !== "follower" || state.voters.includes(id)) return state.role;
+  return state.learners.includes(id) ? "learner" : "non-member";
+}
+
+/** Returns the most important fact about a node besides its role and term, or null. */
+export function formatBadge(node: NodeView, scene: Scene): string | null {
+  const { id, state, down } = node;
+  if (node.isLastKnown && state !== null) return "last known";
+  if (down !== null || state === null) return null;
+  // The core counts a candidate's own vote only once it is on disk, but the vote is already cast.
+  const needed = quorumOf(state);
+  const tally = `${Math.min(new Set([id, ...state.votes]).size, needed)} of ${needed}`;
+  if (state.role === "candidate") return `${tally} votes`;
+  if (state.role === "pre-candidate" && !node.isPreVoteFolded) return `${tally} pre-votes`;
+  if (isCutOff(scene, id)) return "cut off";
+  // A node retains its vote for the whole term, but the vote is of interest only in its election.
+  const isElectionOpen = scene.nodes.some(
+    (other) =>
+      other.id === state.votedFor &&
+      other.id !== id &&
+      other.down === null &&
+      other.state?.term === state.term &&
+      (other.state.role === "candidate" || other.state.role === "leader"),
+  );
+  return isElectionOpen && state.leader === null ? `voted for ${state.votedFor}` : null;
+}
+
+/** Returns everything that the diagram shows about a node, as one line. */
+export function describeNode(node: NodeView, scene: Scene, host: string | null = null): string {
+  const timer = node.down === null ? node.state?.timer : null;
+  const facts = [
+    formatRole(node),
+    node.state && `term ${node.state.term}`,
+    formatBadge(node, scene),
+    timer &&
+      `election timer at ${Math.max(0, Math.round(timer.remainingMs))} of ${Math.round(timer.timeoutMs)} ms`,
+    host !== null && `host ${printable(host)}`,
+  ];
+  return `Node ${node.id}: ${facts.filter(Boolean).join(", ")}`;
+}
+
+/** Returns the text or the kind of an entry, or "" if the recording does not have its label. */
+export function formatLabel(label: EntryLabel | undefined): string {
+  if (label === undefined) return "";
+  if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
+  return label.kind === "noop" ? "no-op" : label.kind;
+}
+
+/** Returns the newest client entry that each node knows to be committed, if it has one. */
+export function storedValuesOf(scene: Scene, labelOf: Replay["labelOf"]): Map<NodeId, string> {
+  const values = new Map<NodeId, string>();
+  for (const { id, state } of scene.nodes) {
+    if (state === null) continue;
+    for (let index = state.commitIndex; index > 0 && !values.has(id); index--) {
+      const label = labelOf(index, termAt(state, index) ?? 0);
+      if (label?.kind === "entry") values.set(id, label.text);
+    }
+  }
+  return values;
+}

@@ -1,0 +1,138 @@
+/** Chooses the part of the logs that fits on the screen, and looks up the entries in it. */
+
+import type { LogIndex, Term } from "../../../base/types.ts";
+import type { NodeState } from "../../../formats/trace/events.ts";
+import { termAt } from "../../../teaching/trace/node-state.ts";
+import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+
+/** The narrowest legible column, in rem. It is used if the whole logs and their texts then fit. */
+const NARROW_COLUMN_REM = 3.1;
+/** The narrowest column that still shows the term of each entry, as in Figure 7, in rem. */
+const TERM_COLUMN_REM = 1.3;
+/** The width below which a replay gives up the texts of entries to show the whole logs, in rem. */
+const PHONE_WIDTH_REM = 24;
+/** The width of a column if only a part of the logs fits, in rem. */
+const WIDE_COLUMN_REM = 5.5;
+/** The most characters that fit into a narrow column. A longer text needs a wide one, and wraps. */
+export const MAX_SHORT_TEXT_LENGTH = 6;
+
+/** The kinds of entries that are never folded: those of users, and those of Raft itself. */
+const UNFOLDED_KINDS = new Set(["entry", "command", "noop", "configuration"]);
+
+/** One column of the table. */
+export interface LogColumn {
+  /** The index of the column's entry, or that of the first entry that it folds. */
+  readonly index: LogIndex;
+  /** The number of internal entries that the column stands for, or 0 if it shows one entry. */
+  readonly foldedCount: number;
+}
+
+/** How safe an entry is, as far as the node that has it knows. */
+export type EntryStatus = "committed" | "on disk" | "in memory";
+
+/** What the window of columns depends on, besides the scene. */
+export interface WindowOptions {
+  /** The width that is available for the columns, in rem. */
+  readonly widthRem: number;
+  /** The highest index that any scene will have, so that the columns keep their width. */
+  readonly highestIndex: LogIndex;
+  /** An index that must be visible, or null to follow the end of the leader's log. */
+  readonly focus: LogIndex | null;
+  /** Returns the number of characters of the longest text that any log has at an index. */
+  readonly textLengthAt: (index: LogIndex) => number;
+}
+
+/** Returns the consecutive indexes to show. The list is never empty. */
+export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] {
+  const { widthRem, focus } = options;
+  const ends = scene.nodes.map(({ state, overwritten }) =>
+    Math.max(state?.lastIndex ?? 0, overwritten?.lastIndex ?? 0),
+  );
+  const highest = Math.max(0, ...ends);
+  const wideCount = Math.max(3, Math.floor(widthRem / WIDE_COLUMN_REM));
+  const total = Math.max(highest, options.highestIndex);
+  const isPhoneReplay = widthRem < PHONE_WIDTH_REM && options.highestIndex > 0;
+  const minColumnRem = isPhoneReplay ? TERM_COLUMN_REM : NARROW_COLUMN_REM;
+  const hasRoomForText = (index: LogIndex) =>
+    total <= wideCount || options.textLengthAt(index) <= MAX_SHORT_TEXT_LENGTH;
+  const fitsWhole =
+    total <= widthRem / minColumnRem && (isPhoneReplay || range(1, total).every(hasRoomForText));
+  if (fitsWhole) return range(1, Math.max(total, wideCount - 2, 3));
+
+  // An old leader can have many more entries than the leader, but they must not hide the action.
+  const half = Math.floor(wideCount / 2);
+  const leader = scene.nodes.find(
+    ({ state, down, isOldLeader }) => state?.role === "leader" && down === null && !isOldLeader,
+  );
+  let last = Math.min(highest, (leader?.state?.lastIndex ?? highest) + half);
+  if (focus !== null && (focus > last || focus <= last - wideCount)) {
+    last = Math.min(highest, focus + half);
+  }
+  return range(Math.max(1, last - wideCount + 1), wideCount);
+}
+
+/**
+ * Folds consecutive internal entries into one column, and fills the freed columns with earlier
+ * entries. A fold ends wherever the term or the status changes on any node, so it never hides where
+ * a log ends, where the logs differ, or which entries are committed.
+ *
+ * @param indexes - The result of `chooseColumns`. The same number of columns is returned.
+ */
+export function foldColumns(
+  scene: Scene,
+  indexes: readonly LogIndex[],
+  labelOf: Replay["labelOf"],
+): LogColumn[] {
+  const states = scene.nodes.flatMap(({ state }) => state ?? []);
+  const isInternal = (index: LogIndex) => {
+    const terms = states.flatMap((state) => termAt(state, index) ?? []);
+    const kinds = terms.map((term) => labelOf(index, term)?.kind ?? "entry");
+    return kinds.length > 0 && !kinds.some((kind) => UNFOLDED_KINDS.has(kind));
+  };
+  const looksLikePrevious = (index: LogIndex) =>
+    states.every(
+      (state) =>
+        termAt(state, index) === termAt(state, index - 1) &&
+        (index > state.lastIndex || statusAt(state, index) === statusAt(state, index - 1)),
+    );
+  const last = indexes.at(-1)!;
+  const columns: LogColumn[] = [];
+  for (let index = last; index > 0 && columns.length < indexes.length; index--) {
+    let foldedCount = isInternal(index) ? 1 : 0;
+    while (foldedCount > 0 && isInternal(index - 1) && looksLikePrevious(index)) {
+      index -= 1;
+      foldedCount += 1;
+    }
+    columns.unshift({ index, foldedCount });
+  }
+  const later = range(last + 1, indexes.length - columns.length);
+  return [...columns, ...later.map((index) => ({ index, foldedCount: 0 }))];
+}
+
+/** Returns the end of the first log that has changed between two scenes, or null if none has. */
+export function focusOf(before: Scene, after: Scene): LogIndex | null {
+  for (const { id, state } of after.nodes) {
+    const old = before.nodes.find((node) => node.id === id)?.state;
+    if (!state || !old) continue;
+    const hasChanged = old.lastIndex !== state.lastIndex || old.durableIndex !== state.durableIndex;
+    if (hasChanged) return state.lastIndex;
+  }
+  return null;
+}
+
+/** Returns the term of the entry that the node has deleted at an index, if any. */
+export function overwrittenTermAt({ overwritten }: NodeView, index: LogIndex): Term | undefined {
+  return overwritten === null || index < overwritten.firstIndex
+    ? undefined
+    : termAt(overwritten, index);
+}
+
+/** Returns the status of an entry that is in the node's log. */
+export function statusAt(state: NodeState, index: LogIndex): EntryStatus {
+  if (index <= state.commitIndex) return "committed";
+  return index <= state.durableIndex ? "on disk" : "in memory";
+}
+
+function range(first: LogIndex, count: number): LogIndex[] {
+  return Array.from({ length: count }, (_, offset) => first + offset);
+}

@@ -1,0 +1,287 @@
+/** Shows the logs of all nodes side by side, with one row per node and one column per index. */
+
+import type { RefObject, VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { formatNumber } from "../../../base/text.ts";
+import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
+import type { EntryLabel } from "../../../formats/trace/events.ts";
+import { termAt } from "../../../teaching/trace/node-state.ts";
+import type { ComparedEntry, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+import { Icon } from "../shell/controls.tsx";
+import { formatLabel, formatRole, termColor } from "./describe.ts";
+import {
+  chooseColumns,
+  type LogColumn,
+  type EntryStatus,
+  foldColumns,
+  MAX_SHORT_TEXT_LENGTH,
+  overwrittenTermAt,
+  statusAt,
+} from "./log-window.ts";
+import { type Marks, type PictureSelection, selectable } from "./selection.ts";
+
+/** The width of the column that names the nodes, in rem. */
+const NODE_COLUMN_REM = 3;
+/** The most characters of a range of indexes that fit above a column. */
+const MAX_HEADING_LENGTH = 9;
+
+interface LogTableProps {
+  readonly scene: Scene;
+  readonly labelOf: Replay["labelOf"];
+  /** The node to highlight, because it acts in the current step. */
+  readonly actor?: NodeId | null;
+  /** The entries to frame, because a vote compares them. */
+  readonly compared?: readonly ComparedEntry[];
+  readonly marks?: Marks | null;
+  /** An index that must be visible. By default, the columns follow the end of the leader's log. */
+  readonly focus?: LogIndex | null;
+  /** The highest index that any scene will have, so that the columns keep their width. */
+  readonly highestIndex?: LogIndex;
+  /** True to fold internal entries. A replay does not, because its steps name them. */
+  readonly foldsInternal?: boolean;
+  /** The selection, if the user can select entries. */
+  readonly selection?: PictureSelection;
+}
+
+interface RowProps {
+  readonly node: NodeView;
+  readonly labelOf: Replay["labelOf"];
+}
+
+/** Shows as many columns as fit into the parent element, and a legend below them. */
+export function LogTable(props: LogTableProps): VNode {
+  const { scene, labelOf, actor = null, compared = [], focus = null, highestIndex = 0 } = props;
+  const root = useRef<HTMLDivElement>(null);
+  const widthRem = useWidthRem(root) - NODE_COLUMN_REM;
+  const textLengthAt = (index: LogIndex) => {
+    const terms = scene.nodes.flatMap(({ state }) => (state && termAt(state, index)) ?? []);
+    return Math.max(0, ...terms.map((term) => formatLabel(labelOf(index, term)).length));
+  };
+  const indexes = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
+  const columns = props.foldsInternal
+    ? foldColumns(scene, indexes, labelOf)
+    : indexes.map((index) => ({ index, foldedCount: 0 }));
+  const sizes = {
+    "--rows": String(scene.nodes.length),
+    "--node-column": `${NODE_COLUMN_REM}rem`,
+  };
+  return (
+    <div class="logs" ref={root} style={sizes}>
+      <div class="logs-area">
+        <table aria-label="Logs">
+          <thead>
+            <tr>
+              <th scope="col">index</th>
+              {columns.map((column) => (
+                <Heading key={column.index} {...column} />
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {scene.nodes.map((node) => (
+              <tr key={node.id} data-log={node.id} data-actor={node.id === actor}>
+                <th scope="row">
+                  <span
+                    class="log-node"
+                    data-role={formatRole(node)}
+                    data-down={node.down !== null}
+                    data-marked={props.marks?.nodes.includes(node.id)}
+                  >
+                    <span class="visually-hidden">Node </span>
+                    {node.id}
+                    <span class="visually-hidden">, {formatRole(node)}</span>
+                    {node.isLastKnown && node.state !== null && (
+                      <span class="log-last-known"> last known</span>
+                    )}
+                  </span>
+                </th>
+                <Cells
+                  node={node}
+                  labelOf={labelOf}
+                  columns={columns}
+                  selection={props.selection}
+                  marks={props.marks ?? null}
+                  comparedIndex={compared.find((entry) => entry.node === node.id)?.index}
+                />
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <Legend />
+    </div>
+  );
+}
+
+function Heading({ index, foldedCount }: LogColumn): VNode {
+  const last = index + Math.max(0, foldedCount - 1);
+  const full = [...new Set([index, last])].map((each) => formatNumber(each)).join("–");
+  const short = last > index ? `to ${formatColumnIndex(last)}` : formatColumnIndex(index);
+  return (
+    <th scope="col" title={full}>
+      {full.length <= MAX_HEADING_LENGTH ? full : short}
+    </th>
+  );
+}
+
+/** Keeps only the last six digits of an index that is too wide, as it is after a restore. */
+export function formatColumnIndex(index: LogIndex): string {
+  const text = formatNumber(index);
+  return index < 1e8 ? text : `…${text.slice(-"000,000".length)}`;
+}
+
+interface CellsProps extends RowProps {
+  readonly columns: readonly LogColumn[];
+  readonly comparedIndex: LogIndex | undefined;
+  readonly marks: Marks | null;
+  readonly selection: PictureSelection | undefined;
+}
+
+function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: CellsProps): VNode {
+  const summary = summarizeHiddenLog(node, columns[0]!.index);
+  if (summary !== null) {
+    return (
+      <td colSpan={columns.length}>
+        <div class="log-summary">{summary}</div>
+      </td>
+    );
+  }
+  const buttonAt = (index: LogIndex) => {
+    const term = termAt(node.state!, index) ?? overwrittenTermAt(node, index);
+    if (selection === undefined || term === undefined) return null;
+    const label = `Entry ${index} of node ${node.id}`;
+    return (
+      <div
+        class="cell-button"
+        {...selectable(selection, { kind: "entry", node: node.id, index }, label)}
+      />
+    );
+  };
+  return (
+    <>
+      {columns.map(({ index, foldedCount }) => (
+        <td key={index} data-index={index}>
+          <div class="cell" data-compared={index === comparedIndex}>
+            <Cell {...{ node, labelOf, index, foldedCount }} />
+          </div>
+          {marks && <CellMark {...{ node, index, marks }} />}
+          {buttonAt(index)}
+        </td>
+      ))}
+    </>
+  );
+}
+
+/** Frames a cell that a violation concerns. The cell of a node that is wrong gets a sign too. */
+function CellMark(props: { node: NodeView; index: LogIndex; marks: Marks }): VNode | null {
+  const { node, index, marks } = props;
+  if (!marks.entries.some((cell) => cell.node === node.id && cell.index === index)) return null;
+  const isWrong = marks.nodes.includes(node.id);
+  const isEmpty = index > node.state!.lastIndex && overwrittenTermAt(node, index) === undefined;
+  const label = isWrong ? `violation: ${marks.label}` : "the entry that the violation concerns";
+  return (
+    <div class="cell-mark" data-is-wrong={isWrong} role="img" aria-label={label}>
+      {isEmpty && <span>missing</span>}
+    </div>
+  );
+}
+
+/** Says where a log is if it ends before the first column. Returns null if the row has cells. */
+function summarizeHiddenLog(node: NodeView, first: LogIndex): string | null {
+  const { state } = node;
+  if (state === null) return "The log is not known.";
+  if (first === 1 || Math.max(state.lastIndex, node.overwritten?.lastIndex ?? 0) >= first) {
+    return null;
+  }
+  if (state.lastIndex === 0) return "The log is empty.";
+  const subject = node.isLastKnown ? "The recorded log" : "The log";
+  return `← ${subject} ends at index ${formatNumber(state.lastIndex)}.`;
+}
+
+function Cell({ node, labelOf, index, foldedCount }: RowProps & LogColumn): VNode {
+  const state = node.state!;
+  const term = termAt(state, index);
+  const oldTerm = overwrittenTermAt(node, index);
+  const entry = (entryTerm: Term, status: EntryProps["status"]) => (
+    <Entry label={labelOf(index, entryTerm)} term={entryTerm} {...{ status, foldedCount }} />
+  );
+  if (term === undefined && oldTerm === undefined) {
+    if (index > state.lastIndex) return <div class="no-entry" />;
+    return (
+      <div class="no-entry" title="This node lacks the entry, or it is too old to be listed.">
+        older
+      </div>
+    );
+  }
+  return (
+    <>
+      {oldTerm !== undefined && oldTerm !== term && entry(oldTerm, "overwritten")}
+      {term !== undefined && entry(term, statusAt(state, index))}
+    </>
+  );
+}
+
+interface EntryProps {
+  /** Undefined if the recording does not have the entry's label. */
+  readonly label: EntryLabel | undefined;
+  readonly term: Term;
+  readonly status: EntryStatus | "overwritten";
+  readonly foldedCount: number;
+}
+
+function Entry({ label, term, status, foldedCount }: EntryProps): VNode {
+  const text = foldedCount > 0 ? `${formatNumber(foldedCount)} internal` : formatLabel(label);
+  const isInternal = foldedCount > 0 || (label?.kind !== "entry" && !label?.text);
+  return (
+    <div
+      class="entry"
+      data-status={status}
+      data-is-long={text.length > MAX_SHORT_TEXT_LENGTH}
+      data-term-color={termColor(term)}
+      title={[text, `term ${term}`, status].filter(Boolean).join(", ")}
+    >
+      <span class="entry-text" data-is-internal={isInternal}>
+        {text}
+      </span>{" "}
+      <span class="entry-term">
+        <span>term</span> <b>{term}</b>
+      </span>{" "}
+      <span class="entry-status">
+        {status === "committed" && <Icon name="check" />}
+        <span>{status}</span>
+      </span>
+    </div>
+  );
+}
+
+function Legend(): VNode {
+  return (
+    <ul class="log-legend" aria-hidden="true">
+      {["in memory", "on disk", "committed", "overwritten"].map((status) => (
+        <li key={status}>
+          <span class="entry" data-status={status}>
+            {status === "committed" && <Icon name="check" />}
+          </span>
+          {status}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** Returns the width of an element in rem, and renders again if it changes. */
+function useWidthRem(element: RefObject<HTMLElement | null>): number {
+  const [widthRem, setWidthRem] = useState(0);
+  useLayoutEffect(() => {
+    const target = element.current!;
+    const measure = () => {
+      const rem = Number.parseFloat(getComputedStyle(document.documentElement).fontSize);
+      setWidthRem(target.clientWidth / rem);
+    };
+    measure();
+    const observer = new ResizeObserver(measure);
+    observer.observe(target);
+    return () => observer.disconnect();
+  }, [element]);
+  return widthRem;
+}

@@ -1,0 +1,130 @@
+/** Lists the fields of a node, link, message or entry, with the names of the paper's Figure 2. */
+
+import { formatNumber } from "../../../base/text.ts";
+import type { LogIndex } from "../../../base/types.ts";
+import type { SentMessage } from "../../../teaching/playground/run.ts";
+import { isCut } from "../../../teaching/trace/cuts.ts";
+import { formatMessage, MESSAGE_NAMES } from "../../../formats/trace/format.ts";
+import { termAt } from "../../../teaching/trace/node-state.ts";
+import type { Arrow, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+import { formatLabel, formatRole } from "../cluster/describe.ts";
+import { overwrittenTermAt, statusAt } from "../cluster/log-window.ts";
+import type { Subject } from "../cluster/selection.ts";
+
+type Field = readonly [name: string, value: string | number];
+
+/** The text with which the inspector describes a subject. */
+export interface SubjectDescription {
+  readonly title: string;
+  /** The subject's state in a few words, such as "follower" or "in flight". */
+  readonly status: string;
+  readonly fields: readonly Field[];
+}
+
+/** The meaning of each field of the protocol, for a tooltip. */
+export const FIELD_MEANINGS: Readonly<Record<string, string>> = {
+  currentTerm: "The latest term that this node has seen",
+  votedFor: "The candidate that has this node's vote in the current term",
+  commitIndex: "The last entry that the node knows to be committed",
+  lastLogIndex: "The index of the last entry in the log",
+  lastLogTerm: "The term of the last entry in the log",
+  nextIndex: "The next entry that the leader will send to each follower",
+  matchIndex: "The last entry that the follower is known to share with the leader",
+  prevLogIndex: "The index of the entry before the new ones",
+  prevLogTerm: "The term that the follower must have at prevLogIndex",
+  entries: "The indexes of the entries to store",
+  leaderCommit: "The leader's commitIndex",
+  success: "True if the follower's log matched at prevLogIndex",
+};
+
+const PHASES = { sent: "in flight", received: "just arrived", dropped: "lost" };
+
+/** Describes a subject as it is in `scene`, which must have the subject's node. */
+export function describeSubject(
+  subject: Subject,
+  scene: Scene,
+  labelOf: Replay["labelOf"],
+): SubjectDescription {
+  if (subject.kind === "message") return describeMessage(subject.envelope);
+  const node = scene.nodes.find(({ id }) => id === subject.node)!;
+  switch (subject.kind) {
+    case "node":
+      return {
+        title: `Node ${node.id}`,
+        status: `${formatRole(node)}${node.isLastKnown || (node.down !== null && node.down !== "paused") ? ", last known state" : ""}`,
+        fields: nodeFields(node),
+      };
+    case "link": {
+      const isBroken = isCut(scene.cuts, node.id, subject.peer);
+      return {
+        title: `Link between nodes ${node.id} and ${subject.peer}`,
+        status: isBroken ? "cut" : "connected",
+        fields: [["messages", `${isBroken ? "are lost" : "can pass"} in both directions`]],
+      };
+    }
+    case "entry":
+      return describeEntry(node, subject.index, scene, labelOf);
+  }
+}
+
+function nodeFields({ state, down }: NodeView): Field[] {
+  if (state === null) return [];
+  const fields: Field[] = [
+    ["currentTerm", state.term],
+    ["votedFor", state.votedFor ?? "none"],
+    ["commitIndex", state.commitIndex],
+    ["lastLogIndex", state.lastIndex],
+  ];
+  if (state.role === "leader") return fields;
+  fields.push(
+    ["lastLogTerm", termAt(state, state.lastIndex) ?? 0],
+    ["leader", state.leader ?? "unknown"],
+  );
+  if (state.timer !== null && down === null) {
+    fields.push(["times out in", `${Math.max(0, Math.round(state.timer.remainingMs))} ms`]);
+  }
+  return fields;
+}
+
+function describeMessage(envelope: Arrow | SentMessage): SubjectDescription {
+  const { from, to, message } = envelope;
+  const status = `from node ${from} to node ${to}, ${PHASES["phase" in envelope ? envelope.phase : "sent"]}`;
+  if (message.type === "foreign") return { title: message.name, status, fields: message.fields };
+  const pairs = [...formatMessage(message).matchAll(/(\w+)=(\S+)/g)];
+  return {
+    title: MESSAGE_NAMES[message.type],
+    status,
+    fields: pairs.map(([, name, value]) => [name!, value!]),
+  };
+}
+
+function describeEntry(
+  node: NodeView,
+  index: LogIndex,
+  scene: Scene,
+  labelOf: Replay["labelOf"],
+): SubjectDescription {
+  const title = `Entry ${formatNumber(index)} of node ${node.id}`;
+  const currentTerm = node.state === null ? undefined : termAt(node.state, index);
+  const term = currentTerm ?? overwrittenTermAt(node, index);
+  if (term === undefined) return { title, status: "not in the log at this step", fields: [] };
+  const nodesUpTo = (limit: "durableIndex" | "commitIndex") => {
+    const ids = scene.nodes
+      .filter(({ state }) => state && termAt(state, index) === term && index <= state[limit])
+      .map(({ id }) => id);
+    return ids.length === 0
+      ? "no node"
+      : `${ids.length === 1 ? "node" : "nodes"} ${ids.join(", ")}`;
+  };
+  return {
+    title,
+    status: currentTerm === undefined ? "overwritten" : statusAt(node.state!, index),
+    fields: [
+      ["index", index],
+      ["term", term],
+      ["command", formatLabel(labelOf(index, term)) || "not recorded"],
+      ["on the disk of", nodesUpTo("durableIndex")],
+      ["known as committed by", nodesUpTo("commitIndex")],
+    ],
+  };
+}

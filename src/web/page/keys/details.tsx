@@ -1,0 +1,164 @@
+/** Shows the selected key with its lease and its versions, and asks before it deletes the key. */
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { printable } from "../../../base/text.ts";
+import { type KeyVersion, MAX_VALUE_BYTES, type VersionList } from "../../portable/keys-api.ts";
+import { Dialog } from "../shell/controls.tsx";
+import { Button, MAX_HEADING_BYTES, Value, VALUE_LIMIT } from "./controls.tsx";
+import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
+import { formatCountdown, formatKeyName, formatPreview, formatValue } from "./text.ts";
+import { type Keys, whyUnwritable } from "./use-keys.ts";
+
+const MISSING = "The key no longer exists.";
+const TOO_LARGE = `The page edits values of up to ${VALUE_LIMIT}. Use “raft kv put” for this one.`;
+
+/** Shows the selected key. `reading` is null until the key has been read. */
+export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | null }): VNode {
+  // An earlier version that the user has chosen stays on the screen while the key changes.
+  const [chosen, setChosen] = useState<KeyVersion | null>(null);
+  const [toDelete, setToDelete] = useState<Reading | null>(null);
+  const current = reading?.current ?? null;
+  const shown = chosen ?? reading?.history.versions[0];
+  const isEarlier = shown !== undefined && shown !== current;
+  const lease = keys.isStale ? null : reading?.list.selected?.lease;
+  const whyNoEdit = shown ? (shown.sizeBytes > MAX_VALUE_BYTES ? TOO_LARGE : null) : MISSING;
+  const edit = () => {
+    const precondition = preconditionOf(reading!);
+    keys.setDraft({ ...formatValue(shown!.value), name: null, precondition });
+  };
+  const currentLabel = keys.isStale ? "Last known value" : "Current value";
+  return (
+    <>
+      <div class="keys-bar">
+        <h2 tabIndex={0}>{formatKeyName(keys.viewport.selected, MAX_HEADING_BYTES)}</h2>
+        <Button
+          label={isEarlier ? "Restore" : "Edit"}
+          hotkey="e"
+          class="primary"
+          reason={whyUnwritable(keys) ?? whyNoEdit}
+          run={edit}
+        />
+        <Button
+          label="Delete"
+          hotkey="x"
+          reason={whyUnwritable(keys) ?? (current === null ? MISSING : null)}
+          run={() => setToDelete(reading)}
+        />
+      </div>
+      {reading !== null && current === null && <p class="keys-warning">{MISSING}</p>}
+      {whyNoEdit === TOO_LARGE && <p>{TOO_LARGE}</p>}
+      {lease && (
+        <p>
+          Expires in <span class="keys-lease">{formatCountdown(lease.remainingMs)}</span> unless
+          lease {lease.id} is renewed.
+        </p>
+      )}
+      {reading !== null && shown !== undefined && (
+        <>
+          <Value label={isEarlier ? "Earlier value" : currentLabel} version={shown} />
+          <Versions
+            keys={keys}
+            newest={reading.history}
+            shown={shown}
+            onChoose={(version) => setChosen(version === current ? null : version)}
+          />
+        </>
+      )}
+      {toDelete && <DeleteDialog keys={keys} seen={toDelete} onClose={() => setToDelete(null)} />}
+    </>
+  );
+}
+
+interface VersionsProps {
+  readonly keys: Keys;
+  readonly newest: VersionList;
+  readonly shown: KeyVersion;
+  readonly onChoose: (version: KeyVersion) => void;
+}
+
+function Versions({ keys, newest, shown, onChoose }: VersionsProps): VNode {
+  const [older, setOlder] = useState<VersionList | null>(null);
+  const [error, setError] = useState<string | null>(null);
+  const { versions, earlier } = older ?? newest;
+  const oldestRevision = versions.at(-1)?.revision ?? 0;
+  const end = {
+    none: `The key was created at revision ${oldestRevision}.`,
+    compacted: "The earlier versions have been compacted.",
+    unread: null,
+  }[earlier];
+  const readOlder = async () => {
+    const { selected: key, generation } = keys.viewport;
+    const request = { type: "history", key, revision: oldestRevision - 1 } as const;
+    const response = await keys.send(request, generation);
+    if (response.outcome === "done") setOlder(response.result);
+    setError(response.outcome === "done" ? null : printable(response.message.split("\n")[0]!));
+  };
+  return (
+    <section class="keys-versions" aria-label="Versions">
+      <ul class="keys-rows">
+        {versions.map((version) => (
+          <li key={version.revision}>
+            <button
+              type="button"
+              class="keys-row"
+              aria-current={version.revision === shown.revision}
+              onClick={() => onChoose(version)}
+            >
+              <span>Version {version.version}</span>{" "}
+              <code class="muted">{formatPreview(version)}</code>{" "}
+              <span class="muted">revision {version.revision}</span>
+            </button>
+          </li>
+        ))}
+      </ul>
+      <div class="keys-bar">
+        <p class="muted">{error ?? end}</p>
+        <Button
+          label="Newest"
+          hotkey="w"
+          reason={older === null ? "These are the newest versions." : null}
+          run={() => setOlder(null)}
+        />
+        <Button
+          label="Older"
+          hotkey="o"
+          reason={end ?? whyUnwritable(keys)}
+          run={() => void readOlder()}
+        />
+      </div>
+    </section>
+  );
+}
+
+/** Offers to delete the version that the user has `seen`, and no later one. */
+function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void }): VNode {
+  const { keys, seen, onClose } = props;
+  const precondition = preconditionOf(seen);
+  const reason = whyUnwritable(keys) ?? describeConflict(precondition, keys.reading!);
+  const confirm = () => {
+    if (reason !== null) return;
+    onClose();
+    void keys.write(null, precondition);
+  };
+  return (
+    <Dialog title="Delete this key?" class="keys-dialog" onClose={onClose}>
+      <code>{formatKeyName(seen.viewport.selected, MAX_HEADING_BYTES)}</code>
+      {/* The panel behind the dialog may show only earlier versions. */}
+      <p>
+        Value: <code>{formatPreview(seen.current!) || "(empty)"}</code>
+      </p>
+      <p role="status" class={reason === null ? "muted" : "keys-warning"}>
+        {reason ?? `The key is deleted only if it is still at version ${seen.current!.version}.`}
+      </p>
+      <div class="keys-bar">
+        <button type="button" class="danger" aria-disabled={reason !== null} onClick={confirm}>
+          Delete
+        </button>
+        <button type="button" onClick={onClose}>
+          Cancel <kbd aria-hidden="true">Esc</kbd>
+        </button>
+      </div>
+    </Dialog>
+  );
+}

@@ -1,0 +1,113 @@
+/**
+ * Converts between the bytes of keys and values, and text that the user can read and edit.
+ *
+ * A text field cannot hold arbitrary bytes. It turns CRLF into LF, and it hides or obeys control
+ * characters. Such data is therefore *escaped*: `\\`, `\r`, `\n`, `\t` and `\xNN` each stand for
+ * one byte. Unlike `printable`, this conversion can be reversed exactly.
+ */
+
+import { escapeBytes, formatNumber } from "../../../base/text.ts";
+import { type Base64, type KeyVersion, PREVIEW_BYTES } from "../../portable/keys-api.ts";
+
+/** The contents of a text field, and the way in which they stand for bytes. */
+export interface FieldText {
+  readonly text: string;
+  readonly isEscaped: boolean;
+}
+
+/** The advice for text that {@link parseText} rejects. */
+export const ESCAPE_ADVICE = String.raw`A backslash must begin \\, \r, \n, \t or \xNN.`;
+
+/** Matches the characters that are invisible or change the layout, except for LF and tab. */
+const HIDDEN = /(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+const ESCAPED_BYTES: Readonly<Record<string, string>> = { "\\": "\\", r: "\r", n: "\n", t: "\t" };
+const ENCODER = new TextEncoder();
+
+/**
+ * Returns a value as text, which is escaped only if it must be.
+ *
+ * @param isCut - True if `data` is only the beginning of a value, and may end inside a character.
+ */
+export function formatValue(data: Base64, isCut = false): FieldText {
+  const binary = atob(data);
+  return toPlain(binary, isCut) ?? { text: toEscaped(binary, isCut), isEscaped: true };
+}
+
+/** Returns a key as one line of escaped text, which ends with "…" if it exceeds `maxBytes`. */
+export function formatKeyName(key: Base64, maxBytes = Infinity): string {
+  const binary = decodeStart(key, maxBytes + 1);
+  const isCut = binary.length > maxBytes;
+  return toLine(toEscaped(binary.slice(0, maxBytes), isCut), isCut);
+}
+
+/** Returns the beginning of a value as one line. */
+export function formatPreview({ value, sizeBytes }: KeyVersion): string {
+  const isCut = sizeBytes > PREVIEW_BYTES;
+  return toLine(formatValue(btoa(decodeStart(value, PREVIEW_BYTES)), isCut).text, isCut);
+}
+
+/** Returns the bytes for which a text stands, or null if it has an invalid escape. */
+export function parseText({ text, isEscaped }: FieldText): Base64 | null {
+  const binary = text.replace(/\P{ASCII}+/gu, (run) =>
+    ENCODER.encode(run).reduce((all, byte) => all + String.fromCharCode(byte), ""),
+  );
+  if (!isEscaped) return btoa(binary);
+  let isValid = true;
+  const unescaped = binary.replace(/\\(x[\da-fA-F]{2}|[\\rnt]|)/g, (_, code: string) => {
+    if (code === "") isValid = false;
+    return ESCAPED_BYTES[code] ?? String.fromCharCode(parseInt(code.slice(1), 16));
+  });
+  return isValid ? btoa(unescaped) : null;
+}
+
+/** Returns the same bytes with or without escapes, or null if only escapes can express them. */
+export function toggleEscapes(field: FieldText): FieldText | null {
+  if (!field.isEscaped) return { text: field.text.replaceAll("\\", "\\\\"), isEscaped: true };
+  const data = parseText(field);
+  return data === null ? null : toPlain(atob(data), false);
+}
+
+/** Formats the remaining time of a lease, such as "42 s" or "5 min 3 s". */
+export function formatCountdown(remainingMs: number): string {
+  const seconds = Math.max(0, Math.ceil(remainingMs / 1_000));
+  const minutes = Math.floor(seconds / 60);
+  if (minutes === 0) return `${seconds} s`;
+  if (minutes < 60) return `${minutes} min ${seconds % 60} s`;
+  return `${formatNumber(Math.floor(minutes / 60))} h ${minutes % 60} min`;
+}
+
+/** Decodes up to `maxBytes` bytes as a *binary string*, which has one character for each byte. */
+function decodeStart(data: Base64, maxBytes: number): string {
+  return atob(data.slice(0, 4 * Math.ceil(maxBytes / 3))).slice(0, maxBytes);
+}
+
+function toPlain(binary: string, isCut: boolean): FieldText | null {
+  const text = decodeUtf8(binary, isCut);
+  return text !== null && text.search(HIDDEN) < 0 ? { text, isEscaped: false } : null;
+}
+
+function toEscaped(binary: string, isCut: boolean): string {
+  const doubled = binary.replaceAll("\\", "\\\\");
+  const text = decodeUtf8(doubled, isCut);
+  if (text === null) return escapeBytes(toBytes(doubled));
+  return text.replace(HIDDEN, (hidden) =>
+    hidden === "\r" ? "\\r" : escapeBytes(ENCODER.encode(hidden)),
+  );
+}
+
+function toLine(text: string, isCut: boolean): string {
+  return text.replaceAll("\n", "\\n").replaceAll("\t", "\\t") + (isCut ? "…" : "");
+}
+
+function decodeUtf8(binary: string, isCut: boolean): string | null {
+  try {
+    const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+    return decoder.decode(toBytes(binary), { stream: isCut });
+  } catch {
+    return null;
+  }
+}
+
+function toBytes(binary: string): Uint8Array {
+  return new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at));
+}

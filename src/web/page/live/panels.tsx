@@ -1,0 +1,115 @@
+/** Lists the newest entries, the locks and the services of the cluster. */
+
+import type { ComponentChildren } from "preact";
+import { formatNodes, groupBy } from "../../../base/lists.ts";
+import { printable } from "../../../base/text.ts";
+import type { LiveUpdate, LockRow } from "../../portable/api.ts";
+import { CommandText } from "./health.tsx";
+
+/** Lists the newest committed client entries, newest first. */
+export function EntriesPanel(
+  props: Pick<LiveUpdate, "entries" | "commands"> & { readonly isReachable: boolean },
+) {
+  const { entries, commands } = props;
+  return (
+    <Panel title="Newest entries">
+      {entries.length === 0 && !props.isReachable ? (
+        <p class="muted">Unknown until a node responds.</p>
+      ) : entries.length === 0 ? (
+        <Empty text="No recent entries. Try:" command={commands.send} />
+      ) : (
+        <ul>
+          {entries.map(({ index, text }) => (
+            <li key={index} class="live-entry">
+              <span class="muted">{index}</span>{" "}
+              {text === "" ? <span class="muted">(empty)</span> : <Untrusted text={text} />}
+            </li>
+          ))}
+        </ul>
+      )}
+    </Panel>
+  );
+}
+
+/** Lists the locks with their holders. */
+export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "commands">) {
+  return (
+    <Panel title="Locks">
+      {locks === null ? (
+        <p class="muted">Unknown until the store responds.</p>
+      ) : locks.length === 0 ? (
+        <Empty text="No locks. Try:" command={commands.lock} />
+      ) : (
+        <NameList rows={locks.map((lock) => [lock.name, describeLock(lock)])} />
+      )}
+    </Panel>
+  );
+}
+
+/** Shows how full the key-value store is, and lists the services, the working ones last. */
+export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" | "store">) {
+  const sorted = services.toSorted(
+    (a, b) => Number(a.state === "serving") - Number(b.state === "serving"),
+  );
+  const rows = [...groupBy(sorted, ({ kind, state }) => `${kind} ${state}`)].map(
+    ([name, group]): [string, string] => [
+      name,
+      formatNodes([...new Set(group.map(({ node }) => node))]),
+    ],
+  );
+  if (store !== null) {
+    const percent = Math.floor((100 * store.dataBytes) / store.quotaBytes);
+    const keys = `${store.keys.toLocaleString("en-US")} ${store.keys === 1 ? "key" : "keys"}`;
+    rows.unshift([`store ${percent}% full`, keys]);
+  }
+  return (
+    <Panel title="Services">
+      <NameList rows={rows} />
+    </Panel>
+  );
+}
+
+/**
+ * Shows text that a client or node has chosen. Control characters become visible, and right-to-left
+ * text cannot reorder the words around it.
+ */
+export function Untrusted({ text }: { readonly text: string }) {
+  const shown = printable(text);
+  return <bdi title={shown}>{shown}</bdi>;
+}
+
+function Panel(props: { readonly title: string; readonly children: ComponentChildren }) {
+  return (
+    <section class="panel live-panel" aria-label={props.title}>
+      <h2>{props.title}</h2>
+      {/* The list scrolls, so the keyboard must be able to reach it. */}
+      <div class="live-panel-body" tabIndex={0}>
+        {props.children}
+      </div>
+    </section>
+  );
+}
+
+function Empty({ text, command }: { readonly text: string; readonly command: string }) {
+  return (
+    <p class="muted">
+      {text} <CommandText command={command} />
+    </p>
+  );
+}
+
+function NameList({ rows }: { readonly rows: readonly (readonly [string, string])[] }) {
+  return (
+    <ul>
+      {rows.map(([name, description]) => (
+        <li key={name} class="live-named">
+          <Untrusted text={name} /> <Untrusted text={description} />
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function describeLock({ holder, token }: LockRow): string {
+  return `token ${token}, ${holder}`;
+}

@@ -1,0 +1,140 @@
+/** Shows a replay: the cluster and its logs at one step, and a sentence that explains it. */
+
+import type { ComponentChildren, VNode } from "preact";
+import { useLayoutEffect, useMemo } from "preact/hooks";
+import type { LogIndex } from "../../../base/types.ts";
+import type { SentMessage } from "../../../teaching/playground/run.ts";
+import type { Replay, Step } from "../../../teaching/trace/steps.ts";
+import { storedValuesOf } from "../cluster/describe.ts";
+import { ClusterDiagram } from "../cluster/diagram.tsx";
+import { focusOf } from "../cluster/log-window.ts";
+import { LogTable } from "../cluster/logs.tsx";
+import type { Marks, Subject } from "../cluster/selection.ts";
+import { Inspector } from "../inspector/inspector.tsx";
+import { useSelection } from "../inspector/use-selection.ts";
+import { Controls } from "./controls.tsx";
+import { Context, Narration } from "./narration.tsx";
+import { type Playback, usePlayback } from "./playback.ts";
+
+interface ReplayViewProps {
+  /** The replay. If it is replaced by one from a longer recording, the view keeps its step. */
+  readonly replay: Replay;
+  /** Returns the position at which the replay opens. */
+  readonly startOf: (replay: Replay) => number;
+}
+
+/** Shows the replay of a real cluster, which the user can inspect but not change. */
+export function ReplayView(props: ReplayViewProps): VNode {
+  return props.replay.steps.length > 0 ? <Player {...props} /> : <EmptyReplay />;
+}
+
+/** Stands in for a replay without steps. */
+export function EmptyReplay(): VNode {
+  return (
+    <div class="panel">
+      <p class="placeholder">There is nothing to replay, because no events have been recorded.</p>
+    </div>
+  );
+}
+
+function Player({ replay, startOf }: ReplayViewProps): VNode {
+  const playback = usePlayback(replay.steps, () => startOf(replay));
+  return <StepView replay={replay} playback={playback} />;
+}
+
+/** The presentation of a step that is the point of the whole run. */
+export interface Highlight {
+  readonly tone: "danger" | "good";
+  /** The sentence that takes the place of the step's own. */
+  readonly headline: string;
+  readonly marks: Marks | null;
+  /** The panel that takes the place of the context. */
+  readonly panel: VNode;
+}
+
+interface StepViewProps {
+  readonly replay: Replay;
+  readonly playback: Playback;
+  /** The parts that only a simulation has. */
+  readonly simulation?: {
+    /** The messages in flight that are not among the step's arrows. */
+    readonly inFlight: readonly SentMessage[];
+    /** True to show the value that each node stores. */
+    readonly showsValue: boolean;
+    readonly highlight: Highlight | null;
+    /** The lines below the diagram. */
+    readonly banners: ComponentChildren;
+    /** Returns the inspector's buttons for a subject. */
+    readonly actionsFor: (subject: Subject) => ComponentChildren;
+    /** Further buttons for the row of the playback. */
+    readonly buttons: ComponentChildren;
+  };
+  /** Further panels. Their style sheet places them in the grid. */
+  readonly children?: ComponentChildren;
+}
+
+/** Shows the current step of a playback, with the controls to move through the replay. */
+export function StepView({ replay, playback, simulation, children }: StepViewProps): VNode {
+  const { steps, labelOf } = replay;
+  const highestIndex = useMemo(() => highestIndexOf(steps), [steps]);
+  const { position, isArriving } = playback;
+  const step = steps[position]!;
+  // The nodes keep their previous state until the message has arrived on the screen.
+  const previous = (steps[position - 1] ?? step).scene;
+  const scene = isArriving ? { ...step.scene, nodes: previous.nodes } : step.scene;
+  const highlight = simulation?.highlight ?? null;
+  const marks = isArriving ? null : (highlight?.marks ?? null);
+  const focus = highlight?.marks?.entries[0]?.index ?? focusOf(previous, step.scene);
+  const inFlight = simulation?.inFlight ?? [];
+  const selection = useSelection(scene, inFlight, playback.pause);
+  const { subject } = selection;
+  // The inspector would hide the panel of the highlight. The user can open it again.
+  useLayoutEffect(() => {
+    if (highlight !== null) selection.select(null);
+  }, [highlight?.headline]);
+  const { actor, compared } = step;
+  const values = simulation?.showsValue ? storedValuesOf(scene, labelOf) : undefined;
+  const showsClient = simulation?.showsValue === true || Boolean(scene.client);
+  return (
+    <div
+      class="replay"
+      data-begins-note={
+        subject === null &&
+        step.note !== null &&
+        step.note.title !== steps[position - 1]?.note?.title
+      }
+    >
+      <Narration step={step} isPlaying={playback.isPlaying} highlight={highlight} />
+      <section class="panel replay-diagram" aria-label="Cluster" tabIndex={-1}>
+        <ClusterDiagram
+          {...{ scene, actor, selection, inFlight, values, showsClient, marks }}
+          selectsLinks={simulation !== undefined}
+          stepId={step.id}
+        />
+        {simulation?.banners}
+      </section>
+      {subject === null ? (
+        (highlight?.panel ?? <Context steps={steps} position={position} />)
+      ) : (
+        <Inspector {...{ subject, scene, labelOf }} onClose={() => selection.select(null)}>
+          {simulation?.actionsFor(subject)}
+        </Inspector>
+      )}
+      {children}
+      <section class="panel replay-logs" aria-label="Logs">
+        <LogTable {...{ scene, labelOf, actor, compared, highestIndex, focus, selection, marks }} />
+      </section>
+      <Controls replay={replay} playback={playback} firstNumber={simulation ? 0 : 1}>
+        {simulation?.buttons}
+      </Controls>
+    </div>
+  );
+}
+
+function highestIndexOf(steps: readonly Step[]): LogIndex {
+  let highest = 0;
+  for (const { scene } of steps) {
+    for (const { state } of scene.nodes) highest = Math.max(highest, state?.lastIndex ?? 0);
+  }
+  return highest;
+}

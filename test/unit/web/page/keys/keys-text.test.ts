@@ -1,0 +1,78 @@
+/** Tests the conversion between the bytes of keys and values and the text of the Keys view. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import {
+  formatCountdown,
+  formatKeyName,
+  formatPreview,
+  formatValue,
+  parseText,
+  toggleEscapes,
+} from "../../../../../src/web/page/keys/text.ts";
+
+const base64 = (data: string | Uint8Array) => Buffer.from(data).toString("base64");
+
+describe("the text of keys and values", () => {
+  it.each([
+    ['{"a": "\\n"}\n\tgrün <b>', '{"a": "\\n"}\n\tgrün <b>', false],
+    ["C:\\a\r\nb", "C:\\\\a\\r\nb", true],
+    ["\ufeffä\u202e", "\\xef\\xbb\\xbfä\\xe2\\x80\\xae", true],
+    [Uint8Array.of(0xff, 0x5c, 0x61, 0), "\\xff\\\\a\\x00", true],
+  ])(
+    "escapes a value only if a text field would hide or change it (%#)",
+    (data, text, isEscaped) => {
+      expect(formatValue(base64(data))).toEqual({ text, isEscaped });
+    },
+  );
+
+  it("converts any bytes to visible text and back", () => {
+    const unit = fc.constantFrom(
+      "\\",
+      "x41",
+      "n",
+      "\r",
+      "\n",
+      "\t",
+      "\0",
+      "\ufeff",
+      "\u202e",
+      "😀",
+    );
+    const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit }), fc.string({ unit: "binary" }));
+    const property = fc.property(bytes.map(base64), (data) => {
+      expect(parseText(formatValue(data))).toBe(data);
+      expect(formatValue(data).text).not.toMatch(/(?![\n\t])[\p{Cc}\p{Cf}]/u);
+      expect(parseText({ text: formatKeyName(data), isEscaped: true })).toBe(data);
+      expect(formatKeyName(data)).not.toMatch(/[\p{Cc}\p{Cf}]/u);
+    });
+    fc.assert(property, { numRuns: 300 });
+  });
+
+  it.each(["a\\", "\\x4", "\\q", "\\\n"])("rejects the invalid escape in %j", (text) => {
+    expect(parseText({ text, isEscaped: true })).toBeNull();
+  });
+
+  it("switches the escapes on and off without changing a byte", () => {
+    const plain = { text: "C:\\new", isEscaped: false };
+    expect(parseText(toggleEscapes(plain)!)).toBe(base64(plain.text));
+    expect(toggleEscapes(toggleEscapes(plain)!)).toEqual(plain);
+    expect(toggleEscapes(formatValue(base64("a\r\n")))).toBeNull();
+  });
+
+  it("does not mistake text for binary data if it is cut inside a character", () => {
+    const version = { sizeBytes: 201, revision: 2, createRevision: 2, version: 1 };
+    const value = base64(`a${"ü".repeat(100)}`);
+    expect(formatPreview({ ...version, value })).toBe(`a${"ü".repeat(59)}…`);
+    expect(formatKeyName(value, 4)).toBe("aü…");
+  });
+
+  it("rounds a countdown up to whole seconds", () => {
+    expect([0, 1, 59_001, 3_660_000].map(formatCountdown)).toEqual([
+      "0 s",
+      "1 s",
+      "1 min 0 s",
+      "1 h 1 min",
+    ]);
+  });
+});
