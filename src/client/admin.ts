@@ -38,8 +38,8 @@ import {
   type AddMemberOptions,
 } from "./options.ts";
 import type { RpcClient } from "./rpc.ts";
-import { diagnoseJoining } from "./status-diagnostics.ts";
-import { isComplete, mergeStatus } from "./status.ts";
+import { diagnoseJoining } from "./status/diagnostics.ts";
+import { isComplete, mergeStatus } from "./status/status.ts";
 import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "./timeouts.ts";
 import type { ClusterStatus, RetentionInfo, LeaderInfo, TransferResult } from "./types.ts";
 import {

@@ -16,7 +16,7 @@ import type { Request } from "../formats/requests.ts";
 import type { Rejection, RejectionCode } from "../formats/responses.ts";
 import { majorityOf } from "../raft/membership.ts";
 import { type Call, REJECTION_ACTIONS, type CallTarget } from "./call.ts";
-import { causeOfFailure, diagnoseStatus, diagnoseUnreachable } from "./diagnosis.ts";
+import { causeOfFailure, diagnoseStatus, diagnoseUnreachable } from "./status/diagnosis.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import {
   reworded,
@@ -31,9 +31,9 @@ import {
 import { isLate } from "./failure-detector.ts";
 import type { LeaderTracker } from "./leader-tracker.ts";
 import type { Submission } from "./send-queue.ts";
-import { lacksDiskQuorum } from "./status-quorum.ts";
-import { peerNameOfRow } from "./status-rows.ts";
-import { mergeStatus } from "./status.ts";
+import { lacksDiskQuorum } from "./status/quorum.ts";
+import { peerNameOfRow } from "./status/rows.ts";
+import { mergeStatus } from "./status/status.ts";
 import { MIN_DISCOVERY_MS } from "./timeouts.ts";
 import type { ClusterStatus, RetentionInfo } from "./types.ts";
 

@@ -7,9 +7,9 @@ import { formatAddress } from "../base/hosts.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
 import { formatCommand } from "../formats/command-text/command.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
-import { listMemberKeys } from "./status-keys.ts";
-import { memberReports } from "./status-reports.ts";
-import { clusterStoreUsage, listServices } from "./status-services.ts";
+import { listMemberKeys } from "./status/keys.ts";
+import { memberReports } from "./status/reports.ts";
+import { clusterStoreUsage, listServices } from "./status/services.ts";
 import type { ClusterStatus, LeaderInfo, LogEntry, UnreachableDetails } from "./types.ts";
 
 /**

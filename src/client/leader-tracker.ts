@@ -19,7 +19,7 @@ import { hasKeyTag, type ClusterKey } from "../network/transport/key.ts";
 import type { Connection, NodeConnection } from "../network/transport/types.ts";
 import { type ClusterBinding, isSuperseded } from "./binding.ts";
 import type { ClientNetwork } from "./environment.ts";
-import type { ReceivedReport } from "./status-reports.ts";
+import type { ReceivedReport } from "./status/reports.ts";
 
 /** The shortest time between two discovery queries. */
 const MIN_DISCOVERY_INTERVAL_MS = 1_000;

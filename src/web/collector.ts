@@ -9,7 +9,7 @@
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.ts";
-import { clusterStoreUsage, listServices } from "../client/status-services.ts";
+import { clusterStoreUsage, listServices } from "../client/status/services.ts";
 import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
 import type { NodeReport } from "../formats/status-report.ts";

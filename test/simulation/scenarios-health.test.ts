@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { checkExitCode, formatStatus } from "../../src/cli/output/status-table.ts";
 import type { RaftClient } from "../../src/client/client.ts";
-import { diagnoseStatus } from "../../src/client/diagnosis.ts";
+import { diagnoseStatus } from "../../src/client/status/diagnosis.ts";
 import type { ClusterStatus } from "../../src/client/types.ts";
 import { commandMessageContext } from "../../src/diagnostics/message-context.ts";
 import { parseSegmentName, headerCopyName } from "../../src/storage/log/file-names.ts";

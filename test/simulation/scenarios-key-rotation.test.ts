@@ -1,7 +1,7 @@
 /** Tests a cluster whose nodes change their keys while they run. */
 
 import { describe, expect, it } from "vitest";
-import { diagnoseKeyRotation } from "../../src/client/status-keys.ts";
+import { diagnoseKeyRotation } from "../../src/client/status/keys.ts";
 import {
   type ClusterKey,
   generateKey,

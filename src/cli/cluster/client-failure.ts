@@ -10,7 +10,7 @@ import {
   causeOfFailure,
   diagnoseUnreachable,
   formatOtherClusters,
-} from "../../client/diagnosis.ts";
+} from "../../client/status/diagnosis.ts";
 import { RaftError, isClusterReplaced, statusOfError } from "../../client/errors.ts";
 import { failureJson } from "../../client/json.ts";
 import type { UnreachableDetails } from "../../client/types.ts";

@@ -5,7 +5,7 @@ import { capitalize, printableJson } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { ignoreRaftError } from "../../client/errors.ts";
-import { findUnconfirmedNodes, type UnconfirmedNode } from "../../client/status-revocations.ts";
+import { findUnconfirmedNodes, type UnconfirmedNode } from "../../client/status/revocations.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { advice, labeled } from "../../diagnostics/format.ts";
 import { sleep } from "../../base/os/clock.ts";

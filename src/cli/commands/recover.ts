@@ -6,7 +6,7 @@
 
 import { join } from "node:path";
 import type { NodeId } from "../../base/types.ts";
-import { diagnoseCluster } from "../../client/status-diagnostics.ts";
+import { diagnoseCluster } from "../../client/status/diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCorruption } from "../../diagnostics/directory-errors.ts";

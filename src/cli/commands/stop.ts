@@ -7,7 +7,7 @@ import { MAX_MEMBERS } from "../../base/limits.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { RaftError, isRaftError } from "../../client/errors.ts";
-import { peerNameOfRow } from "../../client/status-rows.ts";
+import { peerNameOfRow } from "../../client/status/rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";

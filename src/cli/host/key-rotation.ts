@@ -1,6 +1,6 @@
 /** Explains the steps of a key rotation, and implements `raft key rotate --finish`. */
 
-import { diagnoseKeyRotation, listMemberKeys } from "../../client/status-keys.ts";
+import { diagnoseKeyRotation, listMemberKeys } from "../../client/status/keys.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { advice, labeled, lines } from "../../diagnostics/format.ts";

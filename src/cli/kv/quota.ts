@@ -2,7 +2,7 @@
 
 import { printableJson } from "../../base/text.ts";
 import { ignoreRaftError } from "../../client/errors.ts";
-import { memberReports } from "../../client/status-reports.ts";
+import { memberReports } from "../../client/status/reports.ts";
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { formatSize, labeled, lines } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";

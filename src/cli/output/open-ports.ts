@@ -6,7 +6,7 @@
 
 import { isLoopback, parseIp } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
-import { listServices, type ServiceRow } from "../../client/status-services.ts";
+import { listServices, type ServiceRow } from "../../client/status/services.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 

@@ -6,9 +6,9 @@
 import { familyOf, isLoopback } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
-import { diagnoseStatus } from "../../client/diagnosis.ts";
+import { diagnoseStatus } from "../../client/status/diagnosis.ts";
 import { statusJson } from "../../client/json.ts";
-import { memberReports } from "../../client/status-reports.ts";
+import { memberReports } from "../../client/status/reports.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";

@@ -7,16 +7,16 @@
  */
 
 import { formatAddress } from "../../base/hosts.ts";
-import { awaitedSuccessor } from "../../client/status-diagnostics.ts";
-import { acceptsDroppedKey } from "../../client/status-keys.ts";
-import { canStore } from "../../client/status-quorum.ts";
+import { awaitedSuccessor } from "../../client/status/diagnostics.ts";
+import { acceptsDroppedKey } from "../../client/status/keys.ts";
+import { canStore } from "../../client/status/quorum.ts";
 import {
   clusterStoreUsage,
   findServiceFailure,
   listServices,
   type ServiceRow,
-} from "../../client/status-services.ts";
-import { findTimeFailure } from "../../client/status-time.ts";
+} from "../../client/status/services.ts";
+import { findTimeFailure } from "../../client/status/time.ts";
 import type { ClusterStatus, NodeStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";

@@ -2,7 +2,7 @@
 
 import { stripVTControlCharacters } from "node:util";
 import { RaftError } from "../../client/errors.ts";
-import { peerNameOfRow } from "../../client/status-rows.ts";
+import { peerNameOfRow } from "../../client/status/rows.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { restartAdvice } from "../../diagnostics/remedies.ts";

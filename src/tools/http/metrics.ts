@@ -5,7 +5,7 @@
 
 import { Counter, Gauge, Registry } from "prom-client";
 import type { Histogram } from "../../base/histogram.ts";
-import { lagOf } from "../../client/status-rows.ts";
+import { lagOf } from "../../client/status/rows.ts";
 import { storeUsageOf } from "../../diagnostics/service-health.ts";
 import type { NodeMetrics } from "../../node/types.ts";
 import type { RejectionCode } from "../../formats/responses.ts";

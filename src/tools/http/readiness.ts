@@ -5,7 +5,7 @@
  * clients must reach it to delete keys, so it causes only a warning.
  */
 
-import { diagnoseClusterServices } from "../../client/status-services.ts";
+import { diagnoseClusterServices } from "../../client/status/services.ts";
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";

@@ -1,6 +1,6 @@
 /** Sample times, nodes and cluster states for tests of command output. */
 
-import { emptyRow } from "../../../src/client/status-rows.ts";
+import { emptyRow } from "../../../src/client/status/rows.ts";
 import type { ClusterStatus, AppendResult, NodeStatus } from "../../../src/client/types.ts";
 import { CommandSuggestions } from "../../../src/diagnostics/command-suggestions.ts";
 import type { PeerName } from "../../../src/diagnostics/format.ts";

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { statusCommand } from "../../../../src/cli/commands/status.ts";
-import { diagnoseUnreachable } from "../../../../src/client/diagnosis.ts";
+import { diagnoseUnreachable } from "../../../../src/client/status/diagnosis.ts";
 import { unreachableJson } from "../../../../src/client/json.ts";
 import type { DiscoveredCluster, UnreachableDetails } from "../../../../src/client/types.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";

@@ -8,7 +8,7 @@
 import { stripVTControlCharacters, styleText } from "node:util";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { checkExitCode, formatStatus } from "../../../../src/cli/output/status-table.ts";
-import { diagnoseStatus } from "../../../../src/client/diagnosis.ts";
+import { diagnoseStatus } from "../../../../src/client/status/diagnosis.ts";
 import { statusJson } from "../../../../src/client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";

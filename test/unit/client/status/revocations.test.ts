@@ -1,10 +1,10 @@
 /** Tests which nodes `raft key revoke` counts as enforcing a list. */
 
 import { describe, expect, it } from "vitest";
-import { findUnconfirmedNodes } from "../../../src/client/status-revocations.ts";
-import type { LogPoint } from "../../../src/formats/revocations.ts";
-import type { NodeReport, ServiceReport } from "../../../src/formats/status-report.ts";
-import { stub } from "../../support/stub.ts";
+import { findUnconfirmedNodes } from "../../../../src/client/status/revocations.ts";
+import type { LogPoint } from "../../../../src/formats/revocations.ts";
+import type { NodeReport, ServiceReport } from "../../../../src/formats/status-report.ts";
+import { stub } from "../../../support/stub.ts";
 
 const LOG_END = { term: 3, index: 10 };
 

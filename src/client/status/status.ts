@@ -6,13 +6,13 @@
  * follow the members. Before the bootstrap, the view has one row for each initial member.
  */
 
-import { groupByInitialVoters } from "../diagnostics/discovery-problems.ts";
-import type { NodeReport, PeerReport } from "../formats/status-report.ts";
-import { majorityOf } from "../raft/membership.ts";
-import type { ClusterKey } from "../network/transport/key.ts";
-import { findLastBackup } from "./status-backup.ts";
-import { acceptsDroppedKey } from "./status-keys.ts";
-import { mayVote, isDependable, countConnected, intendedVoterCount } from "./status-quorum.ts";
+import { groupByInitialVoters } from "../../diagnostics/discovery-problems.ts";
+import type { NodeReport, PeerReport } from "../../formats/status-report.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import type { ClusterKey } from "../../network/transport/key.ts";
+import { findLastBackup } from "./backup.ts";
+import { acceptsDroppedKey } from "./keys.ts";
+import { mayVote, isDependable, countConnected, intendedVoterCount } from "./quorum.ts";
 import {
   type ReceivedReport,
   NON_MEMBER_CONTACT_TIMEOUT_MS,
@@ -22,17 +22,17 @@ import {
   indirectNonMembers,
   latestPeerReport,
   bootstrapReports,
-} from "./status-reports.ts";
+} from "./reports.ts";
 import {
   type MergeContext,
   memberRow,
   reachableRow,
   initialMemberRow,
   nonMemberRow,
-} from "./status-rows.ts";
-import { findServiceFailure } from "./status-services.ts";
-import { findTimeFailure } from "./status-time.ts";
-import type { ClusterStatus, NodeStatus } from "./types.ts";
+} from "./rows.ts";
+import { findServiceFailure } from "./services.ts";
+import { findTimeFailure } from "./time.ts";
+import type { ClusterStatus, NodeStatus } from "../types.ts";
 
 /** Builds the status of the cluster from the reports that the client has received. */
 export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey): ClusterStatus {

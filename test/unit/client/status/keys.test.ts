@@ -1,10 +1,10 @@
 /** Tests when the status says that a node still accepts a key which the members have dropped. */
 
 import { describe, expect, it } from "vitest";
-import { acceptsDroppedKey, diagnoseKeyRotation } from "../../../src/client/status-keys.ts";
-import type { NodeStatus } from "../../../src/client/types.ts";
-import type { NodeReport, ServiceReport } from "../../../src/formats/status-report.ts";
-import { stub } from "../../support/stub.ts";
+import { acceptsDroppedKey, diagnoseKeyRotation } from "../../../../src/client/status/keys.ts";
+import type { NodeStatus } from "../../../../src/client/types.ts";
+import type { NodeReport, ServiceReport } from "../../../../src/formats/status-report.ts";
+import { stub } from "../../../support/stub.ts";
 
 /** Returns a report from a cluster whose only member is node 1. */
 function reportOf(id: number, [current, previous]: readonly string[], isPortRotating = false) {

@@ -3,22 +3,22 @@
  * library all get their diagnoses here, so they name the same cause. Performs no I/O.
  */
 
-import type { NodeId } from "../base/types.ts";
-import { type Diagnostic, formatDiagnostic } from "../diagnostics/diagnostics.ts";
-import { advice, lines } from "../diagnostics/format.ts";
-import type { MessageContext } from "../diagnostics/message-context.ts";
+import type { NodeId } from "../../base/types.ts";
+import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
+import type { MessageContext } from "../../diagnostics/message-context.ts";
 import {
   type Diagnosis,
   isRankedType,
   mayFailRequests,
   rankDiagnostics,
-} from "../diagnostics/ranking.ts";
-import { majorityOf } from "../raft/membership.ts";
-import { DEFAULT_CLUSTER } from "./lookup/variables.ts";
-import { diagnoseCluster } from "./status-diagnostics.ts";
-import { isDependable } from "./status-quorum.ts";
-import { DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "./timeouts.ts";
-import type { ClusterStatus, UnreachableDetails } from "./types.ts";
+} from "../../diagnostics/ranking.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import { DEFAULT_CLUSTER } from "../lookup/variables.ts";
+import { diagnoseCluster } from "./diagnostics.ts";
+import { isDependable } from "./quorum.ts";
+import { DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "../timeouts.ts";
+import type { ClusterStatus, UnreachableDetails } from "../types.ts";
 
 /** The maximum number of other clusters that a message names. A classroom can have dozens. */
 const MAX_LISTED_CLUSTERS = 3;

@@ -1,18 +1,18 @@
 /** Tests how the client merges the status reports of the nodes into one `ClusterStatus`. */
 
 import { describe, expect, it } from "vitest";
-import { diagnoseJoining, diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
-import type { ReceivedReport } from "../../../src/client/status-reports.ts";
-import { isComplete, mergeStatus } from "../../../src/client/status.ts";
-import type { ClusterStatus } from "../../../src/client/types.ts";
-import type { NodeReport, PeerReport } from "../../../src/formats/status-report.ts";
+import { diagnoseJoining, diagnoseCluster } from "../../../../src/client/status/diagnostics.ts";
+import type { ReceivedReport } from "../../../../src/client/status/reports.ts";
+import { isComplete, mergeStatus } from "../../../../src/client/status/status.ts";
+import type { ClusterStatus } from "../../../../src/client/types.ts";
+import type { NodeReport, PeerReport } from "../../../../src/formats/status-report.ts";
 import {
   incarnationOf,
   KEY,
   memberOf,
   peerReportOf as peer,
   nodeReportOf as report,
-} from "../../support/client/sample-messages.ts";
+} from "../../../support/client/sample-messages.ts";
 
 const MEMBERS = [1, 2, 3].map((id) => memberOf(id));
 

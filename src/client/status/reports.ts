@@ -1,8 +1,8 @@
 /** Draws basic conclusions from the status reports of several nodes, such as which node is the
  *  leader. Performs no I/O. */
 
-import type { MonotonicMs, NodeId, WallMs } from "../base/types.ts";
-import type { NodeReport, PeerReport } from "../formats/status-report.ts";
+import type { MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import type { NodeReport, PeerReport } from "../../formats/status-report.ts";
 
 /** A node's status report, with what the client knows from its own connection to that node. */
 export interface ReceivedReport {

@@ -1,11 +1,11 @@
 /** Judges the state of a key rotation from the members' reports. Performs no I/O. */
 
-import type { NodeId } from "../base/types.ts";
-import type { Diagnostic } from "../diagnostics/diagnostics.ts";
-import type { KeyRotationDiagnostic, NodeKeys, OtherKey } from "../diagnostics/messages/keys.ts";
-import { MAX_NAMED_CLIENTS, type NodeReport } from "../formats/status-report.ts";
-import { memberReports } from "./status-reports.ts";
-import type { ClusterStatus } from "./types.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import type { KeyRotationDiagnostic, NodeKeys, OtherKey } from "../../diagnostics/messages/keys.ts";
+import { MAX_NAMED_CLIENTS, type NodeReport } from "../../formats/status-report.ts";
+import { memberReports } from "./reports.ts";
+import type { ClusterStatus } from "../types.ts";
 
 /** The part of a cluster's status that shows who its members are, and which keys they have. */
 type Membership = Pick<ClusterStatus, "bootstrapped" | "nodes" | "reports">;

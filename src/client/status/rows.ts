@@ -1,18 +1,14 @@
 /** Builds the status of a single node, which is one row of `raft status`. Performs no I/O. */
 
-import { diskReserveBytes } from "../base/limits.ts";
-import { splitUserHost } from "../base/hosts.ts";
-import type { LogIndex, NodeId } from "../base/types.ts";
-import type { PeerName } from "../diagnostics/format.ts";
-import type { NodeReport, PeerReport } from "../formats/status-report.ts";
-import type { Member } from "../raft/types.ts";
-import { countEntriesBetween } from "../formats/successor.ts";
-import {
-  type ReceivedReport,
-  MEMBER_CONTACT_TIMEOUT_MS,
-  latestPeerReport,
-} from "./status-reports.ts";
-import type { NodeStatus } from "./types.ts";
+import { diskReserveBytes } from "../../base/limits.ts";
+import { splitUserHost } from "../../base/hosts.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import type { PeerName } from "../../diagnostics/format.ts";
+import type { NodeReport, PeerReport } from "../../formats/status-report.ts";
+import type { Member } from "../../raft/types.ts";
+import { countEntriesBetween } from "../../formats/successor.ts";
+import { type ReceivedReport, MEMBER_CONTACT_TIMEOUT_MS, latestPeerReport } from "./reports.ts";
+import type { NodeStatus } from "../types.ts";
 
 /** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
 export const STALL_THRESHOLD_MS = 3_000;

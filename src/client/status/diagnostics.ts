@@ -3,29 +3,29 @@
  * diagnostics. Performs no I/O.
  */
 
-import { familyOf, type IpFamily } from "../base/hosts.ts";
-import { groupBy } from "../base/lists.ts";
-import type { ClusterId, NodeId } from "../base/types.ts";
-import type { Diagnostic } from "../diagnostics/diagnostics.ts";
-import { analyzeQuorumLoss } from "../diagnostics/discovery-problems.ts";
-import { diagnoseFillingDisk, diagnoseFullDisks } from "../diagnostics/disk-usage.ts";
-import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
-import { mergeDiagnostics } from "../diagnostics/merge.ts";
-import { FIRST_FORMAT, supportsFormat } from "../formats/format.ts";
-import type { NodeReport } from "../formats/status-report.ts";
-import { majorityOf, memberOf, votersOf } from "../raft/membership.ts";
-import { countEntriesBetween } from "../formats/successor.ts";
-import { diagnoseKeyRotation, diagnoseLaggingPorts, findOtherKey } from "./status-keys.ts";
-import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./status-quorum.ts";
+import { familyOf, type IpFamily } from "../../base/hosts.ts";
+import { groupBy } from "../../base/lists.ts";
+import type { ClusterId, NodeId } from "../../base/types.ts";
+import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import { analyzeQuorumLoss } from "../../diagnostics/discovery-problems.ts";
+import { diagnoseFillingDisk, diagnoseFullDisks } from "../../diagnostics/disk-usage.ts";
+import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
+import { mergeDiagnostics } from "../../diagnostics/merge.ts";
+import { FIRST_FORMAT, supportsFormat } from "../../formats/format.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import { majorityOf, memberOf, votersOf } from "../../raft/membership.ts";
+import { countEntriesBetween } from "../../formats/successor.ts";
+import { diagnoseKeyRotation, diagnoseLaggingPorts, findOtherKey } from "./keys.ts";
+import { mayVote, isDependable, brokenLinks, intendedVoterCount } from "./quorum.ts";
 import {
   MEMBER_CONTACT_TIMEOUT_MS,
   NON_MEMBER_CONTACT_TIMEOUT_MS,
   memberReports,
-} from "./status-reports.ts";
-import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./status-rows.ts";
-import { diagnoseClusterServices } from "./status-services.ts";
-import { diagnoseTime } from "./status-time.ts";
-import type { ClusterStatus, NodeStatus } from "./types.ts";
+} from "./reports.ts";
+import { STALL_THRESHOLD_MS, SUPERSEDED_REASON, peerNameOfRow } from "./rows.ts";
+import { diagnoseClusterServices } from "./services.ts";
+import { diagnoseTime } from "./time.ts";
+import type { ClusterStatus, NodeStatus } from "../types.ts";
 
 /** The types of problem whose advice is wrong if the nodes use different IP families. */
 const NETWORK_SYMPTOMS: ReadonlySet<string> = new Set<Diagnostic["type"]>([

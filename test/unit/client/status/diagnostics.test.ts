@@ -1,12 +1,12 @@
 /** Tests the problems that `diagnoseCluster` finds in the status of a cluster. */
 
 import { describe, expect, it } from "vitest";
-import { diagnoseStatus } from "../../../src/client/diagnosis.ts";
-import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
-import { peerNameOfRow } from "../../../src/client/status-rows.ts";
-import type { ClusterStatus, NodeStatus } from "../../../src/client/types.ts";
-import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
-import { localTime, nodeStatus, clusterStatus } from "../../support/cli/sample-data.ts";
+import { diagnoseStatus } from "../../../../src/client/status/diagnosis.ts";
+import { diagnoseCluster } from "../../../../src/client/status/diagnostics.ts";
+import { peerNameOfRow } from "../../../../src/client/status/rows.ts";
+import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
+import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
+import { localTime, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
 
 const address = { host: "10.0.0.7", port: 7_401 };
 const voters = [nodeStatus(1, {}), nodeStatus(2, { role: "leader" }), nodeStatus(3, {})];

@@ -1,7 +1,7 @@
 /** Finds the last complete backup in the status reports of the nodes. Performs no I/O. */
 
-import type { NodeReport } from "../formats/status-report.ts";
-import type { BackupStatus } from "./types.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import type { BackupStatus } from "../types.ts";
 
 /**
  * Returns the newest backup that any node knows, or null if there is none.

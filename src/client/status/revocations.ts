@@ -1,9 +1,9 @@
 /** Judges from a cluster's status which servers enforce a list of revocations. Performs no I/O. */
 
-import type { LogIndex, NodeId } from "../base/types.ts";
-import { type LogPoint, isUpToDate } from "../formats/revocations.ts";
-import type { NodeReport } from "../formats/status-report.ts";
-import type { ClusterStatus } from "./types.ts";
+import type { LogIndex, NodeId } from "../../base/types.ts";
+import { type LogPoint, isUpToDate } from "../../formats/revocations.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import type { ClusterStatus } from "../types.ts";
 
 /** A node that may still admit a revoked certificate. */
 export interface UnconfirmedNode {

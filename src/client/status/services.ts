@@ -1,17 +1,17 @@
 /** Judges the services and the key-value store of a whole cluster. Performs no I/O. */
 
-import type { NodeId } from "../base/types.ts";
-import type { ServiceDiagnostic } from "../diagnostics/messages/services.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { ServiceDiagnostic } from "../../diagnostics/messages/services.ts";
 import {
   diagnoseServices,
   diagnoseServiceWarnings,
   diagnoseStoreMemory,
   diagnoseStoreSize,
   storeUsageOf,
-} from "../diagnostics/service-health.ts";
-import type { NodeReport, ServiceReport, StoreUsage } from "../formats/status-report.ts";
-import { isStoreUsed, UNUSED_STORE } from "../formats/store-log.ts";
-import { leaderOf, memberReports } from "./status-reports.ts";
+} from "../../diagnostics/service-health.ts";
+import type { NodeReport, ServiceReport, StoreUsage } from "../../formats/status-report.ts";
+import { isStoreUsed, UNUSED_STORE } from "../../formats/store-log.ts";
+import { leaderOf, memberReports } from "./reports.ts";
 
 /** Returns the problems of the store and of the members' services, the most serious first. */
 export function diagnoseClusterServices(

@@ -1,14 +1,18 @@
 /** Tests what `raft status` and `/readyz` conclude from the reports of the nodes' services. */
 
 import { describe, expect, it } from "vitest";
-import { diagnoseStatus } from "../../../src/client/diagnosis.ts";
-import { diagnoseCluster } from "../../../src/client/status-diagnostics.ts";
-import { mergeStatus } from "../../../src/client/status.ts";
-import { commandMessageContext } from "../../../src/diagnostics/message-context.ts";
-import { clusterReadiness, nodeReadiness } from "../../../src/tools/http/readiness.ts";
-import type { NodeReport, ServiceReport, TlsReport } from "../../../src/formats/status-report.ts";
-import { UNUSED_STORE } from "../../../src/formats/store-log.ts";
-import { KEY, nodeReportOf, peerReportOf } from "../../support/client/sample-messages.ts";
+import { diagnoseStatus } from "../../../../src/client/status/diagnosis.ts";
+import { diagnoseCluster } from "../../../../src/client/status/diagnostics.ts";
+import { mergeStatus } from "../../../../src/client/status/status.ts";
+import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
+import { clusterReadiness, nodeReadiness } from "../../../../src/tools/http/readiness.ts";
+import type {
+  NodeReport,
+  ServiceReport,
+  TlsReport,
+} from "../../../../src/formats/status-report.ts";
+import { UNUSED_STORE } from "../../../../src/formats/store-log.ts";
+import { KEY, nodeReportOf, peerReportOf } from "../../../support/client/sample-messages.ts";
 
 const USAGE = {
   dataBytes: 79,

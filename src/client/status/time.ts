@@ -1,11 +1,11 @@
 /** Judges the clocks and the certificates of a whole cluster. Performs no I/O. */
 
-import { CLIENT_CERTIFICATE_LIFETIME_MS, CLOCK_WARNING_MS } from "../base/limits.ts";
-import type { ClockOffsetDiagnostic, TimeDiagnostic } from "../diagnostics/messages/time.ts";
-import { diagnoseCertificates, diagnoseClockSetback } from "../diagnostics/time-problems.ts";
-import type { NodeReport } from "../formats/status-report.ts";
-import { memberReports } from "./status-reports.ts";
-import type { ClusterStatus } from "./types.ts";
+import { CLIENT_CERTIFICATE_LIFETIME_MS, CLOCK_WARNING_MS } from "../../base/limits.ts";
+import type { ClockOffsetDiagnostic, TimeDiagnostic } from "../../diagnostics/messages/time.ts";
+import { diagnoseCertificates, diagnoseClockSetback } from "../../diagnostics/time-problems.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import { memberReports } from "./reports.ts";
+import type { ClusterStatus } from "../types.ts";
 
 /** A member's report, with its clock and the time by which that is ahead of the client's clock. */
 type TimedReport = NodeReport & { readonly wallMs: number; readonly offsetMs: number };

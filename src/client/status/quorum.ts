@@ -1,10 +1,10 @@
 /** Decides which voters a cluster can rely on for its quorum. Performs no I/O. */
 
-import { groupBy } from "../base/lists.ts";
-import type { NodeId } from "../base/types.ts";
-import type { NodeReport } from "../formats/status-report.ts";
-import { majorityOf } from "../raft/membership.ts";
-import type { ClusterStatus, NodeStatus } from "./types.ts";
+import { groupBy } from "../../base/lists.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import { majorityOf } from "../../raft/membership.ts";
+import type { ClusterStatus, NodeStatus } from "../types.ts";
 
 /**
  * The time without a message after which a link between two voters counts as broken. Members
