@@ -56,8 +56,8 @@ export type {
   StatePosition,
 } from "./client/state-machine/types.ts";
 export type { ClusterKey } from "./network/transport/key.ts";
-export type { HeldLock, LockInfo } from "./client/lock-keys.ts";
+export type { HeldLock, LockInfo } from "./client/lock/keys.ts";
 export type { NodeReport, PeerReport, ServiceReport, StoreUsage } from "./formats/status-report.ts";
-export type { LockCallback, WithLockOptions } from "./client/with-lock.ts";
+export type { LockCallback, WithLockOptions } from "./client/lock/with-lock.ts";
 export type { Diagnostic } from "./diagnostics/diagnostics.ts";
 export type { PeerName } from "./diagnostics/format.ts";

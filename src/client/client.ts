@@ -57,9 +57,9 @@ import type { ReplicateOptions, StateMachine } from "./state-machine/types.ts";
 import { Survey } from "./survey.ts";
 import type { DiscoveredCluster, LogEntry, LogPage, AppendResult } from "./types.ts";
 import { checkArgument, checkOptions, orValue, RULES } from "./validation.ts";
-import { LockContender } from "./lock-contender.ts";
-import { describeLocks, type LockInfo, LOCKS_PREFIX } from "./lock-keys.ts";
-import { type LockCallback, withLock, type WithLockOptions } from "./with-lock.ts";
+import { LockContender } from "./lock/contender.ts";
+import { describeLocks, type LockInfo, LOCKS_PREFIX } from "./lock/keys.ts";
+import { type LockCallback, withLock, type WithLockOptions } from "./lock/with-lock.ts";
 
 /** The time for which `clusters` collects responses to its discovery queries. */
 const DISCOVERY_DURATION_MS = 1_500;

@@ -4,7 +4,7 @@ import type { LogIndex, NodeId } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
 import type { StoreRetention } from "../diagnostics/request-failures.ts";
 import type { KvEntry } from "./kv/entry.ts";
-import type { LockInfo } from "./lock-keys.ts";
+import type { LockInfo } from "./lock/keys.ts";
 import type { ClusterStatus, UnreachableDetails } from "./types.ts";
 
 /** Maps each error code to the type of `RaftError.details`. The type is `undefined` if errors with

@@ -13,7 +13,7 @@ import { parsePeer } from "../base/peer-spec.ts";
 import { isPromise } from "../base/realm.ts";
 import { printableJson } from "../base/text.ts";
 import { RaftError } from "./errors.ts";
-import { isLockName, LOCK_NAME_RULE } from "./lock-keys.ts";
+import { isLockName, LOCK_NAME_RULE } from "./lock/keys.ts";
 
 /** Describes the values that one argument or option accepts. */
 export interface Rule {

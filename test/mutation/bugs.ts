@@ -229,7 +229,7 @@ export const BUGS: readonly Bug[] = [
     name: "lock-taken-after-one-wait",
     description:
       "A waiter takes the lock when its predecessor is gone, although that was only another waiter.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "      await this.#waitForDeletion(predecessor, revision, options);\n",
     replace:
       "      await this.#waitForDeletion(predecessor, revision, options);\n      return this.#confirm(lease, token, signal);\n",
@@ -239,7 +239,7 @@ export const BUGS: readonly Bug[] = [
     name: "lock-taken-without-own-key",
     description:
       "A waiter whose key was deleted takes the lock, because no key is older than none.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "if (own?.createRevision !== token) continue;",
     replace: "",
     detectedBy: ["test/simulation/scenarios-locks.test.ts"],
@@ -247,7 +247,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-key-not-watched",
     description: "A holder keeps working after its key was deleted.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "if (own?.createRevision !== token) return onLost(null);",
     replace: "if (own?.createRevision !== token) return;",
     detectedBy: ["test/simulation/scenarios-locks.test.ts"],
@@ -256,7 +256,7 @@ export const BUGS: readonly Bug[] = [
     name: "lock-deadline-counts-from-reply",
     description:
       "A holder counts its deadline from the reply to a renewal, and so outlasts its lease.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "onRenewed(sentMs);",
     replace: "onRenewed(this.#deps.leaseClockMs());",
     detectedBy: ["test/simulation/scenarios-with-lock.test.ts"],
@@ -264,7 +264,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-start-counts-from-reply",
     description: "A contender starts its work on a confirmation that may be older than the TTL.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "token, ttlMs, confirmedMs };",
     replace: "token, ttlMs, confirmedMs: leaseClockMs() };",
     detectedBy: ["test/simulation/scenarios-with-lock.test.ts"],
@@ -272,7 +272,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-has-grace-period",
     description: "A standby waits for minutes after a power cut.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "gracePeriod: false",
     replace: "gracePeriod: true",
     detectedBy: ["test/simulation/scenarios-locks.test.ts"],
@@ -280,7 +280,7 @@ export const BUGS: readonly Bug[] = [
   {
     name: "lock-granted-right-after-restore",
     description: "A restored cluster grants a lock that a client of the old cluster still holds.",
-    file: "src/client/lock-contender.ts",
+    file: "src/client/lock/contender.ts",
     find: "Math.abs(restoredMsAgo) < ttlMs",
     replace: "Math.abs(restoredMsAgo) < 0",
     detectedBy: ["test/simulation/scenarios-locks.test.ts"],

@@ -1,7 +1,7 @@
 /** Runs whole simulations in which clients use locks. No fault may give a lock two holders. */
 
 import { describe, expect, it } from "vitest";
-import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/client/lock-contender.ts";
+import { MIN_TTL_ELECTION_TIMEOUTS } from "../../src/client/lock/contender.ts";
 import { DEFAULT_TIMINGS } from "../../src/node/types.ts";
 import { clockRate } from "../support/simulator/nemesis/clocks.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";

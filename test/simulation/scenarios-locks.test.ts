@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { DEFAULT_TTL_MS } from "../../src/base/limits.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import type { KvList, KvTransaction, KvTransactionResult } from "../../src/client/kv/types.ts";
-import type { AcquiredLock, LockContender } from "../../src/client/lock-contender.ts";
+import type { AcquiredLock, LockContender } from "../../src/client/lock/contender.ts";
 import { SIZE_LIMITS } from "../../src/formats/kv/limits.ts";
 import type { SimClient } from "../../src/teaching/simulator/client.ts";
 import { INVARIANTS } from "../support/simulator/invariants/index.ts";

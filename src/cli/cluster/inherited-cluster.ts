@@ -8,7 +8,7 @@
 
 import { parseInteger } from "../../base/parse.ts";
 import type { ClusterId } from "../../base/types.ts";
-import type { HeldLock } from "../../client/lock-keys.ts";
+import type { HeldLock } from "../../client/lock/keys.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { parseClusterId } from "../../client/lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";

@@ -1,6 +1,6 @@
 /** Connects `raft lock` to the supervisor and to a client. */
 
-import { isLockName, LOCK_NAME_RULE } from "../../client/lock-keys.ts";
+import { isLockName, LOCK_NAME_RULE } from "../../client/lock/keys.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { OFF } from "../../client/lookup/variables.ts";
 import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";

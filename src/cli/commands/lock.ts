@@ -3,7 +3,7 @@
 import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { printableJson } from "../../base/text.ts";
-import type { LockInfo } from "../../client/lock-keys.ts";
+import type { LockInfo } from "../../client/lock/keys.ts";
 import { runWithLock } from "../../tools/lock-runner/lock.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";

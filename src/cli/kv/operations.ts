@@ -2,7 +2,7 @@
 
 import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
-import type { HeldLock } from "../../client/lock-keys.ts";
+import type { HeldLock } from "../../client/lock/keys.ts";
 import { formatCount } from "../../diagnostics/format.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";

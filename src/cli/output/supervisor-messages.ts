@@ -3,7 +3,7 @@
  * all functions, `file` is the name of the user's program.
  */
 
-import { formatHolder, type HeldLock } from "../../client/lock-keys.ts";
+import { formatHolder, type HeldLock } from "../../client/lock/keys.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { ExecutableLookupError } from "../../base/os/posix/launch.ts";

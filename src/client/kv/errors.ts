@@ -16,7 +16,7 @@ import {
 } from "../errors.ts";
 import { isLate } from "../failure-detector.ts";
 import { explainedBy, outcomeUnknownError, statusOf, timeoutError } from "../failures.ts";
-import type { HeldLock } from "../lock-keys.ts";
+import type { HeldLock } from "../lock/keys.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { KvEntry } from "./types.ts";
 

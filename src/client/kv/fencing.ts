@@ -11,7 +11,7 @@ import { EMPTY_COMPARE, EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import { COMPARE_RESULT, COMPARE_TARGET, type TxnRequest } from "../../formats/kv/messages.ts";
 import type { StoreReply } from "../../formats/kv/queries.ts";
 import { validateTxn } from "../../formats/kv/validation.ts";
-import { type HeldLock, lockPrefix } from "../lock-keys.ts";
+import { type HeldLock, lockPrefix } from "../lock/keys.ts";
 import { toPrefixRange } from "./conversions.ts";
 import { lockLostError, transactionTooLargeError } from "./errors.ts";
 

@@ -4,7 +4,7 @@ import type { ImportRequest } from "../../formats/kv/import.ts";
 import type { RangeRequest } from "../../formats/kv/messages.ts";
 
 import type { RaftError } from "../errors.ts";
-import type { HeldLock } from "../lock-keys.ts";
+import type { HeldLock } from "../lock/keys.ts";
 import type { KvEntry } from "./entry.ts";
 
 export type { KvEntry };

@@ -4,7 +4,7 @@
  */
 
 import type { RaftError } from "../../client/errors.ts";
-import type { HeldLock, LockInfo } from "../../client/lock-keys.ts";
+import type { HeldLock, LockInfo } from "../../client/lock/keys.ts";
 
 /** The final result of running a command under a lock. */
 export type SupervisorOutcome =

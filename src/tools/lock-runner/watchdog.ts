@@ -8,7 +8,7 @@
  */
 
 import { constants } from "node:os";
-import { LeaseDeadlines } from "../../client/lease-deadlines.ts";
+import { LeaseDeadlines } from "../../client/lock/lease-deadlines.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
 import {

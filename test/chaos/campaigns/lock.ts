@@ -8,7 +8,7 @@
  */
 import type { Random } from "../../../src/base/random.ts";
 import type { RaftClient } from "../../../src/client/client.ts";
-import { LOCKS_PREFIX } from "../../../src/client/lock-keys.ts";
+import { LOCKS_PREFIX } from "../../../src/client/lock/keys.ts";
 import { pick } from "../../../src/teaching/simulator/random-streams.ts";
 import {
   isCommandBoundToWatchdog,

@@ -16,8 +16,8 @@ import {
   type AcquiredLock,
   type LockContender,
   MIN_TTL_ELECTION_TIMEOUTS,
-} from "../../../src/client/lock-contender.ts";
-import { type HeldLock, LOCKS_PREFIX, lockPrefix } from "../../../src/client/lock-keys.ts";
+} from "../../../src/client/lock/contender.ts";
+import { type HeldLock, LOCKS_PREFIX, lockPrefix } from "../../../src/client/lock/keys.ts";
 import { SIZE_LIMITS } from "../../../src/formats/kv/limits.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";

@@ -6,7 +6,7 @@ import { exitCodeOf } from "../../../../src/cli/exit-codes.ts";
 import { formatLeaseEvent, reportOutcome } from "../../../../src/cli/output/supervisor-messages.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../../src/client/failures.ts";
-import type { HoldOptions } from "../../../../src/client/lock-contender.ts";
+import type { HoldOptions } from "../../../../src/client/lock/contender.ts";
 import { runWithLock } from "../../../../src/tools/lock-runner/lock.ts";
 import { type Contender, Supervisor } from "../../../../src/tools/lock-runner/supervisor.ts";
 import type {

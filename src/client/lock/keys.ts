@@ -8,9 +8,9 @@
  * The value names the contender. It is empty for an etcd client.
  */
 
-import { groupBy } from "../base/lists.ts";
-import { printable } from "../base/text.ts";
-import type { KvEntry } from "./kv/entry.ts";
+import { groupBy } from "../../base/lists.ts";
+import { printable } from "../../base/text.ts";
+import type { KvEntry } from "../kv/entry.ts";
 
 /** The prefix of the keys of all locks. */
 export const LOCKS_PREFIX = "locks/";

@@ -6,25 +6,19 @@
  * A key is deleted when its lease is revoked or expires, and a lease lasts for a whole TTL after a
  * confirmed renewal was sent (kv/leases/README.md). The holder stops its work within 0.9 TTL of
  * that time (lease-deadlines.ts). It has therefore stopped before the next key becomes the oldest,
- * without any comparison of clocks. lock-keys.ts defines the keys.
+ * without any comparison of clocks. lock/keys.ts defines the keys.
  */
 
-import { MAX_TTL_MS } from "../base/limits.ts";
-import type { MonotonicMs } from "../base/types.ts";
-import { type Clock, sleep } from "../base/os/clock.ts";
-import { EMPTY_RANGE } from "../formats/kv/commands.ts";
-import { type RangeRequest, SORT_ORDER, SORT_TARGET } from "../formats/kv/messages.ts";
-import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError } from "./errors.ts";
-import { toKeyRange, toPrefixRange } from "./kv/conversions.ts";
-import type { KvClient, KvEntry, KvLease } from "./kv/types.ts";
+import { MAX_TTL_MS } from "../../base/limits.ts";
+import type { MonotonicMs } from "../../base/types.ts";
+import { type Clock, sleep } from "../../base/os/clock.ts";
+import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
+import { type RangeRequest, SORT_ORDER, SORT_TARGET } from "../../formats/kv/messages.ts";
+import { ignoreRaftError, isClusterReplaced, isRaftError, RaftError } from "../errors.ts";
+import { toKeyRange, toPrefixRange } from "../kv/conversions.ts";
+import type { KvClient, KvEntry, KvLease } from "../kv/types.ts";
 import { RENEW_INTERVAL_FRACTION, TERMINATE_FRACTION } from "./lease-deadlines.ts";
-import {
-  contenderKey,
-  describeLock,
-  type HeldLock,
-  type LockInfo,
-  lockPrefix,
-} from "./lock-keys.ts";
+import { contenderKey, describeLock, type HeldLock, type LockInfo, lockPrefix } from "./keys.ts";
 
 /**
  * The minimum TTL of a lock, in multiples of the longest election timeout. Half of the TTL must be

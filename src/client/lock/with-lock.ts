@@ -1,24 +1,24 @@
 /**
  * Implements `RaftClient.withLock`, which runs a callback while the client holds a lock.
  *
- *     acquire (lock-contender.ts) --> run the callback, and keep renewing --> release
+ *     acquire (lock/contender.ts) --> run the callback, and keep renewing --> release
  *
  * The timing rules are those of `raft lock` (see lease-deadlines.ts). Where that command sends
  * SIGTERM, this file aborts the callback's signal. SIGKILL has no equivalent, because JavaScript
  * cannot stop a function from outside.
  */
 
-import { onAbort } from "../base/abort.ts";
-import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../base/limits.ts";
-import type { MonotonicMs } from "../base/types.ts";
-import { formatLatency } from "../diagnostics/durations.ts";
-import { sleep, sleepAwareClock } from "../base/os/clock.ts";
-import { isClusterReplaced, isRaftError, RaftError, reworded } from "./errors.ts";
+import { onAbort } from "../../base/abort.ts";
+import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../../base/limits.ts";
+import type { MonotonicMs } from "../../base/types.ts";
+import { formatLatency } from "../../diagnostics/durations.ts";
+import { sleep, sleepAwareClock } from "../../base/os/clock.ts";
+import { isClusterReplaced, isRaftError, RaftError, reworded } from "../errors.ts";
 import { LeaseDeadlines, TERMINATE_FRACTION } from "./lease-deadlines.ts";
-import type { AcquiredLock, AcquireResult, LockContender } from "./lock-contender.ts";
-import { formatHolder, type LockInfo } from "./lock-keys.ts";
-import type { RpcClient } from "./rpc.ts";
-import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "./validation.ts";
+import type { AcquiredLock, AcquireResult, LockContender } from "./contender.ts";
+import { formatHolder, type LockInfo } from "./keys.ts";
+import type { RpcClient } from "../rpc.ts";
+import { checkArgument, checkOptions, integerBetween, RULES, type Rules } from "../validation.ts";
 
 /** The delay before the next attempt to acquire a lock after the cluster was unavailable. */
 const RETRY_DELAY_MS = 1_000;

@@ -1,7 +1,7 @@
 /** Tests when a command that runs under a lease may start, and when it must stop. */
 
 import { describe, expect, it } from "vitest";
-import { LeaseDeadlines } from "../../../src/client/lease-deadlines.ts";
+import { LeaseDeadlines } from "../../../../src/client/lock/lease-deadlines.ts";
 
 const TTL_MS = 5_000;
 
