@@ -10,7 +10,7 @@ import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Discovery } from "../network/discovery/discovery.ts";
 import type { Core } from "../raft/core.ts";
 import type { CoreEvent } from "../raft/ready.ts";
-import type { LogStore } from "../storage/log/store.ts";
+import type { DiskLog } from "../storage/log/disk-log.ts";
 import { Endpoint } from "../network/transport/endpoint.ts";
 import type { UdpSocket } from "../network/transport/types.ts";
 import { AddressHints } from "./address-hints.ts";
@@ -58,7 +58,7 @@ export interface NodeResources {
 export interface NodeHooks {
   readonly replica: () => Replica | null;
   readonly core: () => Core | undefined;
-  readonly log: () => LogStore | undefined;
+  readonly log: () => DiskLog | undefined;
   readonly discovery: () => Discovery | null;
   readonly startReplica: (record: BootstrapRecord | null) => void;
   readonly diagnose: (nowMs: MonotonicMs) => readonly Diagnostic[];

@@ -54,11 +54,11 @@ import { wipeDisk } from "../storage/directory/wipe.ts";
 import { listSegmentNames } from "../storage/log/file-names.ts";
 import { inspectDisk } from "../storage/offline/inspect.ts";
 import {
-  createStore,
-  type OpenedStore,
-  openStore,
-  type StoreOptions,
-  type StoreProblem,
+  createStorage,
+  type OpenedStorage,
+  openStorage,
+  type StorageOptions,
+  type StorageProblem,
 } from "../storage/open.ts";
 import type { LogLimits } from "../storage/types.ts";
 import { FreeSpace } from "./disk-space/free-space.ts";
@@ -209,7 +209,7 @@ export class DataDirectory {
   readonly #disk: Disk;
   readonly #lock: DirectoryLock;
   readonly #freeSpace: FreeSpace;
-  #store: OpenedStore | null = null;
+  #storage: OpenedStorage | null = null;
   #isClosed = false;
   /** Whether the identity in memory has changes that have not been written to disk. */
   #isDirty = false;
@@ -234,7 +234,7 @@ export class DataDirectory {
     this.#lock = lock;
     this.#freeSpace = new FreeSpace(
       (done) => options.storage.queryDiskSpace(options.path, done),
-      () => this.#store?.log.recordBytes ?? 0,
+      () => this.#storage?.log.recordBytes ?? 0,
       options.storage.limits.minSegmentBytes,
     );
     this.#identity = identity;
@@ -293,7 +293,7 @@ export class DataDirectory {
       !this.#identity.member,
       "the log and the vote of a member were about to be created again",
     );
-    const created = createStore(this.#storeOptions(record, () => {}));
+    const created = createStorage(this.#storageOptions(record, () => {}));
     if (!created.ok) throw this.#toStartError(created);
     this.#save({ member: true });
   }
@@ -305,10 +305,10 @@ export class DataDirectory {
    *   retried.
    * @throws {StartError} If the files are corrupt or cannot be opened.
    */
-  openStore(record: BootstrapRecord, onFatal: (text: string) => void): OpenedStore {
-    const opened = openStore(this.#storeOptions(record, onFatal));
+  openStorage(record: BootstrapRecord, onFatal: (text: string) => void): OpenedStorage {
+    const opened = openStorage(this.#storageOptions(record, onFatal));
     if (!opened.ok) throw this.#toStartError(opened);
-    this.#store = opened;
+    this.#storage = opened;
     return opened;
   }
 
@@ -373,7 +373,7 @@ export class DataDirectory {
    * The number of bytes by which the log can still grow, or Infinity if the free space is unknown.
    */
   get availableBytes(): number {
-    if (this.#store?.log.acceptsEntries === false) return 0;
+    if (this.#storage?.log.acceptsEntries === false) return 0;
     return this.#freeSpace.availableBytes;
   }
 
@@ -440,7 +440,7 @@ export class DataDirectory {
    * replaced. Returns null if both are intact or the check fails.
    */
   #describeMissingFile(): string | null {
-    const name = this.#store?.log.activeSegmentName;
+    const name = this.#storage?.log.activeSegmentName;
     try {
       // Check only that the identity file exists. On FAT, the ID of a file that is not open can
       // change.
@@ -466,7 +466,7 @@ export class DataDirectory {
   #unlock(isClean: boolean): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#store?.hardStateStore.close();
+    this.#storage?.hardStateFile.close();
     if (isClean) this.#lock.release();
     else this.#lock.abandon();
   }
@@ -512,7 +512,7 @@ export class DataDirectory {
     this.#isDirty = !writeIdentityUnlessFull(this.#disk, this.#identity);
   }
 
-  #storeOptions(record: BootstrapRecord, onFatal: (text: string) => void): StoreOptions {
+  #storageOptions(record: BootstrapRecord, onFatal: (text: string) => void): StorageOptions {
     const { clock, path, storage } = this.#options;
     return {
       disk: this.#disk,
@@ -531,13 +531,13 @@ export class DataDirectory {
     };
   }
 
-  #toStartError(problem: StoreProblem): StartError {
+  #toStartError(problem: StorageProblem): StartError {
     const code = problem.problem === "refused" ? "DATA_DIR_UNUSABLE" : "DATA_CORRUPT";
     const summary = formatUnusable(this.#options.path, problem.reason);
     return new StartError(code, summary, { message: this.#formatProblem(problem) });
   }
 
-  #formatProblem({ problem, reason, file, offset }: StoreProblem): string {
+  #formatProblem({ problem, reason, file, offset }: StorageProblem): string {
     const { path, suggestions } = this.#options;
     if (problem === "refused")
       return `cannot open the data directory ${path}: ${reason}\nDo not delete any files in the data directory. After you have fixed the problem, start the node again.`;

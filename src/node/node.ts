@@ -237,11 +237,11 @@ export class RaftNode implements NodeHandle {
     const { clock } = env;
     const { timings } = this.#options;
     const nowMs = clock.monotonicMs();
-    const store = directory.openStore(
+    const storage = directory.openStorage(
       record,
       (text) => void shutdown.close({ type: "disk", text }),
     );
-    for (const text of store.notes) emit({ type: "notice", topic: "recovery", text });
+    for (const text of storage.notes) emit({ type: "notice", topic: "recovery", text });
     const replica = new Replica(
       {
         self,
@@ -260,7 +260,7 @@ export class RaftNode implements NodeHandle {
         emit,
         traceListener: this.#traceListener(),
       },
-      store,
+      storage,
     );
     this.#replica = replica;
     this.#memberWatch = new MemberWatch({

@@ -13,7 +13,7 @@ import { DiskFailure, CorruptionError } from "../base/os/disk.ts";
 import type { NodeHello } from "../formats/hello.ts";
 import type { Request } from "../formats/requests.ts";
 import type { Core } from "../raft/core.ts";
-import type { LogStore } from "../storage/log/store.ts";
+import type { DiskLog } from "../storage/log/disk-log.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";
 import type { UdpSocket } from "../network/transport/types.ts";
 import { judgeReplacement, resolveIdConflict } from "./bootstrap/id-conflict.ts";
@@ -52,7 +52,7 @@ export interface ShutdownDependencies {
   /** Returns the Raft core, or undefined while this node has no replica. */
   readonly core: () => Core | undefined;
   /** Returns the log, or undefined while this node has no replica. */
-  readonly log: () => Pick<LogStore, "close"> | undefined;
+  readonly log: () => Pick<DiskLog, "close"> | undefined;
   readonly emit: Emit;
 }
 

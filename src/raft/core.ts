@@ -141,7 +141,7 @@ export class Core {
 
   /**
    * False while corrupt entries are unreadable. The terms (`termAt`) and the membership are then
-   * only estimates. This is the core's copy of `LogStore.isStateKnown`.
+   * only estimates. This is the core's copy of `DiskLog.isStateKnown`.
    */
   get isLogStateKnown(): boolean {
     return this.#state.isLogStateKnown;

@@ -11,7 +11,7 @@ import { CorruptionMarker } from "./directory/corruption-marker.ts";
 import {
   createHardState,
   HARD_STATE_FILE,
-  type HardStateStore,
+  type HardStateFile,
   NO_VALID_SLOT_REASON,
   ONE_INVALID_SLOT_REASON,
   openHardState,
@@ -21,11 +21,11 @@ import { maybeAppendSuccessorRecord } from "./recovery/successor-record.ts";
 import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
 import { createLog, recoverLog } from "./log/crash-recovery.ts";
-import { LogStore } from "./log/store.ts";
-import type { LogStoreOptions } from "./types.ts";
+import { DiskLog } from "./log/disk-log.ts";
+import type { DiskLogOptions } from "./types.ts";
 
-/** The options of `createStore` and `openStore`. */
-export interface StoreOptions extends LogStoreOptions {
+/** The options of `createStorage` and `openStorage`. */
+export interface StorageOptions extends DiskLogOptions {
   readonly bootstrapRecord: BootstrapRecord;
   /**
    * Whether this node is an initial member. Only an initial member appends the first entry of a
@@ -35,11 +35,11 @@ export interface StoreOptions extends LogStoreOptions {
 }
 
 /** The log and the hard state of an open data directory. */
-export interface OpenedStore {
+export interface OpenedStorage {
   readonly ok: true;
-  readonly log: LogStore;
+  readonly log: DiskLog;
   /** The file in which the node persists its term and vote. */
-  readonly hardStateStore: HardStateStore;
+  readonly hardStateFile: HardStateFile;
   /** The term and vote that were found on disk. */
   readonly hardState: HardState;
   /**
@@ -61,7 +61,7 @@ export interface OpenedStore {
  * - `refused`: The operating system reported an error, such as a full disk or a missing permission,
  *   or the data requires another release.
  */
-export interface StoreProblem {
+export interface StorageProblem {
   readonly ok: false;
   readonly problem: "corrupt" | "hard state lost" | "refused";
   readonly reason: string;
@@ -75,10 +75,10 @@ export interface StoreProblem {
  *
  * @returns A `corrupt` problem if the directory has log entries but no hard state.
  */
-export function createStore(options: StoreOptions): StoreProblem | { readonly ok: true } {
+export function createStorage(options: StorageOptions): StorageProblem | { readonly ok: true } {
   return catchProblems(() => {
     const { disk } = options;
-    // The hard state is written last, so its presence shows that the store is complete.
+    // The hard state is written last, so its presence shows that the storage is complete.
     if (disk.exists(HARD_STATE_FILE)) return { ok: true };
     const leftover = listSegmentNames(disk);
     // Segments without a hard state come from an interrupted creation only if the log is empty.
@@ -105,19 +105,19 @@ export function createStore(options: StoreOptions): StoreProblem | { readonly ok
  * Opens the log and the hard state, and recovers from a crash if necessary. Blocks while it reads
  * and syncs files.
  */
-export function openStore(options: StoreOptions): OpenedStore | StoreProblem {
+export function openStorage(options: StorageOptions): OpenedStorage | StorageProblem {
   return catchProblems(() => {
     const [newest, ...otherSlots] = loadSlots(options.disk);
     if (newest === undefined) return missingHardState();
     const { log, minCommitIndexToVote, notes } = openLog(options, newest.hardState.term);
     const lastTerm = log.lastTerm;
-    const hardStateStore = openHardState(options.disk, lastTerm, options.onFatal);
-    if (hardStateStore === null) return missingHardState();
+    const hardStateFile = openHardState(options.disk, lastTerm, options.onFatal);
+    if (hardStateFile === null) return missingHardState();
     return {
       ok: true,
       log,
-      hardStateStore,
-      hardState: hardStateStore.current,
+      hardStateFile,
+      hardState: hardStateFile.current,
       minCommitIndexToVote,
       notes:
         otherSlots.length > 0
@@ -132,14 +132,14 @@ export function openStore(options: StoreOptions): OpenedStore | StoreProblem {
 
 /** Recovers the log and opens it for writing. `term` is the term in the hard state. */
 function openLog(
-  options: StoreOptions,
+  options: StorageOptions,
   term: Term,
-): Pick<OpenedStore, "log" | "minCommitIndexToVote" | "notes"> {
+): Pick<OpenedStorage, "log" | "minCommitIndexToVote" | "notes"> {
   const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
   const corruptionMarker = CorruptionMarker.open(options.disk, isCorrupt, start.lastIndex);
   // Read the marker now, because the log may clear it as soon as the log is in use.
   const minCommitIndexToVote = corruptionMarker.index;
-  const log = new LogStore({
+  const log = new DiskLog({
     ...start,
     predecessor: options.bootstrapRecord.predecessor,
     corruptionMarker,
@@ -151,7 +151,7 @@ function openLog(
   return { log, minCommitIndexToVote, notes };
 }
 
-function missingHardState(): StoreProblem {
+function missingHardState(): StorageProblem {
   return {
     ok: false,
     problem: "hard state lost",
@@ -161,8 +161,8 @@ function missingHardState(): StoreProblem {
   };
 }
 
-/** Runs `open` and converts corruption and disk failures to a `StoreProblem`. */
-function catchProblems<T>(open: () => T): T | StoreProblem {
+/** Runs `open` and converts corruption and disk failures to a `StorageProblem`. */
+function catchProblems<T>(open: () => T): T | StorageProblem {
   try {
     return open();
   } catch (thrown) {

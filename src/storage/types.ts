@@ -85,7 +85,7 @@ export const LOG_LIMITS: LogLimits = {
 export type SpacePurpose = "entries" | "internal" | "deletion";
 
 /** The options with which a log is opened. */
-export interface LogStoreOptions {
+export interface DiskLogOptions {
   readonly disk: Disk;
   /**
    * The ID of the cluster that started the log. A restored or recovered cluster inherits this ID.

@@ -10,12 +10,12 @@ import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import {
   appendAndFlush,
   createLogFixture,
-  createTestStore,
+  createTestStorage,
   drainMicrotasks,
   flushAll,
   MEMBER_IDENTITY,
   nextRecord,
-  openTestStore,
+  openTestStorage,
   startFlush,
 } from "../support/storage/log-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -33,13 +33,13 @@ async function createFollower(entries: readonly string[]): Promise<string> {
   }
   const directory = temporaryDirectory("missing");
   const disk = openRealDisk(directory, true);
-  createTestStore(disk, LOG_LIMITS);
-  const { log, hardStateStore } = openTestStore(disk, LOG_LIMITS);
+  createTestStorage(disk, LOG_LIMITS);
+  const { log, hardStateFile } = openTestStorage(disk, LOG_LIMITS);
   log.installSnapshot(leader.readSnapshot()!);
   await new Promise((resolve) => startFlush(log, resolve));
   for (const entry of entries) await appendAndFlush(log, 1, [entry]);
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   return createNodeDirectory(directory, MEMBER_IDENTITY);
 }
 

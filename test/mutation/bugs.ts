@@ -212,7 +212,7 @@ export const BUGS: readonly Bug[] = [
     name: "corruption-marker-cleared-early",
     description:
       "The corruption marker is removed when the lost entries are known to be committed, before they are durable again.",
-    file: "src/storage/log/store.ts",
+    file: "src/storage/log/disk-log.ts",
     find: "this.durableIndex < this.lostUpTo) return;",
     replace: "Math.max(this.durableIndex, this.commitIndex) < this.lostUpTo) return;",
     detectedBy: ["test/simulation/scenarios-corruption.test.ts"],

@@ -26,7 +26,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
   {
     name: "cleaning-before-commit",
     description: "A node deletes the old part of its log before the cleaning is committed.",
-    file: "src/storage/log/store.ts",
+    file: "src/storage/log/disk-log.ts",
     find: "    if (cleaning.index <= settledIndex && cleaning.index > inheritedIndex)\n      this.writer.trim(cleaning.before);",
     replace: "    void cleaning;\n    this.writer.trim(this.state.summary.cleaning.before);",
     detectedBy: ["test/simulation/storage-crash-points.test.ts"],

@@ -8,7 +8,7 @@ import { seededRandom } from "../../src/base/random.ts";
 import { afterEach, describe, expect, it } from "vitest";
 import { setBuggify } from "../../src/base/buggify.ts";
 import { checksumSeed, encodePayloads, encodeRecord } from "../../src/formats/record.ts";
-import { CLUSTER_ID, contentsOf, openTestStore } from "../support/storage/log-fixture.ts";
+import { CLUSTER_ID, contentsOf, openTestStorage } from "../support/storage/log-fixture.ts";
 import { type ModelRecord, LogModel } from "../support/storage/log-model.ts";
 
 const SEEDS = Number(process.env["RAFT_SEEDS"] ?? 500);
@@ -121,7 +121,7 @@ class CorruptingLogModel extends LogModel {
    * history. Because checksums are chained, the log is then a prefix of that history.
    */
   override recover(): void {
-    this.store = openTestStore(this.disk);
+    this.storage = openTestStorage(this.disk);
     const { lastIndex, lastChecksum } = this.log;
     expect(lastIndex).toBeGreaterThanOrEqual(this.ackedIndex);
     const origin = [this.records, ...this.earlierLogs].find((history) => {
@@ -150,7 +150,7 @@ class CorruptingLogModel extends LogModel {
     this.ackedIndex = lastIndex;
     this.commitIndex = Math.min(this.commitIndex, lastIndex);
     this.log.markCommitted(this.commitIndex);
-    this.term = Math.max(this.term, this.store.hardState.term);
+    this.term = Math.max(this.term, this.storage.hardState.term);
   }
 
   /** Reads every entry to detect all corruption, repairs the corruption, and checks the log. */
@@ -184,7 +184,7 @@ function bytesOf(records: readonly ModelRecord[]): Uint8Array {
 
 afterEach(() => setBuggify(null));
 
-describe("LogStore under random corruption", () => {
+describe("DiskLog under random corruption", () => {
   it("has the correct entries and replicated state after random corruption is repaired", () => {
     let corruptions = 0;
     for (let seed = 1; seed <= SEEDS; seed += 1) {

@@ -10,7 +10,7 @@ import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/base/os/disk.ts";
 import { withCaseLabel } from "../support/case-label.ts";
 import { type FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
-import { openTestStore, SMALL_LIMITS } from "../support/storage/log-fixture.ts";
+import { openTestStorage, SMALL_LIMITS } from "../support/storage/log-fixture.ts";
 import {
   expectRecovered,
   LogModel,
@@ -48,7 +48,7 @@ function crashPointsOf(seed: number): readonly CrashPoint[] {
     const isPowerCut = model.pick(2) === 0;
     model.crash(isPowerCut);
     // A process crash leaves the page cache intact, so recovery must find no torn write.
-    if (!isPowerCut) expect(model.store.notes).toEqual([]);
+    if (!isPowerCut) expect(model.storage.notes).toEqual([]);
   }
   return crashPoints;
 }
@@ -100,9 +100,9 @@ function powerCuts(crashed: FakeDisk): readonly PowerCutOutcome[] {
 
 /** Opens and checks the log, and returns the conditions that it must satisfy from then on. */
 function openAndCheck(disk: Disk, expectation: RecoveryExpectation): RecoveryExpectation {
-  const store = openTestStore(disk, LIMITS);
-  const logs = [expectRecovered(store, expectation)];
-  const { lastIndex, firstReadableIndex: firstEntry } = store.log;
+  const storage = openTestStorage(disk, LIMITS);
+  const logs = [expectRecovered(storage, expectation)];
+  const { lastIndex, firstReadableIndex: firstEntry } = storage.log;
   return {
     logs,
     ackedIndex: lastIndex,
@@ -142,7 +142,7 @@ function checkCrashPoint({ disk: crashed, expectation }: CrashPoint, depth: numb
   return count + checkCrashPoint({ disk, expectation: openAndCheck(observed, expectation) }, 0);
 }
 
-describe("LogStore under a random workload", () => {
+describe("DiskLog under a random workload", () => {
   it(
     "recovers all acknowledged entries, no matter at which disk operation a crash occurs",
     { timeout: 120_000 * 20 ** (RECOVERY_DEPTH - 1) },

@@ -41,11 +41,11 @@ const NEW_MEMBER = {
 
 /** Returns the directory of a stopped member with several segments. */
 async function stoppedNode(): Promise<FakeDisk> {
-  const { disk, log, hardStateStore } = createLogFixture(LIMITS);
+  const { disk, log, hardStateFile } = createLogFixture(LIMITS);
   writeIdentity(disk, MEMBER_IDENTITY);
   for (const entry of ENTRIES) await appendAndFlush(log, 1, [entry]);
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   expect(listSegmentNames(disk).length).toBeGreaterThanOrEqual(3);
   return disk;
 }

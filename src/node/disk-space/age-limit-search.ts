@@ -9,7 +9,7 @@ import type { LogIndex, WallMs } from "../../base/types.ts";
 import { recordHeadersOf, RECORD_KIND } from "../../formats/record.ts";
 import type { Steps } from "../../base/steps.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import { type LogSearch, LogSearches } from "../replica/log-searches.ts";
 
 /**
@@ -22,7 +22,7 @@ const MIN_REUSE_MS = 1_500;
 /** The time within which a search must finish and its caller must collect the result. */
 const COLLECT_TIMEOUT_MS = 60_000;
 
-type Log = Pick<LogStore, "readRetained" | "isRetainedReadPending" | "commitIndex">;
+type Log = Pick<DiskLog, "readRetained" | "isRetainedReadPending" | "commitIndex">;
 
 interface Search extends LogSearch<LogIndex> {
   readonly startedMs: WallMs;

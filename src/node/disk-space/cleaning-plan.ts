@@ -5,7 +5,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { LogCleanerDependencies } from "./log-cleaner.ts";
 import {
   defaultLimitBytes,
@@ -32,7 +32,7 @@ export function cleaningLimitBytes({ log, diskQuorum }: Dependencies): number | 
 }
 
 /** Returns the size of the user entries in the closed segments and in the copies. */
-export function userBytesOf({ closedSegments, copiedBytes }: LogStore): number {
+export function userBytesOf({ closedSegments, copiedBytes }: DiskLog): number {
   return closedSegments.reduce((sum, { clientBytes }) => sum + clientBytes, copiedBytes);
 }
 

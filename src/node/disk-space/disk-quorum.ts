@@ -12,7 +12,7 @@
 import type { Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
 import { majorityValue, votersOf } from "../../raft/membership.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import { snapshotHeadroomBytes } from "./store-space.ts";
 
@@ -25,7 +25,7 @@ const UNKNOWN_LIMIT = -1;
 export interface DiskQuorumDependencies {
   readonly self: Pick<NodeIdentity, "id" | "incarnation">;
   readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "state" | "recordBytes">;
+  readonly log: Pick<DiskLog, "state" | "recordBytes">;
   readonly directory: Pick<DataDirectory, "availableBytes">;
 }
 

@@ -19,7 +19,7 @@ export class FreeSpace {
   #space: (DiskSpace & { readonly recordBytes: number }) | null = null;
   #isQueryingSpace = false;
 
-  /** @param recordBytes - Returns `LogStore.recordBytes`, or 0 while the node has no log. */
+  /** @param recordBytes - Returns `DiskLog.recordBytes`, or 0 while the node has no log. */
   constructor(query: SpaceQuery, recordBytes: () => number, minSegmentBytes: number) {
     this.#query = query;
     this.#recordBytes = recordBytes;

@@ -22,7 +22,7 @@ import { encodeCleaning } from "../../formats/control-command.ts";
 import { RECORD_KIND, type RecordKind } from "../../formats/record.ts";
 import type { Core } from "../../raft/core.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Emit } from "../events.ts";
 import type { DiskQuorum } from "./disk-quorum.ts";
 import type { AppendInternal } from "../replica/internal-entries.ts";
@@ -40,7 +40,7 @@ const MAX_RESERVED_BYTES = 64 << 10;
 /** The dependencies of `LogCleaner`. */
 export interface LogCleanerDependencies {
   readonly core: Pick<Core, "role" | "term" | "commitIndex" | "termAt">;
-  readonly log: LogStore;
+  readonly log: DiskLog;
   readonly diskQuorum: Pick<DiskQuorum, "availableBytes">;
   readonly append: AppendInternal;
   readonly emit: Emit;

@@ -15,7 +15,7 @@
 
 import type { StoreRetention } from "../../diagnostics/request-failures.ts";
 import { incompleteReasonOf, isStoreUsed, lastIncludedIndexOf } from "../../formats/store-log.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /** The size of the newest part of the log, which is not cleaned, if the disk is large enough. */
 const DEFAULT_LIMIT_BYTES = 256e6;
@@ -44,11 +44,11 @@ const MAX_GRACE_MS = 600_000;
 /** The speed at which a slow service writes a snapshot, which is 5 MB/s. */
 const SLOW_BYTES_PER_MS = 5_000;
 
-type Log = Pick<LogStore, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;
+type Log = Pick<DiskLog, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;
 
 /** Describes the part of the log that the store keeps from being trimmed. Null if it is unused. */
 export function storeRetentionOf(
-  log: Log & Pick<LogStore, "firstReadableIndex">,
+  log: Log & Pick<DiskLog, "firstReadableIndex">,
 ): StoreRetention | null {
   const { store } = log.state.summary;
   if (!isStoreUsed(store)) return null;

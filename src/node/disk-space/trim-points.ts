@@ -7,7 +7,7 @@ import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
 import { isStoreUsed, lastIncludedIndexOf } from "../../formats/store-log.ts";
 import type { Core } from "../../raft/core.ts";
 import type { TrimState } from "../../storage/state/retention.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { ClosedSegment } from "../../storage/types.ts";
 import { lastClientIndexNear } from "./user-entry-search.ts";
 
@@ -20,7 +20,7 @@ const MIN_INTERNAL_TRIM_BYTES = 65_536;
  */
 export function firstRetainedBySize(
   policy: RetentionPolicy,
-  log: LogStore,
+  log: DiskLog,
   core: Pick<Core, "commitIndex">,
 ): LogIndex {
   const share = (log.recordBytes - (policy.bytes ?? Infinity)) / log.state.summary.cleaning.bytes;
@@ -37,7 +37,7 @@ export function firstRetainedBySize(
  */
 export function endOfExpiredSegments(
   policy: RetentionPolicy,
-  log: LogStore,
+  log: DiskLog,
   core: Pick<Core, "commitIndex">,
   wallMs: WallMs,
 ): LogIndex {
@@ -65,7 +65,7 @@ export function firstRetainedBySegment(
     closedSegments,
     recordBytes,
     state: { summary },
-  }: Pick<LogStore, "recordBytes"> & {
+  }: Pick<DiskLog, "recordBytes"> & {
     readonly closedSegments: readonly Omit<ClosedSegment, "lastChecksum" | "clientBytes">[];
     readonly state: { readonly summary: { readonly trim: Pick<TrimState, "firstEntry"> } };
   },
@@ -92,14 +92,14 @@ export function firstRetainedBySegment(
  * (formats/store-log.ts), the start of the log if the store is incomplete, or Infinity if
  * the store has never been used.
  */
-export function firstNeededByStore(log: Pick<LogStore, "state" | "firstReadableIndex">): LogIndex {
+export function firstNeededByStore(log: Pick<DiskLog, "state" | "firstReadableIndex">): LogIndex {
   const { store } = log.state.summary;
   if (!isStoreUsed(store)) return Infinity;
   return Math.max(lastIncludedIndexOf(store) + 1, log.firstReadableIndex);
 }
 
 /** Moves a trim point back so that the store loses no entry that it needs. */
-export function stopAtStore(firstEntry: LogIndex, log: LogStore): LogIndex {
+export function stopAtStore(firstEntry: LogIndex, log: DiskLog): LogIndex {
   const firstNeeded = firstNeededByStore(log);
   if (firstEntry <= firstNeeded) return firstEntry;
   if (lastClientIndexNear(firstNeeded, log) < firstNeeded) return firstNeeded;

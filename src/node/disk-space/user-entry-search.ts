@@ -10,14 +10,14 @@ import type { Steps } from "../../base/steps.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
 import { STEP_BYTES } from "../../storage/log/steps.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import { type LogSearch, LogSearches } from "../replica/log-searches.ts";
 
 /** Runs the searches, and keeps their results for the retries of the trim requests. */
 export class UserEntrySearches extends LogSearches<LogSearch<LogIndex>> {
-  readonly #log: LogStore;
+  readonly #log: DiskLog;
 
-  constructor(log: LogStore) {
+  constructor(log: DiskLog) {
     super();
     this.#log = log;
   }
@@ -41,13 +41,13 @@ export class UserEntrySearches extends LogSearches<LogSearch<LogIndex>> {
  */
 export function lastClientIndexNear(
   firstEntry: LogIndex,
-  log: Pick<LogStore, "state" | "closedSegments">,
+  log: Pick<DiskLog, "state" | "closedSegments">,
 ): LogIndex {
   const segment = log.closedSegments.find(({ lastIndex }) => lastIndex >= firstEntry - 1);
   return (segment ?? log.state.summary).lastClientIndex;
 }
 
-function* findLastUserEntry(log: LogStore, before: LogIndex): Steps<LogIndex> {
+function* findLastUserEntry(log: DiskLog, before: LogIndex): Steps<LogIndex> {
   const bound = lastClientIndexNear(before, log);
   if (bound < before) return bound;
   const { firstReadableIndex, firstRetainedIndex } = log;

@@ -5,7 +5,7 @@ import { formatCommandLabel } from "../../formats/command-text/command.ts";
 import { beginningOf } from "../../formats/command-text/excerpt.ts";
 import { isInternalCommand } from "../../formats/kv/commands.ts";
 import { ENTRY_KINDS, forEachPayload, RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import { type EntryLabel, MAX_LABEL_BYTES } from "../../formats/trace/events.ts";
 
 /**
@@ -13,7 +13,7 @@ import { type EntryLabel, MAX_LABEL_BYTES } from "../../formats/trace/events.ts"
  * reads the disk, so it omits the entries that are not in the log's cache.
  */
 export function labelsFrom(
-  log: Pick<LogStore, "lastIndex" | "readCachedRecord" | "state">,
+  log: Pick<DiskLog, "lastIndex" | "readCachedRecord" | "state">,
   firstIndex: LogIndex,
 ): readonly EntryLabel[] {
   const records: EntryLabel[][] = [];

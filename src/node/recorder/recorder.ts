@@ -11,7 +11,7 @@ import { withLastIndex } from "../../formats/traced-message.ts";
 import type { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent } from "../../raft/ready.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import {
   MAX_CHANGES,
   MAX_LABELS,
@@ -63,7 +63,7 @@ export interface RecorderDependencies {
     Core,
     "status" | "newestTermRuns" | "pendingEvents" | "commitIndex" | "nowMs"
   >;
-  readonly log: Pick<LogStore, "lastIndex" | "readCachedRecord" | "state">;
+  readonly log: Pick<DiskLog, "lastIndex" | "readCachedRecord" | "state">;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly listener: TraceListener | undefined;
 }

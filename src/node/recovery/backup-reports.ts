@@ -12,7 +12,7 @@ import { RECORD_KIND } from "../../formats/record.ts";
 import type { LastBackup } from "../../formats/status-report.ts";
 import type { Core } from "../../raft/core.ts";
 import type { LogSummary } from "../../storage/state/summary.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { DiskQuorum } from "../disk-space/disk-quorum.ts";
 import {
   type AppendInternal,
@@ -23,7 +23,7 @@ import {
 /** The dependencies of `handleBackupReport`. */
 export interface BackupReportDependencies {
   readonly core: Pick<Core, "commitIndex">;
-  readonly log: Pick<LogStore, "state" | "acceptsEntries">;
+  readonly log: Pick<DiskLog, "state" | "acceptsEntries">;
   readonly diskQuorum: Pick<DiskQuorum, "isFull">;
   readonly append: AppendInternal;
 }

@@ -8,7 +8,7 @@ import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { readRecordHeader } from "../../formats/record.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
@@ -28,7 +28,7 @@ export interface SupersededReportDependencies {
   readonly outgoing: Pick<OutgoingRequests, "send">;
   readonly directory: Pick<DataDirectory, "clusterId">;
   /** Returns the log, or undefined while this node has no replica. */
-  readonly log: () => Pick<LogStore, "lastIndex" | "checksumAt"> | undefined;
+  readonly log: () => Pick<DiskLog, "lastIndex" | "checksumAt"> | undefined;
 }
 
 /** Compares the local log with that of the successor cluster, and reports the difference. */

@@ -33,7 +33,7 @@ import { appendKindOf, type AppendRequest } from "../../formats/requests.ts";
 import type { Response } from "../../formats/responses.ts";
 import type { Core } from "../../raft/core.ts";
 import { checkSequence } from "../../storage/state/duplicate-detection.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
@@ -97,7 +97,7 @@ export interface AppendQueueDependencies {
     "commitIndex" | "uncommittedBytes" | "termAt" | "propose" | "persistedOn"
   >;
   readonly log: Pick<
-    LogStore,
+    DiskLog,
     | "baseIndex"
     | "lastIndex"
     | "unflushedBytes"

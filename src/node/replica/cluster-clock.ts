@@ -14,7 +14,7 @@ import type { Incarnation, MonotonicMs, WallMs, NodeIdentity } from "../../base/
 import type { Clock } from "../../base/os/clock.ts";
 import type { Core } from "../../raft/core.ts";
 import { majorityOf, votersOf } from "../../raft/membership.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /**
  * The difference between two wall clocks above which one of them is considered wrong. A clock that
@@ -37,7 +37,7 @@ export interface ClusterClockDependencies {
   readonly self: Pick<NodeIdentity, "incarnation">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "state">;
+  readonly log: Pick<DiskLog, "state">;
 }
 
 /** Compares the wall clocks of the members and derives the time of the log from them. */

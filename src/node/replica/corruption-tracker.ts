@@ -3,7 +3,7 @@
  *
  * A node with corrupt entries may have lost entries that it has acknowledged, so it could help to
  * elect a leader that lacks committed entries. This file tells the Raft core when such corruption
- * is found and when it is repaired. The log store detects the corruption, and repair.ts requests
+ * is found and when it is repaired. The log detects the corruption, and repair.ts requests
  * intact records from the other members.
  */
 
@@ -13,8 +13,8 @@ import type { Frame } from "../../formats/frames.ts";
 import type { Core } from "../../raft/core.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { countEntriesBetween } from "../../formats/successor.ts";
-import type { LogStore } from "../../storage/log/store.ts";
-import type { OpenedStore } from "../../storage/open.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
+import type { OpenedStorage } from "../../storage/open.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { Connection } from "../../network/transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
@@ -26,7 +26,7 @@ import { PeerRepair } from "./repair.ts";
 /** The dependencies of `CorruptionTracker`. */
 export interface CorruptionTrackerDependencies {
   readonly core: Core;
-  readonly store: Pick<OpenedStore, "log" | "hardState" | "minCommitIndexToVote">;
+  readonly storage: Pick<OpenedStorage, "log" | "hardState" | "minCommitIndexToVote">;
   readonly peers: Pick<Peers, "connectionTo">;
   readonly endpoint: Pick<Endpoint, "send">;
   readonly directory: Pick<DataDirectory, "identity">;
@@ -35,7 +35,7 @@ export interface CorruptionTrackerDependencies {
 /** Reports corruption of the local log to the Raft core, drives the repair, and counts both. */
 export class CorruptionTracker {
   readonly #deps: CorruptionTrackerDependencies;
-  readonly #log: LogStore;
+  readonly #log: DiskLog;
   readonly #repair: PeerRepair;
   /**
    * The corruption that was last reported to the Raft core. "membership unknown" means that the
@@ -58,7 +58,7 @@ export class CorruptionTracker {
   readonly #corruptRangeEnds = new Set<LogIndex>();
 
   constructor(deps: CorruptionTrackerDependencies) {
-    const { log, hardState, minCommitIndexToVote } = deps.store;
+    const { log, hardState, minCommitIndexToVote } = deps.storage;
     this.#deps = deps;
     this.#log = log;
     this.#repair = new PeerRepair(log);

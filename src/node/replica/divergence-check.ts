@@ -10,13 +10,13 @@
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import type { Frame } from "../../formats/frames.ts";
 import type { Core } from "../../raft/core.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import { assertStoredTermMatches } from "./term-check.ts";
 
 /** Compares the committed part of the local log with the logs of other members. */
 export class DivergenceCheck {
   readonly #core: Core;
-  readonly #log: LogStore;
+  readonly #log: DiskLog;
   /**
    * The commit index that each follower last reported. Values from earlier terms remain valid,
    * because a committed entry stays committed.
@@ -25,7 +25,7 @@ export class DivergenceCheck {
   /** The highest index up to which the local log was found to equal a leader's log. */
   #verifiedIndex: LogIndex = 0;
 
-  constructor(core: Core, log: LogStore) {
+  constructor(core: Core, log: DiskLog) {
     this.#core = core;
     this.#log = log;
   }

@@ -16,7 +16,7 @@ import {
   recordHeadersOf,
 } from "../../formats/record.ts";
 import { appendKindOf, type AppendRequest } from "../../formats/requests.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /** The number of records that the search for an original record examines before it gives up. */
 const MAX_SEARCH_RECORDS = 4_096;
@@ -29,7 +29,7 @@ const MAX_SEARCH_PAGES = 512;
 const SEARCH_PAGE_BYTES = 32_768;
 
 type SearchableLog = Pick<
-  LogStore,
+  DiskLog,
   "baseIndex" | "firstRetainedIndex" | "state" | "readRetained" | "isRetainedReadPending"
 >;
 

@@ -12,7 +12,7 @@ import { CURRENT_FORMAT, formatToVersion, supportsFormat } from "../../formats/f
 import { RECORD_KIND } from "../../formats/record.ts";
 import type { Core } from "../../raft/core.ts";
 import type { Member, MembershipChange } from "../../raft/types.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Peers } from "../peers.ts";
 import type { AppendInternal } from "./internal-entries.ts";
 
@@ -23,7 +23,7 @@ const RECENT_CONTACT_MS = 1_000;
 export interface FormatUpgradeDependencies {
   readonly self: Pick<NodeIdentity, "id">;
   readonly core: Pick<Core, "configuration">;
-  readonly log: Pick<LogStore, "state">;
+  readonly log: Pick<DiskLog, "state">;
   readonly peers: Pick<Peers, "connectionTo">;
   readonly append: AppendInternal;
 }

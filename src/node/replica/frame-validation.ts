@@ -7,7 +7,7 @@
 
 import type { Frame } from "../../formats/frames.ts";
 import { decodeSegmentHeader } from "../../storage/log/segment-header.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /**
  * The highest term or round number that a message may contain. Nodes count upward from the values
@@ -19,7 +19,7 @@ const MAX_TERM_OR_ROUND = 2 ** 48;
 /** Returns the reason why a Raft frame is invalid and must be dropped, or null if it is valid. */
 export function validateRaftFrame(
   { message, bytes }: Extract<Frame, { type: "raft" }>,
-  log: LogStore,
+  log: DiskLog,
 ): string | null {
   if (message.term > MAX_TERM_OR_ROUND || message.round > MAX_TERM_OR_ROUND)
     return "the term or round number is out of range";

@@ -2,7 +2,7 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /** The batch size at which a follower that is catching up stops waiting for more records. */
 const MAX_GROUP_BYTES = 262_144;
@@ -40,7 +40,7 @@ export class GroupCommit {
    * Reports whether the log write should wait for more records. If the result is true, call this
    * method again no later than `nextDeadlineMs`.
    */
-  shouldDelayWrite(core: Core, log: LogStore, nowMs: MonotonicMs): boolean {
+  shouldDelayWrite(core: Core, log: DiskLog, nowMs: MonotonicMs): boolean {
     const { unflushedBytes, isFlushing } = log;
     const isUrgent = core.role !== "follower" || core.commitIndex < core.lastIndex;
     if (!isUrgent && !isFlushing && unflushedBytes !== 0 && unflushedBytes < this.#targetBytes) {

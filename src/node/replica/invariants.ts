@@ -7,11 +7,11 @@ import { assert } from "../../base/assert.ts";
 import type { Core } from "../../raft/core.ts";
 import type { Ready } from "../../raft/ready.ts";
 import type { HardState } from "../../raft/types.ts";
-import type { OpenedStore } from "../../storage/open.ts";
+import type { OpenedStorage } from "../../storage/open.ts";
 
 /** Asserts that the storage is in the state on which the core's output `ready` relies. */
-export function assertStorageMatches(core: Core, ready: Ready, store: OpenedStore): void {
-  const { log, hardStateStore } = store;
+export function assertStorageMatches(core: Core, ready: Ready, storage: OpenedStorage): void {
+  const { log, hardStateFile } = storage;
   assert(
     core.lastIndex === log.lastIndex + (ready.coreEntry === null ? 0 : 1),
     "the Raft core and the stored log end at different indexes",
@@ -24,7 +24,7 @@ export function assertStorageMatches(core: Core, ready: Ready, store: OpenedStor
     log.commitIndex <= core.commitIndex,
     "the log counts an entry as committed that the Raft core has not committed",
   );
-  for (const outgoing of ready.messages) assertDurable(outgoing, hardStateStore.durable);
+  for (const outgoing of ready.messages) assertDurable(outgoing, hardStateFile.durable);
 }
 
 /** Asserts that the term and the vote on which a message depends are on disk (Figure 2). */

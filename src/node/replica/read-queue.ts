@@ -26,7 +26,7 @@ import {
 import type { ReadRequest } from "../../formats/requests.ts";
 import type { Response } from "../../formats/responses.ts";
 import type { Core } from "../../raft/core.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Connection } from "../../network/transport/types.ts";
 import type { ResponseHandler, OutgoingRequests } from "../outgoing-requests.ts";
 import type { Peers } from "../peers.ts";
@@ -86,7 +86,7 @@ export interface ReadQueueDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
   readonly log: Pick<
-    LogStore,
+    DiskLog,
     | "firstReadableIndex"
     | "firstRetainedIndex"
     | "firstUntrimmedIndex"

@@ -2,14 +2,14 @@
  * Fetches intact copies of corrupt records from the other members, and serves their repair
  * requests.
  *
- * Any member can supply the records. The log store (storage/log/repair.ts) accepts them only if
+ * Any member can supply the records. The log (storage/log/repair.ts) accepts them only if
  * their chained checksums fit the local records before and after the corrupt range.
  */
 
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Frame } from "../../formats/frames.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Connection } from "../../network/transport/types.ts";
 
 /**
@@ -22,11 +22,11 @@ const MAX_RESPONSE_BYTES = 1 << 20;
 
 /** Builds the repair requests and responses that members exchange. The caller sends them. */
 export class PeerRepair {
-  readonly #log: LogStore;
+  readonly #log: DiskLog;
   #nextRequestMs: MonotonicMs = 0;
   #requestCount = 0;
 
-  constructor(log: LogStore) {
+  constructor(log: DiskLog) {
     this.#log = log;
   }
 
@@ -64,7 +64,7 @@ export class PeerRepair {
   }
 
   /**
-   * Passes the records in a repair response to the log store.
+   * Passes the records in a repair response to the log.
    *
    * @param onRepaired - Called with the corrupt range once it has been repaired completely.
    */

@@ -31,8 +31,8 @@ import { Core } from "../../raft/core.ts";
 import type { RaftMessage } from "../../raft/messages.ts";
 import type { CoreEvent, OutgoingMessage, CoreEntry, Ready, SendAction } from "../../raft/ready.ts";
 import type { MembershipChange, RaftTimings } from "../../raft/types.ts";
-import type { LogStore } from "../../storage/log/store.ts";
-import type { OpenedStore } from "../../storage/open.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
+import type { OpenedStorage } from "../../storage/open.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { Connection } from "../../network/transport/types.ts";
 import { awaitedSuccessorOf } from "../recovery/successors.ts";
@@ -117,12 +117,12 @@ export interface ReplicaDependencies {
 type StoreReadiness = Extract<Frame, { type: "resourceReport" }>["store"];
 
 /**
- * Connects the Raft core to the log store, the other members and the requests of clients. A node
+ * Connects the Raft core to the log, the other members and the requests of clients. A node
  * has a replica once it has bootstrapped or joined a cluster.
  */
 export class Replica {
   readonly core: Core;
-  readonly log: LogStore;
+  readonly log: DiskLog;
   readonly reads: ReadQueue;
   readonly appends: AppendQueue;
   readonly scrubber: Scrubber;
@@ -133,7 +133,7 @@ export class Replica {
    */
   leaderCommitIndex: LogIndex = 0;
   readonly #deps: ReplicaDependencies;
-  readonly #store: OpenedStore;
+  readonly #storage: OpenedStorage;
   readonly #diskQuorum: DiskQuorum;
   readonly clusterClock: ClusterClock;
   readonly #trimmer: LogTrimmer;
@@ -161,18 +161,18 @@ export class Replica {
   /** The last leader that sent corrupt records, and the time until which this node ignores it. */
   #ignoredLeader: { readonly id: NodeId; readonly untilMs: MonotonicMs } = { id: 0, untilMs: 0 };
 
-  constructor(deps: ReplicaDependencies, store: OpenedStore) {
+  constructor(deps: ReplicaDependencies, storage: OpenedStorage) {
     const { self, clock, entropy, timings, receiveWindowBytes } = deps;
     const { endpoint, maxDatagramBytes, peers, outgoing, directory, scheduler, emit } = deps;
-    const { log } = store;
+    const { log } = storage;
     this.#deps = deps;
-    this.#store = store;
+    this.#storage = storage;
     this.#groupCommit = new GroupCommit(receiveWindowBytes);
     this.#leadershipTransfer = new LeadershipTransfer(self.id);
     this.log = log;
     this.core = new Core({
       self,
-      hardState: store.hardState,
+      hardState: storage.hardState,
       baseIndex: log.baseIndex,
       baseTerm: log.baseTerm,
       termRuns: [...log.state.termRuns],
@@ -180,7 +180,7 @@ export class Replica {
       durableIndex: log.durableIndex,
       configurations: [...log.state.configurations],
       commitIndex: log.baseIndex,
-      minCommitIndexToVote: store.minCommitIndexToVote,
+      minCommitIndexToVote: storage.minCommitIndexToVote,
       isLogStateKnown: log.isStateKnown,
       timings,
       isTimeoutFixed: buggify("fixed timeout"),
@@ -213,7 +213,7 @@ export class Replica {
     const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append, emit });
     this.#trimmer = trimmer;
     this.#formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
-    this.#corruptionTracker = new CorruptionTracker({ core, store, peers, endpoint, directory });
+    this.#corruptionTracker = new CorruptionTracker({ core, storage, peers, endpoint, directory });
     this.scrubber = new Scrubber(log, clock);
     this.#divergenceCheck = new DivergenceCheck(this.core, log);
     this.#stallWatch = new StallWatch(this.core);
@@ -492,7 +492,7 @@ export class Replica {
     this.#nextPeriodicTasksMs = nowMs + PERIODIC_TASKS_INTERVAL_MS;
     this.clusterClock.update(nowMs);
     this.#diskQuorum.update(nowMs);
-    this.#store.hardStateStore.scrub();
+    this.#storage.hardStateFile.scrub();
     this.#broadcastResourceReport();
     if (this.core.role !== "leader") return;
     this.#stallWatch.sample(nowMs);
@@ -606,7 +606,7 @@ export class Replica {
   takeReady(): Ready {
     this.recorder.recordOtherChanges();
     const ready = this.core.takeReady();
-    assertStorageMatches(this.core, ready, this.#store);
+    assertStorageMatches(this.core, ready, this.#storage);
     this.recorder.handleReady(ready.events);
     return ready;
   }
@@ -614,7 +614,7 @@ export class Replica {
   /** Starts writing the term and vote to disk, and tells the Raft core when they are durable. */
   writeHardState({ writeId, hardState }: NonNullable<Ready["hardState"]>): void {
     const { clock, scheduler } = this.#deps;
-    this.#store.hardStateStore.write(hardState, () => {
+    this.#storage.hardStateFile.write(hardState, () => {
       this.recorder.recordOtherChanges();
       this.core.reportHardStateWriteDone(writeId, clock.monotonicMs());
       this.recorder.recordSync("vote");

@@ -17,7 +17,7 @@ import { termOf, verifyRecords, type RecordHeader } from "../../formats/record.t
 import type { Core } from "../../raft/core.ts";
 import type { AppendEntries, RecordMetadata } from "../../raft/messages.ts";
 import type { SendAction } from "../../raft/ready.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { Connection } from "../../network/transport/types.ts";
 import type { Recorder } from "../recorder/recorder.ts";
@@ -50,7 +50,7 @@ interface EarlyAppend {
 /** The dependencies of `Replication`. */
 export interface ReplicationDependencies {
   readonly core: Core;
-  readonly log: LogStore;
+  readonly log: DiskLog;
   readonly endpoint: Pick<Endpoint, "send" | "isCongested">;
   readonly recorder: Pick<Recorder, "recordSend" | "recordReceive">;
   /** Returns the size limit for a datagram to the given address, in bytes. */
@@ -308,7 +308,7 @@ function offsetOf(headers: readonly RecordHeader[], firstIndex: LogIndex): numbe
  */
 function findDivergence(
   core: Core,
-  log: LogStore,
+  log: DiskLog,
   message: AppendEntries,
   prevChecksum: number,
   headers: readonly RecordHeader[],

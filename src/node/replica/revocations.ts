@@ -12,7 +12,7 @@ import {
   type RevocationChange,
 } from "../../formats/revocations.ts";
 import type { Core } from "../../raft/core.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import { rejection } from "../responses.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import {
@@ -26,7 +26,7 @@ const LIST_FULL = `the list of revoked certificates is full (${MAX_REVOCATIONS})
 /** The parts of a replica that the functions of this file read. */
 export interface RevocationDependencies {
   readonly core: Pick<Core, "role" | "termAt">;
-  readonly log: Pick<LogStore, "state" | "isStateKnown" | "lastIndex">;
+  readonly log: Pick<DiskLog, "state" | "isStateKnown" | "lastIndex">;
   readonly clusterClock: Pick<ClusterClock, "timeMs">;
   /** The highest index that a leader is known to have committed. */
   readonly leaderCommitIndex: LogIndex;

@@ -1,14 +1,14 @@
 /**
  * Detects corruption on disk, by slowly reading the whole log once a day.
  *
- * The log store marks each record that fails its checksum or cannot be read as corrupt, and the
+ * The log marks each record that fails its checksum or cannot be read as corrupt, and the
  * record is then repaired like any other corruption. The first pass covers only the segments that
  * were already closed at startup, because newer records would be read from the kernel's cache.
  */
 
 import type { LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /** The interval between the starts of two passes over the log. */
 const PASS_INTERVAL_MS = 86_400_000;
@@ -28,7 +28,7 @@ const MIN_PAUSE_MS = 50;
  * data.
  */
 export class Scrubber {
-  readonly #log: LogStore;
+  readonly #log: DiskLog;
   readonly #clock: Clock;
   #passStartedMs: MonotonicMs;
   #nextStepMs: MonotonicMs;
@@ -41,7 +41,7 @@ export class Scrubber {
    */
   lastPassEndedMs: WallMs | null = null;
 
-  constructor(log: LogStore, clock: Clock) {
+  constructor(log: DiskLog, clock: Clock) {
     this.#log = log;
     this.#clock = clock;
     this.#passStartedMs = this.#nextStepMs = clock.monotonicMs() + FIRST_PASS_DELAY_MS;

@@ -26,7 +26,7 @@ import {
   firstRevisionAfterGap,
   revisionFromClock,
 } from "../../formats/successor.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 import {
   type AppendInternal,
   immediateRejection,
@@ -38,7 +38,7 @@ export type ClearRequest = Extract<Request, { type: "clearStore" }>;
 
 /** The dependencies of `proposeClear`. */
 export interface ClearDependencies {
-  readonly log: Pick<LogStore, "state" | "lastIndex">;
+  readonly log: Pick<DiskLog, "state" | "lastIndex">;
   readonly predecessor: Predecessor | null;
   readonly append: AppendInternal;
 }

@@ -12,14 +12,14 @@ import { assert } from "../../base/assert.ts";
 import type { LogIndex, Term } from "../../base/types.ts";
 import { termOf } from "../../formats/record.ts";
 import type { Core } from "../../raft/core.ts";
-import type { LogStore } from "../../storage/log/store.ts";
+import type { DiskLog } from "../../storage/log/disk-log.ts";
 
 /**
  * Stops the node with a failed assertion if the stored record at `index` has a different term than
  * the Raft core assumes. Does nothing if the record cannot be read, or if corruption has left the
  * core with only estimated terms.
  */
-export function assertStoredTermMatches(core: Core, log: LogStore, index: LogIndex): void {
+export function assertStoredTermMatches(core: Core, log: DiskLog, index: LogIndex): void {
   const read = core.isLogStateKnown ? log.read(index, 1) : null;
   if (read !== null) assertTermMatches(core, index, termOf(read.bytes));
 }

@@ -56,7 +56,7 @@ export interface Slot {
 }
 
 /** Persists the term and vote of a running node. */
-export class HardStateStore {
+export class HardStateFile {
   /** The term and vote that were last passed to `write`. They may not be durable yet. */
   current: HardState;
   /** The latest term and vote that are synced to disk. */
@@ -84,7 +84,7 @@ export class HardStateStore {
 
   /**
    * Makes a new term and vote durable, and then calls `done`. The caller must wait for `done`
-   * before it writes again. If the disk fails, the store calls `onFatal` instead of `done`.
+   * before it writes again. If the disk fails, this method calls `onFatal` instead of `done`.
    */
   write(hardState: HardState, done: () => void): void {
     assert(this.queuedWrite === null, "another write of the term and vote is in progress");
@@ -185,7 +185,7 @@ export function openHardState(
   disk: Disk,
   minTerm: number,
   onFatal: (error: DiskError) => void,
-): HardStateStore | null {
+): HardStateFile | null {
   const [newest] = loadSlots(disk);
   if (newest === undefined) return null;
   const { hardState } = newest;
@@ -198,7 +198,7 @@ export function openHardState(
     file.writeSync(offset, bytes);
     file.fsyncSync();
   }
-  return new HardStateStore(file, current, counter, onFatal);
+  return new HardStateFile(file, current, counter, onFatal);
 }
 
 /** Reads the valid copies of the term and vote from disk, newest first. There are zero to two. */

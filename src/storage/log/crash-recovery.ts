@@ -10,7 +10,7 @@ import { assert } from "../../base/assert.ts";
 import type { Disk } from "../../base/os/disk.ts";
 import { checksumSeed } from "../../formats/record.ts";
 import { termAtIndex } from "../state/terms.ts";
-import type { LogStoreOptions } from "../types.ts";
+import type { DiskLogOptions } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";
 import { parseSegmentName, parseHeaderCopyName, segmentName } from "./file-names.ts";
 import { followSegmentLinks, scanDirectory, findLastSegment } from "./find-segments.ts";
@@ -21,7 +21,7 @@ import { encodeSegmentHeader, type SegmentHeader } from "./segment-header.ts";
 import { historyStart } from "./segment-list.ts";
 import { formatCorruption, type SegmentScan } from "./segment-scan.ts";
 import { type ReplayedState, replayState } from "./state-replay.ts";
-import type { LogStart } from "./store.ts";
+import type { LogStart } from "./disk-log.ts";
 
 /**
  * The number of the first segment of a new log. This file gets its final name only after it is
@@ -31,7 +31,7 @@ const FIRST_SEGMENT_NUMBER = 1;
 
 /** The result of `recoverLog`. */
 export interface RecoveredLog {
-  /** The values from which `LogStore` continues the log. */
+  /** The values from which `DiskLog` continues the log. */
   readonly start: Omit<LogStart, "predecessor" | "corruptionMarker">;
   /** Whether recovery found a corrupt range of entries. */
   readonly isCorrupt: boolean;
@@ -48,7 +48,7 @@ export interface RecoveredLog {
  * @throws {CorruptionError} If the log has corruption that other members cannot repair.
  * @throws {DiskFailure} If the disk fails.
  */
-export function recoverLog(options: LogStoreOptions): RecoveredLog {
+export function recoverLog(options: DiskLogOptions): RecoveredLog {
   const notes: string[] = [];
   const restored = [...restoreUnreadableHeaders(options)];
   const files = scanDirectory(options);
@@ -123,7 +123,7 @@ function openBlank(disk: Disk, segmentNumber: number): PreparedSegment {
  * entry that counts.
  */
 function rewriteLastBatch(
-  options: LogStoreOptions,
+  options: DiskLogOptions,
   segmentNumber: number,
   blank: PreparedSegment | null,
   segments: readonly SegmentFile[],
@@ -169,7 +169,7 @@ function rewriteLastBatch(
  * @throws {DiskFailure} If the disk is full or fails.
  */
 function createSegmentSync(
-  { disk, incarnation, limits }: LogStoreOptions,
+  { disk, incarnation, limits }: DiskLogOptions,
   fields: Omit<SegmentHeader, "segmentBytes" | "segmentNumber" | "headerBytes">,
   records: Uint8Array,
   segmentNumber: number,
@@ -229,7 +229,7 @@ function removeUnusedFiles(
  *
  * @throws {DiskFailure} If the disk is full or fails.
  */
-export function createLog(options: LogStoreOptions, initialState: SegmentHeader["snapshot"]): void {
+export function createLog(options: DiskLogOptions, initialState: SegmentHeader["snapshot"]): void {
   const { logId } = options;
   const { firstIndex = 1 } = options.limits;
   const header = {

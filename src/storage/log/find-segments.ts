@@ -8,7 +8,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import { CorruptionError, UnsupportedFormatError } from "../../base/os/disk.ts";
 import { endOfNonZeroBytes } from "../../formats/bytes.ts";
-import type { LogStoreOptions } from "../types.ts";
+import type { DiskLogOptions } from "../types.ts";
 import { BACKUP_INCARNATION, batchSeed, findBatchHeader } from "./batch-header.ts";
 import { parseSegmentName, segmentName } from "./file-names.ts";
 import { readSegmentHeader, SegmentFile, hasUnsupportedHeader } from "./segment-file.ts";
@@ -23,7 +23,7 @@ export const ONLY_ZEROS_REASON = "the file contains only zeros";
 export const INCOMPLETE_FILE_REASON = "the file is incomplete";
 
 /** The options that are needed to read a log without opening it for writing. */
-export type ScanOptions = Pick<LogStoreOptions, "disk" | "logId" | "incarnation" | "limits">;
+export type ScanOptions = Pick<DiskLogOptions, "disk" | "logId" | "incarnation" | "limits">;
 
 /**
  * The result of inspecting one segment file. A "blank" file is preallocated and contains only

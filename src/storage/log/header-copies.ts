@@ -16,7 +16,7 @@
 
 import { type Disk, type DiskFile, isDiskFull, orNull, toDiskError } from "../../base/os/disk.ts";
 import { crc32, endOfNonZeroBytes, readU32, writeU32 } from "../../formats/bytes.ts";
-import type { LogStoreOptions } from "../types.ts";
+import type { DiskLogOptions } from "../types.ts";
 import { batchSeed } from "./batch-header.ts";
 import { parseSegmentName, headerCopyName, segmentName } from "./file-names.ts";
 import { readSegmentHeader, type SegmentFile, hasUnsupportedHeader } from "./segment-file.ts";
@@ -34,7 +34,7 @@ export function restoreUnreadableHeaders({
   disk,
   logId,
   incarnation,
-}: Pick<LogStoreOptions, "disk" | "logId" | "incarnation">): readonly string[] {
+}: Pick<DiskLogOptions, "disk" | "logId" | "incarnation">): readonly string[] {
   const segmentNumbers = disk.list().flatMap((name) => parseSegmentName(name) ?? []);
   const restore = (segmentNumber: number): boolean =>
     withFile(disk.open(segmentName(segmentNumber), false), (file) => {
@@ -67,7 +67,7 @@ export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
 /** Reports whether a segment's header differs from an intact copy, from which the node will repair
  *  it. Changes nothing. */
 export function isHeaderRepairable(
-  { disk, logId, incarnation }: Pick<LogStoreOptions, "disk" | "logId" | "incarnation">,
+  { disk, logId, incarnation }: Pick<DiskLogOptions, "disk" | "logId" | "incarnation">,
   segmentNumber: number,
 ): boolean {
   const header = readCopy(disk, segmentNumber, batchSeed(logId, incarnation, segmentNumber));
@@ -81,7 +81,7 @@ export function isHeaderRepairable(
 
 /** Writes the copy of a verified header, unless an identical copy exists or the disk is full. */
 export function maybeWriteHeaderCopy(
-  { disk, canAllocate }: Pick<LogStoreOptions, "disk" | "canAllocate">,
+  { disk, canAllocate }: Pick<DiskLogOptions, "disk" | "canAllocate">,
   { header: { segmentNumber }, seed }: SegmentFile,
   header: Uint8Array,
 ): void {

@@ -5,7 +5,7 @@
 
 import type { MonotonicMs } from "../../base/types.ts";
 import { toDiskError } from "../../base/os/disk.ts";
-import type { LogStoreOptions } from "../types.ts";
+import type { DiskLogOptions } from "../types.ts";
 import { maybeWriteHeaderCopy, restoreHeader } from "./header-copies.ts";
 import type { SegmentFile } from "./segment-file.ts";
 import { isHeaderOf } from "./segment-header.ts";
@@ -31,7 +31,7 @@ export class HeaderScrubber {
    * corrupt.
    */
   unrepairable = 0;
-  readonly #options: Pick<LogStoreOptions, "disk" | "canAllocate">;
+  readonly #options: Pick<DiskLogOptions, "disk" | "canAllocate">;
   readonly #segments: SegmentList;
   readonly #writer: LogWriter;
   /** The segments whose header and copy are both unusable. */
@@ -42,7 +42,7 @@ export class HeaderScrubber {
   #nextCheckMs: MonotonicMs = 0;
 
   constructor(
-    options: Pick<LogStoreOptions, "disk" | "canAllocate">,
+    options: Pick<DiskLogOptions, "disk" | "canAllocate">,
     segments: SegmentList,
     writer: LogWriter,
   ) {

@@ -48,7 +48,7 @@ interface RepairProgress {
   readonly previous: RepairProgress | null;
 }
 
-/** The parts of `LogStore` that a repair works with. */
+/** The parts of `DiskLog` that a repair works with. */
 interface RepairDependencies {
   readonly log: {
     readonly logId: ClusterId;

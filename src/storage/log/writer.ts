@@ -15,7 +15,7 @@ import { Histogram, LATENCY_BOUNDS_MS } from "../../base/histogram.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import { type DiskError, type DiskFile, toDiskError } from "../../base/os/disk.ts";
 import type { WriteId } from "../../raft/types.ts";
-import type { LogStoreOptions, SpacePurpose } from "../types.ts";
+import type { DiskLogOptions, SpacePurpose } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";
 import type { CachedRecords, LogCache } from "./cache.ts";
 import { removeHeaderCopy } from "./header-copies.ts";
@@ -50,7 +50,7 @@ const LOG_TO_SEGMENT_RATIO = 8;
 const SEGMENT_TO_HEADER_RATIO = 8;
 
 /** The options of a log, together with the position at which the writer continues. */
-export interface WriterStart extends LogStoreOptions {
+export interface WriterStart extends DiskLogOptions {
   /** An unused, preallocated segment file from before the restart, if there is one. */
   readonly prepared: PreparedSegment | null;
   readonly nextSegmentNumber: number;
@@ -202,7 +202,7 @@ export class LogWriter {
   }
 
   /**
-   * Starts to write and sync the entries up to `lastIndex`. See `LogStore.flush`.
+   * Starts to write and sync the entries up to `lastIndex`. See `DiskLog.flush`.
    *
    * @returns False if there is nothing to write or another flush is in progress.
    */

@@ -38,7 +38,7 @@ import { SegmentList } from "../log/segment-list.ts";
 import { formatCorruption, type SegmentScan } from "../log/segment-scan.ts";
 import { replayState } from "../log/state-replay.ts";
 import { runToCompletion } from "../../base/steps.ts";
-import { type LogStoreOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
+import { type DiskLogOptions, LOG_LIMITS, type LogLimits, type LogRead } from "../types.ts";
 
 const CORRUPT_HEADER_REASON = "the segment header is corrupt";
 /** The message for a log that ends earlier than it did before corruption was found in it. */
@@ -68,7 +68,7 @@ export function ownerlessReason(disk: Disk): string {
 }
 
 /** The cluster ID and the incarnation that seed the checksums in a log's segment files. */
-export type LogOwner = Pick<LogStoreOptions, "logId" | "incarnation">;
+export type LogOwner = Pick<DiskLogOptions, "logId" | "incarnation">;
 
 /**
  * Determines the IDs that are needed to verify the log in a data directory or a backup. Returns

@@ -54,7 +54,7 @@ import type { Identity } from "../directory/identity-file.ts";
 import { freshIdentity, writeIdentity } from "../directory/identity.ts";
 import { encodeSuccessorRecord } from "./successor-record.ts";
 import { beginWipe, endWipe } from "../directory/wipe.ts";
-import { openStore, type StoreProblem } from "../open.ts";
+import { openStorage, type StorageProblem } from "../open.ts";
 import { LOG_LIMITS } from "../types.ts";
 import { BackupWriter } from "./backup.ts";
 import { MISSING_ENTRIES_REASON, OfflineLog, READ_CHUNK_BYTES } from "../offline/offline-log.ts";
@@ -238,7 +238,7 @@ export function recover(
   oldIdentity: Identity,
   fresh: Pick<InitialMemberOptions, "incarnation" | "nowMs">,
   limits = LOG_LIMITS,
-): Identity | StoreProblem {
+): Identity | StorageProblem {
   const { bootstrapRecord, logIncarnation, cluster, id, requiresKey, isLocal } = oldIdentity;
   assert(bootstrapRecord !== null, "cannot recover a node that was never bootstrapped");
   const logId = logIdOf(bootstrapRecord);
@@ -253,20 +253,20 @@ export function recover(
     limits,
     nowMs: 0,
   };
-  // Sync all files, because the directory may be a fresh copy and `openStore` syncs only the files
-  // that it reads.
+  // Sync all files, because the directory may be a fresh copy and `openStorage` syncs only the
+  // files that it reads.
   syncFiles(disk);
-  const store = openStore({ ...options, onFatal });
-  if (!store.ok) return store;
-  store.log.close();
-  store.hardStateStore.close();
+  const storage = openStorage({ ...options, onFatal });
+  if (!storage.ok) return storage;
+  storage.log.close();
+  storage.hardStateFile.close();
   const log = OfflineLog.open(disk, undefined, limits);
   assert(log !== null, "the log is empty after it was opened");
-  // A corruption marker is reported by the next check, which adds the details from `openStore`.
+  // A corruption marker is reported by the next check, which adds the details from `openStorage`.
   if (log.corruption !== null && log.corruption.file !== CORRUPTION_MARKER_FILE)
     throw log.corruption;
-  if (store.minCommitIndexToVote > 0) {
-    const reason = [MISSING_ENTRIES_REASON, ...store.notes].join("; ");
+  if (storage.minCommitIndexToVote > 0) {
+    const reason = [MISSING_ENTRIES_REASON, ...storage.notes].join("; ");
     throw new CorruptionError(reason, CORRUPTION_MARKER_FILE, 0);
   }
   const gaps = indexGaps(bootstrapRecord.predecessor).filter(({ from }) => from <= log.lastIndex);

@@ -7,7 +7,7 @@ import type { BootstrapRecord, Predecessor, Term, WallMs } from "../../base/type
 import { CorruptionError } from "../../base/os/disk.ts";
 import { encodeSuccessor } from "../../formats/control-command.ts";
 import { encodePayloads, encodeRecord, NO_CLIENT, RECORD_KIND } from "../../formats/record.ts";
-import type { LogStore } from "../log/store.ts";
+import type { DiskLog } from "../log/disk-log.ts";
 import { initialStateOf } from "../directory/initial-state.ts";
 
 /** The number of terms that a restored or recovered cluster skips after the old cluster's term. */
@@ -21,7 +21,7 @@ const SUCCESSOR_TERM_GAP = 1_000;
  * @throws {CorruptionError} If the inherited log is incomplete.
  */
 export function maybeAppendSuccessorRecord(
-  log: LogStore,
+  log: DiskLog,
   bootstrapRecord: BootstrapRecord,
   term: Term,
   timeMs: WallMs,

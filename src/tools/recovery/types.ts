@@ -10,7 +10,7 @@ import type { NodeReport } from "../../formats/status-report.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import type { Inspection, StoreInLog } from "../../storage/offline/inspect.ts";
 import type { FileReport } from "../../storage/offline/verify.ts";
-import type { StoreProblem } from "../../storage/open.ts";
+import type { StorageProblem } from "../../storage/open.ts";
 import type { LogLimits } from "../../storage/types.ts";
 
 /** The risks that the user accepts. Each is false by default. */
@@ -118,4 +118,4 @@ export type RecoveryRefusal<Node> =
       readonly node: Node;
       readonly corruption: LogCorruption;
     }
-  | { readonly type: "cannot open"; readonly node: Node; readonly problem: StoreProblem };
+  | { readonly type: "cannot open"; readonly node: Node; readonly problem: StorageProblem };

@@ -19,7 +19,7 @@ import {
   contentsOf,
   nextRecord,
   readTexts,
-  tryOpenTestStore,
+  tryOpenTestStorage,
   appendAndFlush,
 } from "../storage/log-fixture.ts";
 import { CONFIGURATION } from "./sample-frames.ts";
@@ -32,8 +32,8 @@ const TERM = 90;
  * returns the checksum of each acknowledged entry, by index.
  */
 async function createDataDirectory() {
-  const { disk, log, hardStateStore } = createMemberLogFixture();
-  hardStateStore.write({ term: TERM, votedFor: null }, () => {});
+  const { disk, log, hardStateFile } = createMemberLogFixture();
+  hardStateFile.write({ term: TERM, votedFor: null }, () => {});
   const checksums = new Map<number, number>();
   const change = { kind: RECORD_KIND.configuration };
   for (let term = 1; term < TERM; term++) {
@@ -43,7 +43,7 @@ async function createDataDirectory() {
     checksums.set(log.lastIndex, log.lastChecksum);
   }
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   const activeSegment = disk
     .list()
     .findLast((name) => name.endsWith("log") && usedBytesOf(disk, name).length > 0)!;
@@ -98,9 +98,9 @@ export async function fuzzRecovery(directories: number, seed?: number): Promise<
       readIdentity(disk);
       inspectDisk(disk);
       verifyDisk(disk);
-      const store = tryOpenTestStore(disk);
-      if (!store.ok) return;
-      const { log, hardStateStore, hardState, notes } = store;
+      const storage = tryOpenTestStorage(disk);
+      if (!storage.ok) return;
+      const { log, hardStateFile, hardState, notes } = storage;
       expect(hardState.term).toBe(TERM);
       const isLost = ([index, checksum]: readonly [number, number]): boolean =>
         log.checksumAt(index)?.checksum !== checksum &&
@@ -113,8 +113,8 @@ export async function fuzzRecovery(directories: number, seed?: number): Promise<
       readTexts(log);
       await appendAndFlush(log, 2 ** 40, ["more"]);
       log.close();
-      hardStateStore.close();
-      const reopened = tryOpenTestStore(disk);
+      hardStateFile.close();
+      const reopened = tryOpenTestStorage(disk);
       if (reopened.ok) expect(reopened.log.lastIndex).toBe(log.lastIndex);
       else expect(log.repair.corruptRanges).not.toEqual([]);
     },

@@ -1,4 +1,4 @@
-/** Provides an in-memory substitute for the Raft core and the log store of a leader. */
+/** Provides an in-memory substitute for the Raft core and the log of a leader. */
 
 import type { AppendQueueDependencies } from "../../../src/node/replica/append-queue.ts";
 import type { ReadQueueDependencies } from "../../../src/node/replica/read-queue.ts";
@@ -25,9 +25,9 @@ export function dummyPayloads(count: number): Uint8Array {
 }
 
 /**
- * Acts as both the Raft core and the log store for an `AppendQueue` or a `ReadQueue`.
+ * Acts as both the Raft core and the log for an `AppendQueue` or a `ReadQueue`.
  *
- * Like the real log store, it derives the client sessions and the last client entry from its
+ * Like the real log, it derives the client sessions and the last client entry from its
  * records. Nothing commits until a test sets `commitIndex`.
  */
 export class FakeLeader {

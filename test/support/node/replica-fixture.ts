@@ -20,7 +20,7 @@ import { decodeLargeFrame, encodeFrame } from "../../../src/network/transport/co
 import type { Connection } from "../../../src/network/transport/types.ts";
 import { FuzzRandom } from "../fuzz/bytes.ts";
 import { FakeDisk } from "../storage/fake-disk.ts";
-import { BOOTSTRAP_RECORD, createTestStore, openTestStore } from "../storage/log-fixture.ts";
+import { BOOTSTRAP_RECORD, createTestStorage, openTestStorage } from "../storage/log-fixture.ts";
 import { stub } from "../stub.ts";
 import { helloOf } from "../transport/sample-hellos.ts";
 
@@ -140,8 +140,8 @@ export class ReplicaFixture {
   #createNode(id: number): ReplicaNode {
     const self = identityOf(id);
     const disk = new FakeDisk({ schedule: (run) => this.#tasks.push(run) });
-    createTestStore(disk);
-    const store = openTestStore(disk);
+    createTestStorage(disk);
+    const store = openTestStorage(disk);
     const connections = new Map(
       NODE_IDS.filter((other) => other !== id).map((other) => [
         other as number,

@@ -6,7 +6,7 @@ import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import type { Replica, ReplicaSizes } from "../../../src/node/replica/replica.ts";
 import type { Core } from "../../../src/raft/core.ts";
 import type { Configuration, Member, Role, TermRun } from "../../../src/raft/types.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../src/storage/log/disk-log.ts";
 import { stub } from "../stub.ts";
 
 /** The members of the Raft core that the invariants read. */
@@ -26,7 +26,7 @@ type ObservedCore = Pick<
 
 /** The members of the log that the invariants read. */
 type ObservedLog = Pick<
-  LogStore,
+  DiskLog,
   | "baseIndex"
   | "firstReadableIndex"
   | "lastIndex"
@@ -55,7 +55,7 @@ export class FakeReplica implements ObservedCore, ObservedLog {
   readonly core: ObservedCore = this;
   readonly log: ObservedLog = this;
   readonly baseIndex = 0;
-  readonly repair = stub<LogStore["repair"]>({ corruptRanges: [] });
+  readonly repair = stub<DiskLog["repair"]>({ corruptRanges: [] });
   readonly isStateKnown = true;
   readonly configuration = configurationOf(0, 1, 2, 3);
 
@@ -76,7 +76,7 @@ export class FakeReplica implements ObservedCore, ObservedLog {
     return this.checksums.at(-1) ?? 0;
   }
 
-  checksumAt(index: LogIndex): ReturnType<LogStore["checksumAt"]> {
+  checksumAt(index: LogIndex): ReturnType<DiskLog["checksumAt"]> {
     const checksum = this.checksums[index - 1];
     return checksum === undefined ? undefined : { checksum, lastIndex: index };
   }

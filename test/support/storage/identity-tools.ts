@@ -7,10 +7,10 @@ import type { Identity } from "../../../src/storage/directory/identity-file.ts";
 import { openIdentity, writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { FakeDisk } from "./fake-disk.ts";
 import {
-  createTestStore,
+  createTestStorage,
   BOOTSTRAP_RECORD,
   INCARNATION,
-  openTestStore,
+  openTestStorage,
   appendAndFlush,
 } from "./log-fixture.ts";
 
@@ -57,10 +57,10 @@ export async function createMemberDisk(): Promise<FakeDisk> {
     createdAtMs: 7,
     member: true,
   });
-  createTestStore(disk);
-  const store = openTestStore(disk);
-  await appendAndFlush(store.log, 3, ["a", "b"]);
-  store.log.close();
-  store.hardStateStore.close();
+  createTestStorage(disk);
+  const storage = openTestStorage(disk);
+  await appendAndFlush(storage.log, 3, ["a", "b"]);
+  storage.log.close();
+  storage.hardStateFile.close();
   return disk;
 }

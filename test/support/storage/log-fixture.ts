@@ -19,13 +19,13 @@ import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
 import { HARD_STATE_FILE } from "../../../src/storage/directory/hard-state.ts";
 import { writeIdentity } from "../../../src/storage/directory/identity.ts";
 import { parseSegmentName } from "../../../src/storage/log/file-names.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../src/storage/log/disk-log.ts";
 import {
-  createStore,
-  type OpenedStore,
-  openStore,
-  type StoreOptions,
-  type StoreProblem,
+  createStorage,
+  type OpenedStorage,
+  openStorage,
+  type StorageOptions,
+  type StorageProblem,
 } from "../../../src/storage/open.ts";
 import type { LogLimits, LogRead } from "../../../src/storage/types.ts";
 import { FakeDisk } from "./fake-disk.ts";
@@ -86,14 +86,14 @@ export const SMALL_LIMITS: LogLimits = {
   maxSessions: 8,
 };
 
-type StoreOverrides = Partial<StoreOptions>;
+type StorageOverrides = Partial<StorageOptions>;
 
-/** Returns the store options of node 1 of the sample cluster. By default, a disk error throws. */
-export function storeOptions(
+/** Returns the storage options of node 1 of the sample cluster. By default, a disk error throws. */
+export function storageOptions(
   disk: Disk,
   limits = SMALL_LIMITS,
-  overrides: StoreOverrides = {},
-): StoreOptions {
+  overrides: StorageOverrides = {},
+): StorageOptions {
   return {
     disk,
     logId: CLUSTER_ID,
@@ -109,30 +109,30 @@ export function storeOptions(
 }
 
 /** Creates an empty log and hard state on `disk`, and throws if that fails. */
-export function createTestStore(disk: Disk, limits = SMALL_LIMITS): void {
-  const result = createStore(storeOptions(disk, limits));
+export function createTestStorage(disk: Disk, limits = SMALL_LIMITS): void {
+  const result = createStorage(storageOptions(disk, limits));
   if (!result.ok) throw new Error(result.reason);
 }
 
 /** Opens the log and hard state on `disk`, and throws if that fails. */
-export function openTestStore(
+export function openTestStorage(
   disk: Disk,
   limits = SMALL_LIMITS,
-  overrides?: StoreOverrides,
-): OpenedStore {
-  const store = tryOpenTestStore(disk, limits, overrides);
-  if (!store.ok)
-    throw new Error(`${store.problem}: ${store.reason} (${store.file} ${store.offset})`);
-  return store;
+  overrides?: StorageOverrides,
+): OpenedStorage {
+  const storage = tryOpenTestStorage(disk, limits, overrides);
+  if (!storage.ok)
+    throw new Error(`${storage.problem}: ${storage.reason} (${storage.file} ${storage.offset})`);
+  return storage;
 }
 
 /** Opens the log and hard state on `disk`, or returns the problem that prevents it. */
-export function tryOpenTestStore(
+export function tryOpenTestStorage(
   disk: Disk,
   limits = SMALL_LIMITS,
-  overrides?: StoreOverrides,
-): OpenedStore | StoreProblem {
-  return openStore(storeOptions(disk, limits, overrides));
+  overrides?: StorageOverrides,
+): OpenedStorage | StorageProblem {
+  return openStorage(storageOptions(disk, limits, overrides));
 }
 
 /** The optional header fields of a new record. The default is the next append of `CLIENT_ID`. */
@@ -145,7 +145,7 @@ export interface RecordOptions {
 
 /** Encodes a record that continues `log`, without appending it. */
 export function nextRecord(
-  log: LogStore,
+  log: DiskLog,
   term: number,
   payloads: readonly Uint8Array[],
   options: RecordOptions = {},
@@ -167,7 +167,7 @@ export function nextRecord(
 
 /** Appends one record that contains the given texts as entries, and returns the record. */
 export function appendText(
-  log: LogStore,
+  log: DiskLog,
   term: number,
   entries: readonly string[],
   options: RecordOptions = {},
@@ -183,22 +183,22 @@ export function appendText(
 }
 
 /** An open log and hard state, with the fake disk that stores them. */
-export interface LogFixture extends OpenedStore {
+export interface LogFixture extends OpenedStorage {
   readonly disk: FakeDisk;
 }
 
 /** Creates an empty log on a new fake disk, and opens it. */
-export function createLogFixture(limits = SMALL_LIMITS, overrides?: StoreOverrides): LogFixture {
+export function createLogFixture(limits = SMALL_LIMITS, overrides?: StorageOverrides): LogFixture {
   const disk = new FakeDisk();
-  createTestStore(disk, limits);
-  return { ...openTestStore(disk, limits, overrides), disk };
+  createTestStorage(disk, limits);
+  return { ...openTestStorage(disk, limits, overrides), disk };
 }
 
 /** Creates an empty, open log on a new fake disk that also has the identity file of node 1. */
 export function createMemberLogFixture(): LogFixture {
-  const store = createLogFixture();
-  writeIdentity(store.disk, MEMBER_IDENTITY);
-  return store;
+  const storage = createLogFixture();
+  writeIdentity(storage.disk, MEMBER_IDENTITY);
+  return storage;
 }
 
 /** Appends text entries as one record, waits until the record is durable, and returns it. */
@@ -213,12 +213,12 @@ export async function appendAndFlush(...args: Parameters<typeof appendText>): Pr
  *
  * @returns False if no flush was started.
  */
-export function startFlush(log: LogStore, done: (id: number) => void = () => {}, id = 1): boolean {
+export function startFlush(log: DiskLog, done: (id: number) => void = () => {}, id = 1): boolean {
   return log.flush(() => id, done);
 }
 
 /** Flushes the log until all of its entries are durable. */
-export async function flushAll(log: LogStore): Promise<void> {
+export async function flushAll(log: DiskLog): Promise<void> {
   while (log.isFlushing || log.unflushedBytes > 0)
     await new Promise<void>((resolve) => {
       if (!startFlush(log, () => resolve())) setTimeout(resolve, 1);
@@ -233,7 +233,7 @@ const MAX_SEEK_STEPS = 10_000;
  *
  * @returns Null if the entry does not exist or is corrupt.
  */
-export function readWithSeek(log: LogStore, index: number, maxBytes = 1): LogRead | null {
+export function readWithSeek(log: DiskLog, index: number, maxBytes = 1): LogRead | null {
   let read = log.read(index, maxBytes);
   for (let step = 1; read === null && log.isReadPending(index); step += 1) {
     if (step > MAX_SEEK_STEPS)
@@ -250,7 +250,7 @@ export function readWithSeek(log: LogStore, index: number, maxBytes = 1): LogRea
  *
  * @returns True if the records repaired a corrupt range.
  */
-export async function offerRepair(log: LogStore, records: Uint8Array): Promise<boolean> {
+export async function offerRepair(log: DiskLog, records: Uint8Array): Promise<boolean> {
   const repaired: boolean[] = [];
   log.repair.handleData(records, () => repaired.push(true));
   // The repair rewrites the segment, one step per tick.
@@ -281,7 +281,7 @@ export function textsIn(page: Uint8Array): readonly string[] {
 }
 
 /** Returns the text of every entry, oldest first. Stops at the first unreadable entry. */
-export function readTexts(log: LogStore): string[] {
+export function readTexts(log: DiskLog): string[] {
   const entries: string[] = [];
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
     const read = readWithSeek(log, index, 3_000);
@@ -297,10 +297,10 @@ export async function createClosedLog(
   entries: readonly string[],
   limits = SMALL_LIMITS,
 ): Promise<FakeDisk> {
-  const { disk, log, hardStateStore } = createLogFixture(limits);
+  const { disk, log, hardStateFile } = createLogFixture(limits);
   for (const text of entries) await appendAndFlush(log, 1, [text]);
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   return disk;
 }
 

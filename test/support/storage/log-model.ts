@@ -1,5 +1,5 @@
 /**
- * Model-based testing of `LogStore`. Random appends, flushes, truncations, trims, snapshots and
+ * Model-based testing of `DiskLog`. Random appends, flushes, truncations, trims, snapshots and
  * crashes are applied both to a real log on a fake disk and to a plain array of records. The array
  * defines what the log must contain.
  */
@@ -34,17 +34,17 @@ import {
   decodeSegmentHeader,
   encodeSegmentHeader,
 } from "../../../src/storage/log/segment-header.ts";
-import type { LogStore } from "../../../src/storage/log/store.ts";
-import type { OpenedStore } from "../../../src/storage/open.ts";
+import type { DiskLog } from "../../../src/storage/log/disk-log.ts";
+import type { OpenedStorage } from "../../../src/storage/open.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import { FakeDisk, withCrashPoints } from "./fake-disk.ts";
 import {
   CLUSTER_ID,
-  createTestStore,
+  createTestStorage,
   BOOTSTRAP_RECORD,
   INCARNATION,
   nextRecord,
-  openTestStore,
+  openTestStorage,
   oversizedSegments,
   recordsIn,
   SMALL_LIMITS,
@@ -72,7 +72,7 @@ export class LogModel {
   /** The disk operations in progress, which the model completes in random order. */
   readonly tasks: (() => void)[] = [];
   readonly random: () => number;
-  store: OpenedStore;
+  storage: OpenedStorage;
   /** The records that the log should have, including those that have been trimmed. */
   records: ModelRecord[] = [];
   /**
@@ -115,19 +115,19 @@ export class LogModel {
     this.random = random;
     this.limits = limits;
     this.disk = new FakeDisk({ schedule: (run) => this.tasks.push(run) });
-    createTestStore(this.disk, limits);
+    createTestStorage(this.disk, limits);
     this.observedDisk =
       onCrashPoint === undefined
         ? this.disk
         : withCrashPoints(this.disk, (crashedDisk) =>
             onCrashPoint(crashedDisk, this.expectation()),
           );
-    this.store = openTestStore(this.observedDisk, limits);
+    this.storage = openTestStorage(this.observedDisk, limits);
   }
 
   /** The log under test. */
-  get log(): LogStore {
-    return this.store.log;
+  get log(): DiskLog {
+    return this.storage.log;
   }
 
   /** Returns the conditions that the log must satisfy if the node crashes now. */
@@ -364,16 +364,16 @@ export class LogModel {
   recover(): void {
     const expectation = this.expectation();
     expect(oversizedSegments(this.disk)).toEqual([]);
-    this.store = openTestStore(this.observedDisk, this.limits);
-    const { log } = this.store;
+    this.storage = openTestStorage(this.observedDisk, this.limits);
+    const { log } = this.storage;
     expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
-    this.records = expectRecovered(this.store, expectation);
+    this.records = expectRecovered(this.storage, expectation);
     this.truncationsAtSnapshot = null;
     this.earlierLogs = [];
     this.ackedIndex = log.lastIndex;
     this.commitIndex = Math.min(this.commitIndex, log.lastIndex);
     log.markCommitted(this.commitIndex);
-    this.term = Math.max(this.term, this.store.hardState.term);
+    this.term = Math.max(this.term, this.storage.hardState.term);
     this.check();
   }
 
@@ -413,7 +413,7 @@ export class LogModel {
  * @returns All records of the log, including those that have been trimmed.
  */
 export function expectRecovered(
-  { log, minCommitIndexToVote }: OpenedStore,
+  { log, minCommitIndexToVote }: OpenedStorage,
   { logs, ackedIndex, firstEntryRange: gone }: RecoveryExpectation,
 ): ModelRecord[] {
   expect([log.repair.corruptRanges, minCommitIndexToVote]).toEqual([[], 0]);
@@ -436,7 +436,7 @@ function firstKeptBy({ firstEntry = 1, cleaning }: ControlCommand): LogIndex {
 }
 
 /** Checks that a reopened log returns the user records that its latest cleaning has preserved. */
-function expectCopies(log: LogStore, records: readonly ModelRecord[]): void {
+function expectCopies(log: DiskLog, records: readonly ModelRecord[]): void {
   const { firstEntry, before } = summaryOf(records).cleaning;
   const { firstReadableIndex } = log;
   // An installed snapshot can leave a hole between the cleaned range and the rest of the log.
@@ -543,7 +543,7 @@ function expectSessions(
 }
 
 /** Reads all records of the log, and throws if one is unreadable. */
-export function recordsOf(log: LogStore): ModelRecord[] {
+export function recordsOf(log: DiskLog): ModelRecord[] {
   const found: ModelRecord[] = [];
   for (let index = log.baseIndex + 1; index <= log.lastIndex;) {
     const read = log.read(index, 5_000);

@@ -68,7 +68,7 @@ function fromText(text: string): Uint8Array {
 const ENTRIES = ["first", ...Array.from({ length: 3 }, () => "\0".repeat(7_000)), "last"];
 
 async function createDirectories(): Promise<Record<"data directory" | "backup", Disk>> {
-  const { disk, log, hardStateStore } = createMemberLogFixture();
+  const { disk, log, hardStateFile } = createMemberLogFixture();
   for (const entry of ENTRIES) await appendAndFlush(log, 1, [entry]);
   const backup = new FakeDisk();
   const writer = BackupWriter.open(backup, BOOTSTRAP_RECORD) as BackupWriter;
@@ -79,7 +79,7 @@ async function createDirectories(): Promise<Record<"data directory" | "backup", 
   // Each tick writes the copy of one header.
   for (const _ of ENTRIES) log.headerScrubber.tick(0);
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   return { "data directory": disk, backup };
 }
 

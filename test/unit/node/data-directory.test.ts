@@ -69,7 +69,7 @@ function openAsMember(disk: Disk): DataDirectory {
   const directory = open(disk);
   directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
   directory.becomeMember(BOOTSTRAP_RECORD);
-  directory.openStore(BOOTSTRAP_RECORD, () => {});
+  directory.openStorage(BOOTSTRAP_RECORD, () => {});
   directory.tick(1_000);
   directory.rememberAddress(2, { host: "10.0.0.8", port: 7_402 });
   directory.tick(2_000);
@@ -85,7 +85,7 @@ describe("DataDirectory", () => {
     const directory = open(new FakeDisk(), SMALL_LIMITS, space);
     directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
     directory.becomeMember(BOOTSTRAP_RECORD);
-    const { log } = directory.openStore(BOOTSTRAP_RECORD, () => {});
+    const { log } = directory.openStorage(BOOTSTRAP_RECORD, () => {});
     expect(directory.availableBytes).toBe(Infinity);
     directory.tick(1_000);
     expect(directory.availableBytes).toBe(800_000);
@@ -189,7 +189,7 @@ describe("DataDirectory", () => {
     if (directory.identity.bootstrapRecord === null)
       directory.writeBootstrapRecord(BOOTSTRAP_RECORD, 0);
     if (!directory.identity.member) directory.becomeMember(BOOTSTRAP_RECORD);
-    directory.openStore(BOOTSTRAP_RECORD, expect.unreachable);
+    directory.openStorage(BOOTSTRAP_RECORD, expect.unreachable);
     directory.abandon();
   }
 

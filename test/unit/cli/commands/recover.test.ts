@@ -26,10 +26,10 @@ import {
   drainMicrotasks,
   flushAll,
   nextRecord,
-  createTestStore,
+  createTestStorage,
   BOOTSTRAP_RECORD,
   MEMBER_IDENTITY,
-  openTestStore,
+  openTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
@@ -78,8 +78,8 @@ async function recover(
   const root = temporaryDirectory("recover");
   const directory = hasCustomDataDir ? join(root, "moved") : join(root, "raft", "raft", "1");
   const disk = openRealDisk(directory, true);
-  createTestStore(disk, LOG_LIMITS);
-  const { log, hardStateStore: hardStates } = openTestStore(disk, LOG_LIMITS);
+  createTestStorage(disk, LOG_LIMITS);
+  const { log, hardStateFile: hardStates } = openTestStorage(disk, LOG_LIMITS);
   if (snapshot !== undefined) log.installSnapshot(snapshot);
   appendText(log, 1, ["one"]);
   await appendAndFlush(log, 1, ["two"]);

@@ -19,9 +19,9 @@ import { dummyPayloads } from "../../../support/node/fake-leader.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
-  createTestStore,
+  createTestStorage,
   flushAll,
-  openTestStore,
+  openTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 import { stub } from "../../../support/stub.ts";
@@ -262,12 +262,12 @@ describe("AppendQueue", () => {
 });
 
 /**
- * Creates an append queue on a real log store, which it creates on `disk` if the disk is empty. The
+ * Creates an append queue on a real log, which it creates on `disk` if the disk is empty. The
  * fake Raft core reports every entry as committed, as if the followers were very fast.
  */
 function createLeader(disk = new FakeDisk(), firstIndex = 1) {
-  if (disk.list().length === 0) createTestStore(disk, { ...LOG_LIMITS, firstIndex });
-  const { log } = openTestStore(disk, LOG_LIMITS);
+  if (disk.list().length === 0) createTestStorage(disk, { ...LOG_LIMITS, firstIndex });
+  const { log } = openTestStorage(disk, LOG_LIMITS);
   const core = {
     commitIndex: Infinity,
     persistedOn: () => [],
@@ -300,7 +300,7 @@ function createLeader(disk = new FakeDisk(), firstIndex = 1) {
   return { log, send };
 }
 
-describe("AppendQueue with a real log store", () => {
+describe("AppendQueue with a real log", () => {
   it("stops accepting entries while the leader's disk lags behind, even if the followers commit quickly", async () => {
     const { log, send } = createLeader();
     const payload = new Uint8Array(MIB);

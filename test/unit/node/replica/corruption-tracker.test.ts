@@ -26,7 +26,7 @@ describe("CorruptionTracker", () => {
           timings,
           reportLogCorrupt,
         },
-        store: { log, hardState: { term: 1 }, minCommitIndexToVote: 0 },
+        storage: { log, hardState: { term: 1 }, minCommitIndexToVote: 0 },
       }),
     );
     tracker.tick(0);

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { GroupCommit } from "../../../../src/node/replica/group-commit.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import type { Role } from "../../../../src/raft/types.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 
 /** A follower that has 1,000 bytes of unwritten entries, all of which are already committed. */
 class GroupCommitFixture {
@@ -22,7 +22,7 @@ class GroupCommitFixture {
     const core = { role, commitIndex, lastIndex: 7 } as Core;
     return this.groupCommit.shouldDelayWrite(
       core,
-      { unflushedBytes, isFlushing } as LogStore,
+      { unflushedBytes, isFlushing } as DiskLog,
       nowMs,
     );
   }
@@ -61,7 +61,7 @@ describe("GroupCommit", () => {
     const groupCommit = new GroupCommit(212_992);
     const core = { role: "follower", commitIndex: 7, lastIndex: 7 } as Core;
     const shouldDelayWrite = (unflushedBytes: number): boolean =>
-      groupCommit.shouldDelayWrite(core, { unflushedBytes, isFlushing: false } as LogStore, 100);
+      groupCommit.shouldDelayWrite(core, { unflushedBytes, isFlushing: false } as DiskLog, 100);
     expect(shouldDelayWrite(50_000)).toBe(true);
     expect(shouldDelayWrite(212_992 / 4)).toBe(false);
   });

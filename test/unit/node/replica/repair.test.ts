@@ -4,7 +4,7 @@
 
 import { describe, expect, it } from "vitest";
 import { PeerRepair } from "../../../../src/node/replica/repair.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import type { Connection } from "../../../../src/network/transport/types.ts";
 
 const PEERS = [{}, {}] as unknown as readonly Connection[];
@@ -16,7 +16,7 @@ const RESPONSE = { type: "repairResponse", firstIndex: 5, bytes: new Uint8Array(
  */
 function setUp(): { repair: PeerRepair; log: { from: number; entriesPerResponse: number } } {
   const log = { from: 5, entriesPerResponse: 0 };
-  const store = {
+  const logRepair = {
     get corruptRanges() {
       return log.from > 7 ? [] : [{ from: log.from, to: 7 }];
     },
@@ -25,7 +25,7 @@ function setUp(): { repair: PeerRepair; log: { from: number; entriesPerResponse:
       if (log.from > 7) repaired();
     },
   };
-  return { repair: new PeerRepair({ repair: store } as unknown as LogStore), log };
+  return { repair: new PeerRepair({ repair: logRepair } as unknown as DiskLog), log };
 }
 
 /**
@@ -65,7 +65,7 @@ describe("PeerRepair", () => {
       readSnapshot: () => RESPONSE.bytes,
       read: () => null,
     };
-    const repair = new PeerRepair(log as unknown as LogStore);
+    const repair = new PeerRepair(log as unknown as DiskLog);
     const responses = [10, 11].map((from) =>
       repair.handleRequest({ type: "repairRequest", from, to: 20 }),
     );

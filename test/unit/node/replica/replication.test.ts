@@ -21,7 +21,7 @@ import {
 import type { Core } from "../../../../src/raft/core.ts";
 import type { RaftMessage } from "../../../../src/raft/messages.ts";
 import type { AppendAction } from "../../../../src/raft/types.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import type { Connection } from "../../../../src/network/transport/types.ts";
 import { ReplicaFixture, type SentFrame } from "../../../support/node/replica-fixture.ts";
 import { append as appendMessage } from "../../../support/raft/core-fixture.ts";
@@ -90,7 +90,7 @@ function createFollower(
     append: (bytes: Uint8Array) => operations.push(`append ${bytes.length}`),
     trimBefore: (firstEntry: number) => operations.push(`trim before ${firstEntry}`),
   };
-  return { core: core as unknown as Core, log: log as unknown as LogStore, steps, operations };
+  return { core: core as unknown as Core, log: log as unknown as DiskLog, steps, operations };
 }
 
 function appendFrame(
@@ -337,7 +337,7 @@ describe("DivergenceCheck", () => {
     expect(check.isDivergent(checksumFrame(3, 1))).toBe(false);
     const lagging = { commitIndex: 1, termAt: () => 1 } as unknown as Core;
     expect(new DivergenceCheck(lagging, log).isDivergent(checksumFrame(2, 1))).toBe(false);
-    const seeking = { checksumAt: () => undefined } as unknown as LogStore;
+    const seeking = { checksumAt: () => undefined } as unknown as DiskLog;
     expect(new DivergenceCheck(core, seeking).isDivergent(checksumFrame(2, 1))).toBe(false);
   });
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Scrubber } from "../../../../src/node/replica/scrubber.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import {
   appendText,
   createLogFixture,
@@ -28,11 +28,11 @@ describe("Scrubber", () => {
     };
     await write();
     let nowMs = 1_000;
-    const readFromDisk: LogStore["readFromDisk"] = (...args) => {
+    const readFromDisk: DiskLog["readFromDisk"] = (...args) => {
       nowMs += READ_COST_MS;
       return log.readFromDisk(...args);
     };
-    const slowLog = Object.create(log, { readFromDisk: { value: readFromDisk } }) as LogStore;
+    const slowLog = Object.create(log, { readFromDisk: { value: readFromDisk } }) as DiskLog;
     const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
     const scrubber = new Scrubber(slowLog, { ...clock, after: () => () => {}, defer: () => {} });
     /** Runs one pass over the log, and returns the fraction of the elapsed time spent working. */

@@ -11,9 +11,9 @@ import {
 import { FakeDisk, withCrashPoints } from "../../../support/storage/fake-disk.ts";
 import {
   createLogFixture,
-  createTestStore,
-  openTestStore,
-  tryOpenTestStore,
+  createTestStorage,
+  openTestStorage,
+  tryOpenTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
@@ -38,13 +38,13 @@ function runRandomRestarts(random: () => number): void {
       crashedDisk.powerCut(random);
       expectAcknowledgedState(crashedDisk);
     });
-    const store = openHardState(observed, 0, ({ message }) => expect.unreachable(message));
-    if (store === null) throw new Error("the hard state was lost");
+    const storage = openHardState(observed, 0, ({ message }) => expect.unreachable(message));
+    if (storage === null) throw new Error("the hard state was lost");
     for (let step = 0, isIdle = true; step < random() * 12; step += 1) {
       if (isIdle && random() < 0.6) {
         isIdle = false;
-        const term = store.current.term + 1;
-        store.write({ term, votedFor: vote(1 + (term % 3)) }, () => {
+        const term = storage.current.term + 1;
+        storage.write({ term, votedFor: vote(1 + (term % 3)) }, () => {
           acked = term;
           isIdle = true;
         });
@@ -54,7 +54,7 @@ function runRandomRestarts(random: () => number): void {
       const corrupt = disk.copy();
       const slot = random() < 0.5 ? 0 : 4_096;
       corrupt.flipBit("hardstate", slot * 8 + Math.floor(random() * 60 * 8));
-      expect(loadSlots(corrupt)[0]?.hardState).toEqual(store.current);
+      expect(loadSlots(corrupt)[0]?.hardState).toEqual(storage.current);
     }
     if (random() < 0.3) disk.crash();
     disk.powerCut(random);
@@ -69,28 +69,28 @@ describe("the hard state", () => {
 
   it("is reported as lost if both of its on-disk copies are corrupt", () => {
     const disk = new FakeDisk();
-    createTestStore(disk);
+    createTestStorage(disk);
     disk.flipBit("hardstate", 100);
     disk.flipBit("hardstate", 4_096 * 8 + 100);
-    expect(tryOpenTestStore(disk)).toMatchObject({ ok: false, problem: "hard state lost" });
+    expect(tryOpenTestStorage(disk)).toMatchObject({ ok: false, problem: "hard state lost" });
   });
 
   it("adopts the last log entry's term at startup if the stored term is lower", async () => {
-    const { disk, ...store } = createLogFixture();
-    await appendAndFlush(store.log, 9, ["x"]);
-    store.log.close();
-    expect(openTestStore(disk).hardState).toEqual({ term: 9, votedFor: null });
+    const { disk, ...storage } = createLogFixture();
+    await appendAndFlush(storage.log, 9, ["x"]);
+    storage.log.close();
+    expect(openTestStorage(disk).hardState).toEqual({ term: 9, votedFor: null });
   });
 });
 
-describe("HardStateStore.scrub", () => {
+describe("HardStateFile.scrub", () => {
   it.each([[[0]], [[4_096]], [[0, 4_096]]])(
     "repairs corrupt on-disk copies of the term and vote (corrupt at file offsets %j)",
     (offsets) => {
-      const { disk, hardStateStore } = createLogFixture();
+      const { disk, hardStateFile } = createLogFixture();
       const before = loadSlots(disk);
       for (const offset of offsets) disk.flipBit(HARD_STATE_FILE, (offset + 20) * 8);
-      hardStateStore.scrub();
+      hardStateFile.scrub();
       disk.powerCut(seededRandom(1), 0);
       expect(loadSlots(disk)).toEqual(before);
     },

@@ -14,10 +14,10 @@ import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
 import {
-  createTestStore,
+  createTestStorage,
   BOOTSTRAP_RECORD,
   INCARNATION,
-  openTestStore,
+  openTestStorage,
   SMALL_LIMITS,
 } from "../../../support/storage/log-fixture.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
@@ -98,7 +98,7 @@ describe("the identity file of a data directory", () => {
       }
       disk.flipBit("identity", bit);
     }
-    createTestStore(disk);
+    createTestStorage(disk);
     const before = disk.list();
     disk.remove("identity");
     expect(openIdentity(disk, FIRST_START)).toMatchObject({ ok: false, problem: "unreadable" });
@@ -124,7 +124,7 @@ describe("a copied data directory", () => {
       expect(loadSlots(disk)[0]?.hardState).toMatchObject({ term: 0 });
       expect(verifyDisk(disk, SMALL_LIMITS).ok).toBe(true);
     }
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     expect(log.lastIndex).toBe(2);
   });
 

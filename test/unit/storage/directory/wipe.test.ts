@@ -13,7 +13,7 @@ import {
   FIRST_START,
   LATER_START,
 } from "../../../support/storage/identity-tools.ts";
-import { createTestStore } from "../../../support/storage/log-fixture.ts";
+import { createTestStorage } from "../../../support/storage/log-fixture.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 describe("wiping a data directory", () => {
@@ -21,7 +21,7 @@ describe("wiping a data directory", () => {
     const directory = temporaryDirectory("identity");
     const disk = openRealDisk(directory, true);
     openIdentity(disk, FIRST_START);
-    createTestStore(disk);
+    createTestStorage(disk);
     writeFileSync(join(directory, "thesis.txt"), "unrelated");
     wipeDirectory(directory);
     expect(disk.list()).toEqual(["thesis.txt"]);
@@ -35,7 +35,7 @@ describe("wiping a data directory", () => {
     for (let seed = 0; seed < 200; seed += 1) {
       const disk = new FakeDisk();
       openIdentity(disk, FIRST_START);
-      createTestStore(disk);
+      createTestStorage(disk);
       failThenCutPower(disk, "syncDirectory", seed, () => wipeDisk(disk));
       const again = openIdentity(disk, LATER_START);
       expect(again.ok).toBe(true);

@@ -21,18 +21,18 @@ import {
   flushAll,
   readWithSeek,
   offerRepair,
-  openTestStore,
+  openTestStorage,
   createClosedLog,
   drainMicrotasks,
   SMALL_LIMITS,
   readTexts,
-  tryOpenTestStore,
+  tryOpenTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
 const ENTRIES = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(1_000)}`);
 
-describe("openStore with a missing segment", () => {
+describe("openStorage with a missing segment", () => {
   it("reports corruption and leaves the other files in place", async () => {
     const entries = Array.from({ length: 30 }, (_, i) => `${i} ${"x".repeat(2_000)}`);
     const origin = await createClosedLog(entries);
@@ -42,7 +42,7 @@ describe("openStore with a missing segment", () => {
       const disk = origin.copy();
       disk.remove(name);
       const files = disk.list();
-      expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt" });
+      expect(tryOpenTestStorage(disk)).toMatchObject({ problem: "corrupt" });
       expect(disk.list()).toEqual(files);
     }
   });
@@ -54,11 +54,11 @@ describe("a log with unrepaired corruption", () => {
     const last = listSegmentNames(disk).at(-2) ?? "";
     disk.flipBit(last, 1_000 * 8);
     for (let start = 0; start < 3; start += 1) {
-      const store = openTestStore(disk);
-      expect(store.minCommitIndexToVote).toBe(40 + start);
-      await appendAndFlush(store.log, 1, [`more ${start}`], { sequence: 41 + start });
-      store.log.close();
-      store.hardStateStore.close();
+      const storage = openTestStorage(disk);
+      expect(storage.minCommitIndexToVote).toBe(40 + start);
+      await appendAndFlush(storage.log, 1, [`more ${start}`], { sequence: 41 + start });
+      storage.log.close();
+      storage.hardStateFile.close();
     }
   });
 });
@@ -67,7 +67,7 @@ describe("a log on a failed disk", () => {
   it("reports a fatal error, not corruption, if every read from the disk fails", async () => {
     const disk = await createClosedLog(Array.from({ length: 40 }, () => "x".repeat(1_000)));
     const errors: DiskError[] = [];
-    const { log } = openTestStore(disk, SMALL_LIMITS, {
+    const { log } = openTestStorage(disk, SMALL_LIMITS, {
       onFatal: (error) => void errors.push(error),
     });
     for (let again = 0; again < 99; again++)
@@ -84,9 +84,9 @@ describe("a log that restarts after a crash", () => {
     const { disk, ...first } = createLogFixture();
     await appendAndFlush(first.log, 1, ["x"]);
     disk.crash();
-    openTestStore(disk).log.close();
+    openTestStorage(disk).log.close();
     const files = listSegmentNames(disk);
-    for (let start = 0; start < 3; start += 1) openTestStore(disk).log.close();
+    for (let start = 0; start < 3; start += 1) openTestStorage(disk).log.close();
     expect(listSegmentNames(disk)).toEqual(files);
   });
 });
@@ -108,7 +108,7 @@ describe("a corrupt batch of entries just before a torn write", () => {
       for (const text of before) await appendAndFlush(log, 1, [text]);
       if (restarts) {
         disk.crash();
-        ({ log } = openTestStore(disk));
+        ({ log } = openTestStorage(disk));
       }
       const corrupt = await appendAndFlush(log, 1, ["broken".repeat(300)]);
       const torn = await appendAndFlush(log, 1, ["torn".repeat(300)]);
@@ -116,13 +116,13 @@ describe("a corrupt batch of entries just before a torn write", () => {
       corruptRecord(disk, corrupt);
       corruptRecord(disk, torn);
 
-      const store = openTestStore(disk);
-      ({ log } = store);
+      const storage = openTestStorage(disk);
+      ({ log } = storage);
       const index = before.length + 1;
-      expect([log.lastIndex, store.minCommitIndexToVote]).toEqual([index, index]);
+      expect([log.lastIndex, storage.minCommitIndexToVote]).toEqual([index, index]);
       await appendAndFlush(log, 1, ["acknowledged"]);
       disk.crash();
-      ({ log } = openTestStore(disk));
+      ({ log } = openTestStorage(disk));
       expect(log.lastIndex).toBe(index + 1);
       expect(log.repair.corruptRanges).toMatchObject([{ from: index, to: index }]);
       expect(await offerRepair(log, corrupt)).toBe(true);
@@ -162,13 +162,13 @@ function withUnreadableBlock(disk: FakeDisk, block: number): Disk {
 
 describe("log repair", () => {
   it("repairs an unreadable block at any position in an old segment", async () => {
-    const intactLog = openTestStore(await createClosedLog(ENTRIES)).log;
+    const intactLog = openTestStorage(await createClosedLog(ENTRIES)).log;
     let repairs = 0;
     for (let block = 1; ; block++) {
       const disk = await createClosedLog(ENTRIES);
       if (block * BLOCK_BYTES >= disk.open(OLD_SEGMENT, false).size()) break;
       const errors: DiskError[] = [];
-      const { log } = openTestStore(withUnreadableBlock(disk, block), SMALL_LIMITS, {
+      const { log } = openTestStorage(withUnreadableBlock(disk, block), SMALL_LIMITS, {
         onFatal: (error) => void errors.push(error),
       });
       for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
@@ -187,8 +187,8 @@ describe("log repair", () => {
   });
 
   it("succeeds even if every response from the helping peer arrives twice", async () => {
-    const { log: intactLog } = openTestStore(await createClosedLog(ENTRIES));
-    const { log } = openTestStore(withUnreadableBlock(await createClosedLog(ENTRIES), 1));
+    const { log: intactLog } = openTestStorage(await createClosedLog(ENTRIES));
+    const { log } = openTestStorage(withUnreadableBlock(await createClosedLog(ENTRIES), 1));
     for (let index = 1; index <= ENTRIES.length; index++) readWithSeek(log, index);
     let late: Uint8Array | null = null;
     for (let responses = 0; responses < 10 && log.repair.corruptRanges.length > 0; responses++) {
@@ -210,7 +210,7 @@ describe("log repair", () => {
     await offerRepair(log, intact);
     expect(await offerRepair(log, intact)).toBe(true);
     disk.powerCut(() => 1);
-    expect(readTexts(openTestStore(disk).log)).toEqual(["x".repeat(200), "two"]);
+    expect(readTexts(openTestStorage(disk).log)).toEqual(["x".repeat(200), "two"]);
   });
 
   it("does not recreate a segment file that was compacted away during the repair", async () => {
@@ -222,7 +222,7 @@ describe("log repair", () => {
         writeDurablyAsync: (...args) => void (resumeWrite = () => file.writeDurablyAsync(...args)),
       };
     });
-    const { log } = openTestStore(slow);
+    const { log } = openTestStorage(slow);
     const intact = readWithSeek(log, 2)!.bytes.slice();
     corruptRecord(disk, intact);
     expect(readWithSeek(log, 2)).toBeNull();
@@ -250,7 +250,7 @@ describe("log repair", () => {
     await appendAndFlush(first, 2, ["four"]);
     first.close();
     for (const record of intact) corruptRecord(disk, record);
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     expect(log.repair.corruptRanges.map(({ from }) => from)).toEqual([2, 3]);
     expect(await offerRepair(log, uncommitted)).toBe(false);
     for (const record of intact) await offerRepair(log, record);
@@ -258,7 +258,7 @@ describe("log repair", () => {
   });
 });
 
-describe("LogStore.truncate", () => {
+describe("DiskLog.truncate", () => {
   afterEach(() => setBuggify(null));
 
   it("causes no new corruption if a power cut follows a truncation during a repair", async () => {
@@ -274,7 +274,7 @@ describe("LogStore.truncate", () => {
       await drainMicrotasks();
     }
     disk.powerCut(() => 1);
-    const { log: after } = openTestStore(disk);
+    const { log: after } = openTestStorage(disk);
     for (let index = 1; index <= after.lastIndex; index++) readWithSeek(after, index);
     expect(after.repair.corruptRanges.filter(({ from }) => from !== 2)).toEqual([]);
   });
@@ -286,9 +286,9 @@ describe("LogStore.truncate", () => {
     const intact = first.read(3, 1)?.bytes.slice() ?? new Uint8Array();
     disk.crash();
     // This restart begins a new segment with a copy of entry 6.
-    openTestStore(disk).log.close();
+    openTestStorage(disk).log.close();
     corruptRecord(disk, intact);
-    const { log, minCommitIndexToVote } = openTestStore(disk);
+    const { log, minCommitIndexToVote } = openTestStorage(disk);
     expect([log.isStateKnown, minCommitIndexToVote, log.repair.corruptRanges]).toEqual([
       true,
       0,
@@ -316,8 +316,8 @@ describe("LogStore.truncate", () => {
     }
     disk.crash();
     // This restart begins a new segment with a copy of the last batch.
-    openTestStore(disk, LOG_LIMITS).log.close();
-    const { log } = openTestStore(disk, LOG_LIMITS);
+    openTestStorage(disk, LOG_LIMITS).log.close();
+    const { log } = openTestStorage(disk, LOG_LIMITS);
     const checksum = readWithSeek(log, 18 * 60)?.prevChecksum;
     log.truncate(17 * 60 + 1, checksum);
     expect(log.isStateKnown).toBe(false);
@@ -334,8 +334,8 @@ describe("LogStore.truncate", () => {
   it("abandons its rebuild of the in-memory state if a snapshot replaces the log", async () => {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 65_536 };
     const entries = Array.from({ length: 40 }, (_, i) => `${i} ${"x".repeat(3_000)}`);
-    const { log } = openTestStore(await createClosedLog(entries, limits), limits);
-    const empty = openTestStore(await createClosedLog([])).log.readSnapshot()!;
+    const { log } = openTestStorage(await createClosedLog(entries, limits), limits);
+    const empty = openTestStorage(await createClosedLog([])).log.readSnapshot()!;
     const checksum = readWithSeek(log, 17)?.prevChecksum;
     setBuggify((point) => point === "short step");
     log.truncate(17, checksum);
@@ -358,7 +358,7 @@ describe("LogStore.truncate", () => {
       for (let from = 2; from <= 4; from += 1)
         for (let steps = 0; steps <= 8; steps += 1) {
           const copy = disk.copy();
-          const { log } = openTestStore(copy);
+          const { log } = openTestStorage(copy);
           const runTicks = (count: number): void => {
             for (let tick = 1; tick <= count; tick += 1) log.tick(tick);
           };

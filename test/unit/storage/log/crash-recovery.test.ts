@@ -10,23 +10,23 @@ import {
   encodeSegmentHeader,
   segmentHeaderBytes,
 } from "../../../../src/storage/log/segment-header.ts";
-import { createStore } from "../../../../src/storage/open.ts";
+import { createStorage } from "../../../../src/storage/open.ts";
 import { FakeDisk, withCrashPoints } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
   contentsOf,
-  createTestStore,
+  createTestStorage,
   corruptRecord,
   flushAll,
   nextRecord,
-  openTestStore,
-  storeOptions,
+  openTestStorage,
+  storageOptions,
   createClosedLog,
   drainMicrotasks,
   SMALL_LIMITS,
   readTexts,
-  tryOpenTestStore,
+  tryOpenTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
@@ -107,9 +107,12 @@ describe("log recovery when a preallocated segment follows the active segment", 
     ],
   ])("reports corruption if the active segment is damaged (it %s)", async (_, reason, changes) => {
     const log = await createCrashedLog();
-    expect(tryOpenTestStore(log.disk.copy())).toMatchObject({ ok: true, minCommitIndexToVote: 0 });
+    expect(tryOpenTestStorage(log.disk.copy())).toMatchObject({
+      ok: true,
+      minCommitIndexToVote: 0,
+    });
     for (const change of changes) change(log);
-    expect(tryOpenTestStore(log.disk)).toMatchObject({
+    expect(tryOpenTestStorage(log.disk)).toMatchObject({
       problem: "corrupt",
       file: log.name,
       reason,
@@ -122,7 +125,7 @@ describe("log recovery", () => {
     const { disk, log } = createLogFixture();
     for (const term of [1, 2, 3]) await appendAndFlush(log, term, ["x"]);
     disk.crash();
-    openTestStore(disk).log.close();
+    openTestStorage(disk).log.close();
     const name = disk.list().findLast((file) => file.endsWith(".log")) ?? "";
     const file = disk.open(name, false);
     const header = decodeSegmentHeader(file.readSync(0, 4_096));
@@ -138,7 +141,7 @@ describe("log recovery", () => {
       file.fsyncSync();
     };
     const reasonNow = (): unknown => {
-      const opened = tryOpenTestStore(disk);
+      const opened = tryOpenTestStorage(disk);
       return opened.ok ? "none" : [opened.problem, opened.reason];
     };
     // First make the header claim that entry 2 has term 1, and then that term 1 starts at entry 2.
@@ -166,14 +169,14 @@ describe("log recovery", () => {
     disk.flipBit(first, 414 * 8);
     disk.faults.push({ operation: "sync", path: "0000000003", code: "EIO", after: 0 });
     disk.faults.push({ operation: "sync", path: "0000000002", code: "EIO", after: 0 });
-    expect(() => openTestStore(disk)).toThrow(/EIO/);
+    expect(() => openTestStorage(disk)).toThrow(/EIO/);
     disk.faults.length = 0;
     disk.crash();
-    ({ log } = openTestStore(disk));
+    ({ log } = openTestStorage(disk));
     await appendAndFlush(log, 1, ["three"]);
     const { lastIndex } = log;
     disk.powerCut(() => 0.5, 0);
-    expect(openTestStore(disk).log.lastIndex).toBe(lastIndex);
+    expect(openTestStorage(disk).log.lastIndex).toBe(lastIndex);
   });
 
   it.each([
@@ -193,7 +196,7 @@ describe("log recovery", () => {
       if (hasSyncMarker) log.close();
       disk.crash();
       corruptRecord(disk, record);
-      ({ log } = openTestStore(disk));
+      ({ log } = openTestStorage(disk));
       expect(readTexts(log)).toEqual(entries);
       expect(log.repair.corruptRanges).toMatchObject(hasSyncMarker ? [{ from: 4, to: 4 }] : []);
       log.close();
@@ -201,7 +204,7 @@ describe("log recovery", () => {
   );
 });
 
-describe("createStore", () => {
+describe("createStorage", () => {
   it("succeeds even if a power cut interrupted an earlier attempt at any point", () => {
     let crashPoints = 0;
     const initial = new FakeDisk();
@@ -209,19 +212,19 @@ describe("createStore", () => {
       for (const survivalProbability of [0, 1]) {
         const disk = crashedDisk.fork();
         disk.powerCut(() => 0.5, survivalProbability);
-        expect(createStore(storeOptions(disk))).toEqual({ ok: true });
-        expect(openTestStore(disk).log.lastIndex).toBe(0);
+        expect(createStorage(storageOptions(disk))).toEqual({ ok: true });
+        expect(openTestStorage(disk).log.lastIndex).toBe(0);
         crashPoints += 1;
       }
     });
-    createTestStore(observed);
+    createTestStorage(observed);
     expect(crashPoints).toBeGreaterThan(10);
   });
 
   it("reports corruption if the log has entries but the hard state file is missing", async () => {
     const disk = await createClosedLog(["a", "b"]);
     disk.remove(HARD_STATE_FILE);
-    expect(createStore(storeOptions(disk))).toMatchObject({
+    expect(createStorage(storageOptions(disk))).toMatchObject({
       ok: false,
       problem: "corrupt",
       reason: "the log has entries, but the file that stores the term and vote is missing",

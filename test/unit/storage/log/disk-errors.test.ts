@@ -5,18 +5,18 @@
 
 import { describe, expect, it, vi } from "vitest";
 import { type DiskError, DiskFailure } from "../../../../src/base/os/disk.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendAndFlush,
   appendText,
   contentsOf,
   createLogFixture,
-  createTestStore,
+  createTestStorage,
   corruptRecord,
   startFlush,
   readWithSeek,
-  openTestStore,
+  openTestStorage,
   oversizedSegments,
   readTexts,
 } from "../../../support/storage/log-fixture.ts";
@@ -41,7 +41,7 @@ class WorkloadFixture {
   constructor(entryBytes = 1_000) {
     this.entryBytes = entryBytes;
     this.disk = new FakeDisk({ schedule: (run) => this.tasks.push(run) });
-    createTestStore(this.disk);
+    createTestStorage(this.disk);
   }
 
   /**
@@ -51,10 +51,10 @@ class WorkloadFixture {
    *   of the repair also finds the disk full.
    * @returns The log, or null if the workload threw.
    */
-  run(fullAt = Infinity): LogStore | null {
+  run(fullAt = Infinity): DiskLog | null {
     try {
       const onFatal = ({ message }: DiskError): void => void this.errors.push(message);
-      const { log, hardStateStore } = openTestStore(this.disk, undefined, { onFatal });
+      const { log, hardStateFile } = openTestStorage(this.disk, undefined, { onFatal });
       let oldRecord: Uint8Array = new Uint8Array(0);
       for (let index = 1; index <= ENTRIES && this.errors.length === 0; index++) {
         const record = appendText(log, 1, ["x".repeat(this.entryBytes)]);
@@ -62,7 +62,7 @@ class WorkloadFixture {
         if (index === 30) log.truncate(30);
         if (index === fullAt) this.disk.capacityBytes = this.disk.usedBytes();
         if (index === fullAt + DISK_FULL_ITERATIONS) this.disk.capacityBytes = Infinity;
-        hardStateStore.write({ term: index, votedFor: null }, () => {});
+        hardStateFile.write({ term: index, votedFor: null }, () => {});
         this.iterate(log);
         log.read(1 + (index >> 1), 1);
       }
@@ -91,7 +91,7 @@ class WorkloadFixture {
     this.disk.faults.push({ operation, path, code, after });
   }
 
-  private iterate(log: LogStore): void {
+  private iterate(log: DiskLog): void {
     startFlush(log);
     this.runAllTasks();
     log.tick((this.nowMs += ITERATION_MS));
@@ -105,7 +105,7 @@ class WorkloadFixture {
   }
 }
 
-describe("LogStore with disk errors", () => {
+describe("DiskLog with disk errors", () => {
   it.each(["write", "sync", "syncDirectory"] as const)(
     "stops with a fatal error if a disk operation fails at any point (operation: %s)",
     (operation) => {

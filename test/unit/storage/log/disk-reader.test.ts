@@ -3,7 +3,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { LOG_LIMITS, type LogRead } from "../../../../src/storage/types.ts";
 import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
@@ -15,7 +15,7 @@ import {
   startFlush,
   flushAll,
   readWithSeek,
-  openTestStore,
+  openTestStorage,
   drainMicrotasks,
   readTexts,
   appendAndFlush,
@@ -37,7 +37,7 @@ const READ_BYTES = 57_000;
  * second segment, and `bytes` is the total size of the records.
  */
 async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; bytes: number }> {
-  const { disk, log, hardStateStore } = createLogFixture(LIMITS);
+  const { disk, log, hardStateFile } = createLogFixture(LIMITS);
   let middle: Uint8Array = new Uint8Array(0);
   let bytes = 0;
   for (let i = 0; bytes < 3.2 * LIMITS.maxSegmentBytes; i++) {
@@ -48,7 +48,7 @@ async function fullSegments(): Promise<{ disk: FakeDisk; middle: Uint8Array; byt
   }
   await flushAll(log);
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   return { disk, middle, bytes };
 }
 
@@ -56,7 +56,7 @@ describe("reading old log segments from disk", () => {
   it("reads less than 1.6 bytes from disk per byte of records during a sequential scan", async () => {
     const { disk, bytes } = await fullSegments();
     const counted = new CountingDisk(disk);
-    const { log } = openTestStore(counted.disk, LIMITS);
+    const { log } = openTestStorage(counted.disk, LIMITS);
     const before = counted.readBytes;
     for (let next = 1; next <= log.lastIndex;) {
       const page = log.read(next, READ_BYTES);
@@ -68,7 +68,7 @@ describe("reading old log segments from disk", () => {
   });
 
   it("keeps the returned data valid until the caller releases the read buffers", async () => {
-    const { log } = openTestStore((await fullSegments()).disk, LIMITS);
+    const { log } = openTestStorage((await fullSegments()).disk, LIMITS);
     const first = log.read(1, READ_BYTES)?.bytes ?? new Uint8Array(0);
     const copy = new Uint8Array(first);
     const second = log.read(100, READ_BYTES)?.bytes;
@@ -81,7 +81,7 @@ describe("reading old log segments from disk", () => {
   });
 
   it("retains at most 4 MiB of read buffers for reuse", async () => {
-    const { log } = openTestStore((await fullSegments()).disk, LIMITS);
+    const { log } = openTestStorage((await fullSegments()).disk, LIMITS);
     const readAll = (): Set<ArrayBufferLike | undefined> =>
       new Set(Array.from({ length: 100 }, (_, i) => log.read(1 + i, READ_BYTES)?.bytes.buffer));
     const before = readAll();
@@ -96,7 +96,7 @@ describe("reading old log segments from disk", () => {
   it("reports a corrupt record's index range, and can still read the entries after that range", async () => {
     const { disk, middle } = await fullSegments();
     corruptRecord(disk, middle);
-    const { log } = openTestStore(disk, LIMITS);
+    const { log } = openTestStorage(disk, LIMITS);
     // The corrupt range extends to the end of the batch, because later checksums depend on the
     // corrupt record.
     expect(readWithSeek(log, 156, READ_BYTES)?.firstIndex).toBe(156);
@@ -117,7 +117,7 @@ describe("reading old log segments from disk", () => {
     await appendTen("after");
     disk.crash();
     corruptFirstSyncMarker(disk);
-    const { log } = openTestStore(disk, LIMITS);
+    const { log } = openTestStorage(disk, LIMITS);
     expect(log.repair.corruptRanges).toEqual([]);
     // Read as a leader does for a follower: a page of entries, then the checksum that precedes the
     // next page.
@@ -157,7 +157,7 @@ describe("searching for an entry in a log segment of 32 MiB", () => {
     expected: Uint8Array | null,
   ): number {
     const counted = new CountingDisk(disk);
-    const { log } = openTestStore(counted.disk, MAX_SEGMENT_LIMITS);
+    const { log } = openTestStorage(counted.disk, MAX_SEGMENT_LIMITS);
     let maxBytes = 0;
     let read: LogRead | null = null;
     for (let iteration = 1; iteration === 1 || log.isReadPending(index); iteration += 1) {
@@ -185,14 +185,14 @@ describe("reading from more log segments than can be open at once", () => {
   /** The number of records per segment. */
   const RECORDS_PER_SEGMENT = 41;
 
-  async function tenSegments(): Promise<LogStore> {
+  async function tenSegments(): Promise<DiskLog> {
     const { log } = createLogFixture(TEN_SEGMENT_LIMITS);
     for (let i = 0; i < 10.5 * RECORDS_PER_SEGMENT; i++)
       await appendAndFlush(log, 1, ["x".repeat(60_000)]);
     return log;
   }
 
-  function readEach(log: LogStore): void {
+  function readEach(log: DiskLog): void {
     for (let index = RECORDS_PER_SEGMENT - 1; index < log.lastIndex; index += RECORDS_PER_SEGMENT)
       readWithSeek(log, index);
   }

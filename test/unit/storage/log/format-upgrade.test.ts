@@ -10,7 +10,7 @@ import {
 } from "../../../../src/formats/format.ts";
 import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
@@ -18,9 +18,9 @@ import {
   contentsOf,
   flushAll,
   nextRecord,
-  openTestStore,
+  openTestStorage,
   readTexts,
-  tryOpenTestStore,
+  tryOpenTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
@@ -35,18 +35,18 @@ vi.mock("../../../../src/formats/format.ts", async (load) => ({
   isSupportedFormat: (format: number) => format <= release.maxFormat,
 }));
 
-function createLogInNewerRelease(): { disk: FakeDisk; log: LogStore } {
+function createLogInNewerRelease(): { disk: FakeDisk; log: DiskLog } {
   release.maxFormat = NEWER_FORMAT;
   return createLogFixture();
 }
 
 /** Appends the `format` entry that a leader writes once all members support the newer format. */
-async function raiseFormat(log: LogStore): Promise<void> {
+async function raiseFormat(log: DiskLog): Promise<void> {
   log.append(nextRecord(log, 1, [encodeFormat(NEWER_FORMAT)], { kind: RECORD_KIND.format }));
   await flushAll(log);
 }
 
-async function append(log: LogStore, count: number): Promise<void> {
+async function append(log: DiskLog, count: number): Promise<void> {
   for (let i = 0; i < count; i++) await appendAndFlush(log, 1, [LARGE_ENTRY]);
 }
 
@@ -61,7 +61,7 @@ function contents(disk: FakeDisk): readonly string[] {
 function expectRejectedByOlderRelease(disk: FakeDisk): void {
   release.maxFormat = CURRENT_FORMAT;
   const before = contents(disk);
-  expect(tryOpenTestStore(disk)).toMatchObject({
+  expect(tryOpenTestStorage(disk)).toMatchObject({
     problem: "refused",
     reason: unsupportedFormatReason(NEWER_FORMAT),
   });
@@ -77,7 +77,7 @@ describe("a log in a newer format", () => {
     await appendAndFlush(log, 1, ["two"]);
     log.close();
     expectRejectedByOlderRelease(disk);
-    expect(readTexts(openTestStore(disk).log)).toHaveLength(3);
+    expect(readTexts(openTestStorage(disk).log)).toHaveLength(3);
   });
 
   it("is still rejected by an older release after several more segments were written", async () => {
@@ -87,7 +87,7 @@ describe("a log in a newer format", () => {
     await append(log, 9);
     log.close();
     for (let start = 0; start < 3; start++) {
-      const reopened = openTestStore(disk).log;
+      const reopened = openTestStorage(disk).log;
       expect(reopened.state.summary.format).toBe(NEWER_FORMAT);
       await appendAndFlush(reopened, 1, ["more"]);
       disk.crash();
@@ -104,7 +104,7 @@ describe("a log in a newer format", () => {
       if (segmentHeaderBytes(contentsOf(disk, name)) === 0) disk.remove(name);
     }
     expectRejectedByOlderRelease(disk);
-    expect(readTexts(openTestStore(disk).log)).toHaveLength(11);
+    expect(readTexts(openTestStorage(disk).log)).toHaveLength(11);
   });
 
   it("becomes readable by an older release again if the format upgrade entry is truncated", async () => {
@@ -118,6 +118,6 @@ describe("a log in a newer format", () => {
     await append(log, 1);
     log.close();
     release.maxFormat = CURRENT_FORMAT;
-    expect(readTexts(openTestStore(disk).log)).toHaveLength(4);
+    expect(readTexts(openTestStorage(disk).log)).toHaveLength(4);
   });
 });

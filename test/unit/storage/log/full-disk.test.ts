@@ -7,19 +7,19 @@ import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../../src/base/limits.ts";
 import { encodeBackup, encodeRetention } from "../../../../src/formats/control-command.ts";
 import { RECORD_KIND } from "../../../../src/formats/record.ts";
-import type { StoreOptions } from "../../../../src/storage/open.ts";
+import type { StorageOptions } from "../../../../src/storage/open.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createLogFixture,
-  createTestStore,
+  createTestStorage,
   corruptRecord,
   startFlush,
   readWithSeek,
   offerRepair,
   nextRecord,
-  openTestStore,
+  openTestStorage,
   createCorruptLog,
   drainMicrotasks,
   SMALL_LIMITS,
@@ -27,15 +27,15 @@ import {
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
-/** Store options for a disk on which only the reserve is free. Client entries may not use it. */
-const ONLY_RESERVE_FREE: Partial<StoreOptions> = {
+/** Storage options for a disk on which only the reserve is free. Client entries may not use it. */
+const ONLY_RESERVE_FREE: Partial<StorageOptions> = {
   canAllocate: (_, purpose) => purpose !== "entries",
 };
 
 describe("log repair on a full disk", () => {
   it("waits until there is free space, and then succeeds", async () => {
     const { disk, intactRecord } = await createCorruptLog();
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     for (let tick = 0; tick < 50; tick += 1) {
       log.tick(tick * 10);
       await drainMicrotasks();
@@ -54,7 +54,7 @@ describe("log repair on a full disk", () => {
 
   it("may use the emergency reserve of disk space, because the node cannot vote until the repair is done", async () => {
     const { disk, intactRecord } = await createCorruptLog();
-    const { log } = openTestStore(disk, SMALL_LIMITS, ONLY_RESERVE_FREE);
+    const { log } = openTestStorage(disk, SMALL_LIMITS, ONLY_RESERVE_FREE);
     expect([log.isStateKnown, log.acceptsEntries]).toEqual([false, false]);
     expect(await offerRepair(log, intactRecord)).toBe(true);
     expect([log.isStateKnown, log.acceptsEntries]).toEqual([true, false]);
@@ -96,7 +96,7 @@ describe("log repair on a full disk", () => {
   });
 });
 
-describe("LogStore on a full disk", () => {
+describe("DiskLog on a full disk", () => {
   it("leaves no partial file if the preallocation of the next segment fails", async () => {
     const { disk, log } = createLogFixture();
     const before = disk.usedBytes();
@@ -129,7 +129,7 @@ describe("LogStore on a full disk", () => {
     expect(log.acceptsEntries).toBe(false);
     await advance(200);
     disk.crash();
-    ({ log } = openTestStore(disk));
+    ({ log } = openTestStorage(disk));
     expect(readTexts(log)).toHaveLength(acknowledged);
     log.close();
   });
@@ -169,14 +169,14 @@ const ENTRY = "x".repeat(MIB / 2);
 describe("the disk usage of a log", () => {
   it("stays below 9 MiB after 20 crashes that each force a new segment", async () => {
     const disk = new FakeDisk();
-    createTestStore(disk, LOG_LIMITS);
+    createTestStorage(disk, LOG_LIMITS);
     for (let crashes = 0; crashes < 20; crashes++) {
-      const { log } = openTestStore(disk, LOG_LIMITS);
+      const { log } = openTestStorage(disk, LOG_LIMITS);
       // Crash after two batches without a sync marker, so that the next start begins a new segment.
       for (const text of ["one", "two"]) await appendAndFlush(log, 1, [text]);
       disk.crash();
     }
-    openTestStore(disk, LOG_LIMITS).log.close();
+    openTestStorage(disk, LOG_LIMITS).log.close();
     expect(disk.usedBytes() / MIB).toBeLessThan(9);
   });
 

@@ -11,15 +11,15 @@ import {
   headerCopyName,
 } from "../../../../src/storage/log/file-names.ts";
 import { segmentHeaderBytes } from "../../../../src/storage/log/segment-header.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { type FakeDisk, withCrashPoints } from "../../../support/storage/fake-disk.ts";
 import {
   createLogFixture,
   contentsOf,
-  openTestStore,
+  openTestStorage,
   drainMicrotasks,
   readTexts,
-  tryOpenTestStore,
+  tryOpenTestStorage,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
 
@@ -31,18 +31,20 @@ const POSITIONS = [
 ] as const;
 
 /** Runs the scrubber over every segment at least once. */
-function scrub(log: LogStore): void {
+function scrub(log: DiskLog): void {
   for (let step = 0; step < 10; step += 1) log.headerScrubber.tick(step);
 }
 
 /** Returns an open log of three segments whose headers have copies. */
 async function scrubbedLog() {
-  const store = createLogFixture();
-  for (const entry of ENTRIES) await appendAndFlush(store.log, 1, [entry]);
-  scrub(store.log);
-  const names = listSegmentNames(store.disk).filter((name) => name <= store.log.activeSegmentName);
+  const storage = createLogFixture();
+  for (const entry of ENTRIES) await appendAndFlush(storage.log, 1, [entry]);
+  scrub(storage.log);
+  const names = listSegmentNames(storage.disk).filter(
+    (name) => name <= storage.log.activeSegmentName,
+  );
   expect(names).toHaveLength(3);
-  return { ...store, names };
+  return { ...storage, names };
 }
 
 function headerOf(disk: FakeDisk, name: string): Buffer {
@@ -80,7 +82,7 @@ describe("a corrupt segment header", () => {
       for (let byte = 0; byte < header.length; byte += 1) {
         const copy = disk.copy();
         copy.flipBit(name, byte * 8 + (byte % 8));
-        const started = openTestStore(copy);
+        const started = openTestStorage(copy);
         scrub(started.log);
         expect(headerOf(copy, name).equals(header), `byte ${byte}`).toBe(true);
         expect([started.log.lastIndex, started.minCommitIndexToVote]).toEqual([ENTRIES.length, 0]);
@@ -92,7 +94,7 @@ describe("a corrupt segment header", () => {
     const { disk, log, names } = await scrubbedLog();
     log.close();
     disk.overwrite(names.at(-1)!, 0, new Uint8Array(512));
-    const started = openTestStore(disk).log;
+    const started = openTestStorage(disk).log;
     expect(started.lastIndex).toBe(ENTRIES.length);
     expect(started.repair.corruptRanges).toHaveLength(1);
   });
@@ -104,14 +106,14 @@ describe("a corrupt segment header", () => {
     for (const name of names) corrupt.overwrite(name, 10, new Uint8Array(100).fill(0xaa));
     const interrupted: FakeDisk[] = [];
     scrub(
-      openTestStore(withCrashPoints(corrupt, (crashedDisk) => interrupted.push(crashedDisk))).log,
+      openTestStorage(withCrashPoints(corrupt, (crashedDisk) => interrupted.push(crashedDisk))).log,
     );
     expect(interrupted.length).toBeGreaterThan(names.length * 2);
     for (const [i, crashedDisk] of interrupted.entries()) {
       for (let seed = 0; seed < 5; seed += 1) {
         const after = crashedDisk.fork();
         after.powerCut(seededRandom(i * 5 + seed));
-        expect(readTexts(openTestStore(after).log)).toEqual(ENTRIES);
+        expect(readTexts(openTestStorage(after).log)).toEqual(ENTRIES);
       }
     }
   });
@@ -129,7 +131,7 @@ describe("a corrupt segment header", () => {
     expect(log.readSnapshot()).toBeNull();
     expect(log.isSnapshotCorrupt).toBe(true);
     log.close();
-    expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt", file: names[0] });
+    expect(tryOpenTestStorage(disk)).toMatchObject({ problem: "corrupt", file: names[0] });
   });
 
   it("is not overwritten with a backup copy that belongs to another segment", async () => {
@@ -138,7 +140,7 @@ describe("a corrupt segment header", () => {
     disk.rename(copyOf(names[2]!), copyOf(names[1]!));
     disk.flipBit(names[1]!, 800);
     const before = contentsOf(disk, names[1]!);
-    expect(tryOpenTestStore(disk)).toMatchObject({ problem: "corrupt", file: names[1] });
+    expect(tryOpenTestStorage(disk)).toMatchObject({ problem: "corrupt", file: names[1] });
     expect(contentsOf(disk, names[1]!).equals(before)).toBe(true);
   });
 });

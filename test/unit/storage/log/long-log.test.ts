@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import type { Disk } from "../../../../src/base/os/disk.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { LOG_LIMITS } from "../../../../src/storage/types.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
@@ -14,9 +14,9 @@ import {
   appendText,
   createLogFixture,
   CountingDisk,
-  createTestStore,
+  createTestStorage,
   flushAll,
-  openTestStore,
+  openTestStorage,
   SMALL_LIMITS,
   appendAndFlush,
 } from "../../../support/storage/log-fixture.ts";
@@ -29,7 +29,7 @@ const PAGE_BYTES = 4_096;
 const MAX_MEMORY_PER_SEGMENT_BYTES = 2_048;
 
 /** Estimates the bytes of memory reachable from `log`, without its disk. An object counts as 50. */
-function heldBytes(log: LogStore, disk: Disk): number {
+function heldBytes(log: DiskLog, disk: Disk): number {
   const seen = new Set<unknown>([disk, Object.getPrototypeOf(disk)]);
   const unvisited: unknown[] = [log];
   let sum = 0;
@@ -48,7 +48,7 @@ function heldBytes(log: LogStore, disk: Disk): number {
 }
 
 /** Appends entries until the log has `count` more segments. */
-async function grow(log: LogStore, disk: FakeDisk, count: number): Promise<void> {
+async function grow(log: DiskLog, disk: FakeDisk, count: number): Promise<void> {
   const targetCount = listSegmentNames(disk).length + count;
   while (listSegmentNames(disk).length < targetCount) {
     for (let i = 0; i < 15; i++) appendText(log, 1, ["x".repeat(900)]);
@@ -60,17 +60,17 @@ async function grow(log: LogStore, disk: FakeDisk, count: number): Promise<void>
 /** Opens a copy of the log, and returns the bytes read, the open files and the memory used. */
 function measureStart(disk: FakeDisk) {
   const copy = new CountingDisk(disk.copy());
-  const { log } = openTestStore(copy.disk, LIMITS);
+  const { log } = openTestStorage(copy.disk, LIMITS);
   const { readBytes, maxOpenFiles } = copy;
   return { readBytes, maxOpenFiles, heldBytes: heldBytes(log, copy.disk) };
 }
 
-describe("LogStore with a long log", () => {
+describe("DiskLog with a long log", () => {
   it("needs at most 4 KiB of startup reads and 2 KiB of memory per additional segment", async () => {
     const disk = new FakeDisk();
-    createTestStore(disk, LIMITS);
+    createTestStorage(disk, LIMITS);
     const counted = new CountingDisk(disk);
-    const { log } = openTestStore(counted.disk, LIMITS);
+    const { log } = openTestStorage(counted.disk, LIMITS);
     for (let client = 0; client < SESSIONS; client++)
       appendText(log, 1, ["x"], { clientId: client.toString(16).padStart(32, "0") });
     await grow(log, disk, 10);
@@ -101,13 +101,13 @@ describe("LogStore with a long log", () => {
       log.markCommitted(log.lastIndex);
     }
     log.close();
-    expect(openTestStore(disk, LIMITS).log.state.termRuns).toEqual(log.state.termRuns);
+    expect(openTestStorage(disk, LIMITS).log.state.termRuns).toEqual(log.state.termRuns);
     expect(log.state.termRuns).toHaveLength(300);
   });
 
   it("writes a backlog of 12 MB in batches of less than 5 MiB", async () => {
     const memory = new FakeDisk();
-    createTestStore(memory, LOG_LIMITS);
+    createTestStorage(memory, LOG_LIMITS);
     let [written, largestBatchBytes] = [0, 0];
     const disk = withFileOverrides(memory, (file) => ({
       writeSync: (position, bytes) => {
@@ -120,7 +120,7 @@ describe("LogStore with a long log", () => {
         file.fsyncAsync(done);
       },
     }));
-    const { log } = openTestStore(disk, {
+    const { log } = openTestStorage(disk, {
       ...LOG_LIMITS,
       minSegmentBytes: LOG_LIMITS.maxSegmentBytes,
     });

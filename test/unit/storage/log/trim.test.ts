@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { encodeMembers, encodeTrim } from "../../../../src/formats/control-command.ts";
 import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   createLogFixture,
@@ -20,7 +20,7 @@ import {
   INCARNATION,
   unclosedFiles,
   nextRecord,
-  openTestStore,
+  openTestStorage,
   drainMicrotasks,
   SMALL_LIMITS,
   readTexts,
@@ -30,7 +30,7 @@ import {
 const LARGE_ENTRY = "x".repeat(6_000);
 
 /** Appends the entries `from` to `to`, which are identical in every log, with `batch` per flush. */
-async function fill(log: LogStore, from: number, to: number, batch = 1): Promise<void> {
+async function fill(log: DiskLog, from: number, to: number, batch = 1): Promise<void> {
   for (let i = from; i <= to; i++) {
     const timeMs = i === 5 ? 9_000 : 1_000 + i;
     appendText(log, 1, [`${i} ${LARGE_ENTRY}`], { timeMs, sequence: i });
@@ -39,7 +39,7 @@ async function fill(log: LogStore, from: number, to: number, batch = 1): Promise
 }
 
 /** Returns a log of ten committed entries, two in each segment. */
-async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }> {
+async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: DiskLog }> {
   const { disk, log } = createLogFixture();
   await fill(log, 1, 10, batch);
   log.markCommitted(10);
@@ -47,19 +47,19 @@ async function tenEntries(batch = 1): Promise<{ disk: FakeDisk; log: LogStore }>
 }
 
 /** Appends and flushes a trim entry that deletes the entries before `firstEntry`. */
-async function trim(log: LogStore, firstEntry: number): Promise<void> {
+async function trim(log: DiskLog, firstEntry: number): Promise<void> {
   const kind = RECORD_KIND.trim;
   log.append(nextRecord(log, log.lastTerm, [encodeTrim(firstEntry)], { kind }));
   await flushAll(log);
 }
 
-async function commit(log: LogStore): Promise<void> {
+async function commit(log: DiskLog): Promise<void> {
   log.markCommitted(log.lastIndex);
   await runBackgroundWork(log);
 }
 
 /** Ticks the log often enough for it to start a new segment and preallocate the next one. */
-async function runBackgroundWork(log: LogStore): Promise<void> {
+async function runBackgroundWork(log: DiskLog): Promise<void> {
   for (let tick = 0; tick < 20; tick++) {
     await drainMicrotasks();
     log.tick(tick);
@@ -73,7 +73,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
     await trim(pinned, 6);
     await commit(pinned);
     pinned.close();
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     await fill(log, 12, 16);
     expect([log.firstReadableIndex, log.baseIndex, log.commitIndex]).toEqual([6, 0, 0]);
     log.markCommitted(16);
@@ -87,7 +87,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
     await trim(pinned, 6);
     await commit(pinned);
     pinned.close();
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     await commit(log);
     expect(log.baseIndex).toBe(4);
     log.close();
@@ -120,7 +120,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
     const activeSegments: string[] = [];
     for (let start = 0; start < 3; start++) {
       disk.crash();
-      const reopened = openTestStore(disk).log;
+      const reopened = openTestStorage(disk).log;
       activeSegments.push(reopened.activeSegmentName);
       reopened.tick(200);
       await drainMicrotasks();
@@ -134,7 +134,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
     for (let i = 0; i < 3; i++) appendText(log, 1, [LARGE_ENTRY]);
     await flushAll(log);
     disk.crash();
-    const reopened = openTestStore(disk).log;
+    const reopened = openTestStorage(disk).log;
     reopened.markCommitted(10);
     await runBackgroundWork(reopened);
     expect(reopened.firstReadableIndex).toBe(1);
@@ -160,7 +160,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
       appendText(log, term, ["x"]);
       await trim(log, log.lastIndex);
       await commit(log);
-      const { baseIndex, state } = openTestStore(disk.copy()).log;
+      const { baseIndex, state } = openTestStorage(disk.copy()).log;
       const { termRuns: runs, configurations } = state;
       expect([log.baseIndex, log.state.termRuns, log.state.configurations]).toEqual([
         baseIndex,
@@ -189,7 +189,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
   it("may use the emergency reserve of disk space, unlike a client's entry", async () => {
     const { disk, log: filled } = await tenEntries();
     filled.close();
-    const { log } = openTestStore(disk, SMALL_LIMITS, {
+    const { log } = openTestStorage(disk, SMALL_LIMITS, {
       canAllocate: (_, purpose) => purpose !== "entries",
     });
     log.markCommitted(10);
@@ -217,7 +217,7 @@ describe("a trim entry (a command to delete old log entries)", () => {
 
 describe("repair of corrupt entries that a peer has already compacted", () => {
   /** Returns another member's log, with five entries per segment, trimmed before `firstEntry`. */
-  async function donor(count: number, firstEntry: number): Promise<LogStore> {
+  async function donor(count: number, firstEntry: number): Promise<DiskLog> {
     const limits = { ...SMALL_LIMITS, minSegmentBytes: 32_768 };
     const { log } = createLogFixture(limits);
     await fill(log, 1, count);
@@ -230,7 +230,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
    * Repairs `log` with the records or the snapshot of `other`, and checks that no corruption
    * remains.
    */
-  async function repairFrom(log: LogStore, other: LogStore): Promise<void> {
+  async function repairFrom(log: DiskLog, other: DiskLog): Promise<void> {
     for (let tick = 1; tick < 50 && log.repair.corruptRanges.length > 0; tick++) {
       const from = log.repair.corruptRanges[0]?.from ?? 0;
       const response = from <= other.baseIndex ? null : readWithSeek(other, from);
@@ -258,7 +258,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     "installs the peer's snapshot in place of the corrupt entries (the corrupt range $where)",
     async ({ corruptIndex, to, batch }) => {
       const disk = await createLogCorruptAt(corruptIndex, batch);
-      const { log } = openTestStore(disk);
+      const { log } = openTestStorage(disk);
       readWithSeek(log, corruptIndex);
       expect(log.repair.corruptRanges).toMatchObject([{ from: corruptIndex, to }]);
       const other = await donor(10, 7);
@@ -275,7 +275,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
       log.close();
       expect(unclosedFiles(disk)).toEqual([]);
       disk.crash();
-      const reopened = openTestStore(disk).log;
+      const reopened = openTestStorage(disk).log;
       expect([reopened.baseIndex, reopened.firstReadableIndex, readTexts(reopened)]).toEqual([
         5,
         6,
@@ -302,7 +302,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(readWithSeek(log, 3)).toBeNull();
     await repairFrom(log, other);
     log.close();
-    expect(openTestStore(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
+    expect(openTestStorage(disk, large).log.state.configurations).toEqual([{ index: 1, members }]);
   });
 
   it("leaves a usable log if a leader overwrites the newest entries during the repair and the node then crashes", async () => {
@@ -311,7 +311,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     await fill(first, 1, 8);
     corruptRecord(disk, readWithSeek(first, 3)!.bytes.slice());
     first.close();
-    const { log } = openTestStore(disk, large);
+    const { log } = openTestStorage(disk, large);
     await runBackgroundWork(log);
     log.markCommitted(5);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
@@ -320,11 +320,11 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     log.truncate(6);
     await drainMicrotasks();
     disk.crash();
-    expect(openTestStore(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
+    expect(openTestStorage(disk, large).log.lastIndex).toBeGreaterThanOrEqual(5);
   });
 
   it("does not replace possibly uncommitted entries with the peer's snapshot, but fetches them from another peer", async () => {
-    const { log } = openTestStore(await createLogCorruptAt(3));
+    const { log } = openTestStorage(await createLogCorruptAt(3));
     readWithSeek(log, 3);
     log.repair.handleData((await donor(10, 7)).readSnapshot()!, () => {});
     await repairFrom(log, (await tenEntries()).log);
@@ -347,7 +347,7 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
 
   it("restores the client sessions and terms from the peer's snapshot", async () => {
     const disk = await createLogCorruptAt(9);
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     expect([log.isStateKnown, log.repair.corruptRanges.length]).toEqual([false, 1]);
     await fill(log, 11, 14);
     log.markCommitted(14);
@@ -358,11 +358,11 @@ describe("repair of corrupt entries that a peer has already compacted", () => {
     expect(log.state.sessions.get(CLIENT_ID)).toEqual({ lastSequence: 14, lastIndex: 14 });
     expect(log.state.termRuns).toEqual([{ firstIndex: 11, term: 1 }]);
     log.close();
-    expect(openTestStore(disk).log.isStateKnown).toBe(true);
+    expect(openTestStorage(disk).log.isStateKnown).toBe(true);
   });
 });
 
-describe("LogStore.closedSegments", () => {
+describe("DiskLog.closedSegments", () => {
   it("reports the same index range, size and timestamp for each full segment before and after a restart", async () => {
     const { disk, log } = await tenEntries();
     const segments = log.closedSegments;
@@ -379,11 +379,11 @@ describe("LogStore.closedSegments", () => {
       [1, 2, 3, 4].map(() => 2 * bytes),
     );
     disk.crash();
-    expect(openTestStore(disk).log.closedSegments.slice(0, 4)).toEqual(segments);
+    expect(openTestStorage(disk).log.closedSegments.slice(0, 4)).toEqual(segments);
   });
 });
 
-describe("LogStore.installSnapshot", () => {
+describe("DiskLog.installSnapshot", () => {
   it("reports the second of two snapshots as durable only after its own write has finished", async () => {
     const { log: donor } = await tenEntries();
     const snapshots: Uint8Array[] = [];

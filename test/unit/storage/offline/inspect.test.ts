@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { createMemberDisk, FIRST_START } from "../../../support/storage/identity-tools.ts";
-import { SMALL_LIMITS, tryOpenTestStore } from "../../../support/storage/log-fixture.ts";
+import { SMALL_LIMITS, tryOpenTestStorage } from "../../../support/storage/log-fixture.ts";
 
 describe("inspectDisk and verifyDisk", () => {
   it("report the identity, the number of entries and the intact files of a stopped member", async () => {
@@ -26,7 +26,7 @@ describe("inspectDisk and verifyDisk", () => {
       const disk = intact.copy();
       disk.flipBit("0000000001.log", bit);
       const { ok } = verifyDisk(disk, SMALL_LIMITS);
-      expect(tryOpenTestStore(disk).ok, `bit ${bit}`).toBe(ok);
+      expect(tryOpenTestStorage(disk).ok, `bit ${bit}`).toBe(ok);
       counts[ok ? "intact" : "corrupt"] += 1;
     }
     expect(counts.corrupt).toBeGreaterThan(300);

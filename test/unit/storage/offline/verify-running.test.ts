@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import type { Disk } from "../../../../src/base/os/disk.ts";
 import { IDENTITY_FILE } from "../../../../src/storage/directory/files.ts";
 import { writeIdentity } from "../../../../src/storage/directory/identity.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { type DirectoryReport, verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
@@ -26,7 +26,7 @@ const verifyRunning = (disk: Disk): DirectoryReport => verifyDisk(disk, SMALL_LI
 
 interface RunningNode {
   readonly disk: FakeDisk;
-  readonly log: LogStore;
+  readonly log: DiskLog;
   /** A record in the second segment. */
   readonly old: Uint8Array;
   /** The last record of the log. */

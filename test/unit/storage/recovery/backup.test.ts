@@ -9,7 +9,7 @@ import { type Disk, CorruptionError } from "../../../../src/base/os/disk.ts";
 import { RECORD_KIND, type RecordKind } from "../../../../src/formats/record.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { readSegmentHeader } from "../../../../src/storage/log/segment-file.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
 import { ConcurrentBackupError } from "../../../../src/storage/recovery/pending-segment.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
@@ -21,7 +21,7 @@ import {
   createLogFixture,
   createMemberLogFixture,
   contentsOf,
-  createTestStore,
+  createTestStorage,
   corruptRecord,
   flushAll,
   readWithSeek,
@@ -38,13 +38,13 @@ import {
 const PAGE_BYTES = 700;
 
 /** Returns an open log with the given number of client entries and a no-op for each new term. */
-async function createLog(entries: number, limits = SMALL_LIMITS): Promise<LogStore> {
+async function createLog(entries: number, limits = SMALL_LIMITS): Promise<DiskLog> {
   const { log } = createLogFixture(limits);
   await grow(log, entries);
   return log;
 }
 
-async function grow(log: LogStore, entries: number): Promise<void> {
+async function grow(log: DiskLog, entries: number): Promise<void> {
   for (let i = 0; i < entries; i++) {
     const term = 1 + Math.floor(log.lastIndex / 10);
     if (term > log.lastTerm) appendText(log, term, [""], { kind: RECORD_KIND.noop });
@@ -60,7 +60,7 @@ function openWriter(disk: Disk, runId?: string): BackupWriter {
 }
 
 /** Adds the entries that the backup lacks, up to index `to`. Does not close the backup. */
-function add(log: LogStore, writer: BackupWriter, to = log.lastIndex): void {
+function add(log: DiskLog, writer: BackupWriter, to = log.lastIndex): void {
   const isNew = writer.lastIndex < writer.firstIndex;
   for (let next = isNew ? log.baseIndex + 1 : writer.lastIndex + 1; next <= to;) {
     const page = readWithSeek(log, next, PAGE_BYTES);
@@ -70,7 +70,7 @@ function add(log: LogStore, writer: BackupWriter, to = log.lastIndex): void {
   }
 }
 
-function backUp(log: LogStore, disk: Disk): void {
+function backUp(log: DiskLog, disk: Disk): void {
   const writer = openWriter(disk);
   add(log, writer);
   writer.close();
@@ -232,7 +232,7 @@ describe("BackupWriter", () => {
       'the directory contains unrelated files, such as "notes.txt"',
     );
     const node = new FakeDisk();
-    createTestStore(node);
+    createTestStorage(node);
     expect(tryOpenWriter(node)).toBe("it is the data directory of a node");
   });
 });
@@ -357,7 +357,7 @@ describe("OfflineLog", () => {
     all: readonly string[];
     old: Uint8Array;
   }> {
-    const { disk, log, hardStateStore } = createMemberLogFixture();
+    const { disk, log, hardStateFile } = createMemberLogFixture();
     let old: Uint8Array = new Uint8Array(0);
     for (let i = 1; i <= 60; i++) {
       const record = appendText(log, 1, [`entry ${i} `.padEnd(1_000, ".")]);
@@ -366,7 +366,7 @@ describe("OfflineLog", () => {
     }
     const all = readTexts(log);
     log.close();
-    hardStateStore.close();
+    hardStateFile.close();
     return { disk, all, old };
   }
 

@@ -27,24 +27,24 @@ import {
   whichIsSuccessor,
 } from "../../../../src/formats/successor.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
-import type { LogStore } from "../../../../src/storage/log/store.ts";
+import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { BackupWriter, PREDECESSOR_REASON } from "../../../../src/storage/recovery/backup.ts";
 import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { recover, restore } from "../../../../src/storage/recovery/restore.ts";
-import { createStore, openStore, type StoreOptions } from "../../../../src/storage/open.ts";
+import { createStorage, openStorage, type StorageOptions } from "../../../../src/storage/open.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendText,
   createMemberLogFixture,
-  createTestStore,
+  createTestStorage,
   flushAll,
   readWithSeek,
   BOOTSTRAP_RECORD,
   MEMBER_IDENTITY,
   nextRecord,
-  openTestStore,
-  storeOptions,
+  openTestStorage,
+  storageOptions,
   SMALL_LIMITS,
   readTexts,
   appendAndFlush,
@@ -66,7 +66,7 @@ const START = { cluster: "raft", nowMs: 9, freshIncarnation: "9".repeat(32) };
  * policy of one byte.
  */
 async function createPredecessor(): Promise<{ disk: FakeDisk; entries: readonly string[] }> {
-  const { disk, log, hardStateStore } = createMemberLogFixture();
+  const { disk, log, hardStateFile } = createMemberLogFixture();
   appendText(log, 3, [""], { kind: RECORD_KIND.noop });
   for (let i = 2; i <= 29; i++) appendText(log, 3, [`entry ${i}`]);
   log.append(nextRecord(log, 3, [encodeTrim(10)], { kind: RECORD_KIND.trim }));
@@ -75,7 +75,7 @@ async function createPredecessor(): Promise<{ disk: FakeDisk; entries: readonly 
   await flushAll(log);
   const entries = readTexts(log);
   log.close();
-  hardStateStore.close();
+  hardStateFile.close();
   return { disk, entries };
 }
 
@@ -113,11 +113,11 @@ function bootstrapRecordOf({ bootstrapRecord }: Identity): BootstrapRecord {
   return bootstrapRecord;
 }
 
-/** Returns the store options that a node with the given identity would use. */
-function optionsOf(disk: Disk, identity: Identity): StoreOptions {
+/** Returns the storage options that a node with the given identity would use. */
+function optionsOf(disk: Disk, identity: Identity): StorageOptions {
   const bootstrapRecord = bootstrapRecordOf(identity);
   return {
-    ...storeOptions(disk),
+    ...storageOptions(disk),
     logId: logIdOf(bootstrapRecord),
     incarnation: identity.logIncarnation,
     bootstrapRecord,
@@ -127,8 +127,8 @@ function optionsOf(disk: Disk, identity: Identity): StoreOptions {
   };
 }
 
-const openLog = (options: StoreOptions): LogStore =>
-  openTestStore(options.disk, SMALL_LIMITS, options).log;
+const openLog = (options: StorageOptions): DiskLog =>
+  openTestStorage(options.disk, SMALL_LIMITS, options).log;
 
 describe.each([
   [
@@ -186,7 +186,7 @@ describe.each([
     const log = openLog(optionsOf(disk, identity));
     const fresh = { incarnation: "8".repeat(32), logIncarnation: "8".repeat(32) };
     const other = optionsOf(new FakeDisk(), { ...identity, ...fresh });
-    expect(createStore(other)).toEqual({ ok: true });
+    expect(createStorage(other)).toEqual({ ok: true });
     const newMember = openLog(other);
     for (let next = 1; next <= log.lastIndex; next = newMember.lastIndex + 1) {
       const page = readWithSeek(log, next, 1_000);
@@ -215,14 +215,14 @@ describe("restore (creates a new cluster from a backup or a stopped node's log)"
 
   it("finds nothing to restore if the source node never received an entry", () => {
     const disk = new FakeDisk();
-    createTestStore(disk);
+    createTestStorage(disk);
     writeIdentity(disk, MEMBER_IDENTITY);
     expect(OfflineLog.open(disk)).toBeNull();
   });
 
   it("preserves client sessions even if the source log was compacted", async () => {
     const { disk } = await createPredecessor();
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     await appendAndFlush(log, 3, ["trimmed"]);
     await appendAndFlush(log, 3, ["another client's"], { clientId: "5".repeat(32) });
     await appendAndFlush(log, 3, ["stays"], { clientId: "6".repeat(32) });
@@ -262,7 +262,7 @@ describe("recover (creates a new cluster from a surviving node's log)", () => {
   it("leaves the entries of the old log unchanged", async () => {
     const { disk, entries } = await createPredecessor();
     mustRecover(disk, MEMBER_IDENTITY);
-    const { log } = openTestStore(disk);
+    const { log } = openTestStorage(disk);
     expect([log.lastIndex, readTexts(log)]).toEqual([31, entries]);
     log.close();
   });
@@ -308,7 +308,7 @@ describe("recover (creates a new cluster from a surviving node's log)", () => {
       ...bootstrapRecord,
       predecessor: { ...bootstrapRecord.predecessor!, index: 32, checksum: 1 },
     };
-    expect(openStore({ ...optionsOf(disk, identity), bootstrapRecord: longer })).toMatchObject({
+    expect(openStorage({ ...optionsOf(disk, identity), bootstrapRecord: longer })).toMatchObject({
       problem: "corrupt",
       reason: "the log ends at index 31, but entries up to 32 had been synced to disk",
     });

@@ -1,5 +1,5 @@
 /**
- * `LogStore`, the Raft log of one node.
+ * `DiskLog`, the Raft log of one node.
  *
  * An append changes only memory: the record goes into the cache and updates the replicated state.
  * `flush` then makes the appended records durable. One batch is written and synced at a time, and
@@ -56,12 +56,12 @@ interface LogCorruptionMarker {
   clear(): void;
 }
 
-/** The values from which a `LogStore` continues an existing log. Recovery produces most of them. */
+/** The values from which a `DiskLog` continues an existing log. Recovery produces most of them. */
 export interface LogStart extends WriterStart {
   /** The segments of the log, oldest first. The last is the active segment. Never empty. */
   readonly segments: readonly SegmentFile[];
   readonly state: ReplicatedState;
-  /** See `LogStore.isStateKnown`. */
+  /** See `DiskLog.isStateKnown`. */
   readonly isStateKnown: boolean;
   /** The log that a restored or recovered cluster inherited. It is null in other clusters. */
   readonly predecessor: Predecessor | null;
@@ -69,7 +69,7 @@ export interface LogStart extends WriterStart {
 }
 
 /**
- * The log of one node. Obtain an instance from `openStore`.
+ * The log of one node. Obtain an instance from `openStorage`.
  *
  * Only this class may assign to the public fields. The indexes are related as follows:
  *
@@ -78,7 +78,7 @@ export interface LogStart extends WriterStart {
  *     baseIndex <= commitIndex <= lastIndex
  *     baseIndex <= durableIndex <= lastIndex
  */
-export class LogStore {
+export class DiskLog {
   /** The ID of the cluster that started this log. A restored or recovered cluster inherits it. */
   readonly logId: ClusterId;
   /**
