@@ -1,6 +1,7 @@
 /**
  * Defines `RaftClient`, the entry point of the client library. This file has the methods that
- * append and read entries. The class inherits its administrative methods from admin.ts.
+ * append and read entries. The class inherits its administrative methods from
+ * admin/admin-client.ts.
  */
 
 import { onAbort } from "../base/abort.ts";
@@ -17,7 +18,7 @@ import {
 } from "../formats/revocations.ts";
 import type { TraceReport } from "../formats/trace/events.ts";
 import { unauthenticatedKey } from "../network/transport/key.ts";
-import { AdminClient } from "./admin.ts";
+import { AdminClient } from "./admin/admin-client.ts";
 import { resolveConnectOptions } from "./connect-options.ts";
 import { groupByCluster } from "./discovered-clusters.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
@@ -236,7 +237,8 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async storeState(): Promise<StoreState> {
-    return (await this.rpc.request({ type: "storeState" }, "leader", this.deadlineMs())).store;
+    return (await this.rpc.request({ type: "storeState" }, "leader", this.limits.deadlineMs()))
+      .store;
   }
 
   /**
@@ -271,7 +273,7 @@ export class RaftClient extends AdminClient {
   ): Promise<Uint8Array | null> {
     checkArgument("index", index, RULES.index);
     checkOptions(options, { signal: RULES.signal });
-    const limit = this.timeLimit(options);
+    const limit = this.limits.forCall(options);
     this.rpc.throwIfAborted(limit);
     // The leader would reject index 0, which would fail the reads that share its request.
     if (index === 0) return null;
@@ -284,7 +286,7 @@ export class RaftClient extends AdminClient {
 
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     const request = { type: "readEntries", indexes } as const;
-    return (await this.rpc.request(request, "leader", this.deadlineMs())).payloads;
+    return (await this.rpc.request(request, "leader", this.limits.deadlineMs())).payloads;
   }
 
   /**
@@ -419,7 +421,9 @@ export class RaftClient extends AdminClient {
   async #msSinceRestore(signal: AbortSignal): Promise<number> {
     if (this.bootstrapRecord?.predecessor === null) return Infinity;
     const request = { type: "status", targetId: null } as const;
-    const { report } = await this.rpc.request(request, "leader", this.deadlineMs(), { signal });
+    const { report } = await this.rpc.request(request, "leader", this.limits.deadlineMs(), {
+      signal,
+    });
     const { predecessor, createdAtMs, clock } = report;
     if (predecessor === null) return Infinity;
     return clock === undefined || createdAtMs === null ? 0 : clock.wallMs - createdAtMs;
@@ -445,7 +449,11 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async sessionTable(): Promise<Uint8Array> {
-    const { rows } = await this.rpc.request({ type: "sessions" }, "leader", this.deadlineMs());
+    const { rows } = await this.rpc.request(
+      { type: "sessions" },
+      "leader",
+      this.limits.deadlineMs(),
+    );
     return rows;
   }
 
@@ -457,7 +465,7 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async reportBackup(lastIndex: LogIndex): Promise<void> {
-    await this.rpc.request({ type: "reportBackup", lastIndex }, "leader", this.deadlineMs());
+    await this.rpc.request({ type: "reportBackup", lastIndex }, "leader", this.limits.deadlineMs());
   }
 
   /**
@@ -469,7 +477,7 @@ export class RaftClient extends AdminClient {
    */
   async revocations(): Promise<{ readonly list: RevocationList; readonly logEnd: LogPoint }> {
     const request = { type: "revocations", known: null, consistency: "linearizable" } as const;
-    const { list, logEnd } = await this.rpc.request(request, "leader", this.deadlineMs());
+    const { list, logEnd } = await this.rpc.request(request, "leader", this.limits.deadlineMs());
     if (list !== null) return { list, logEnd };
     throw new RaftError("CORRUPT_RESPONSE", "the node did not send the revoked certificates");
   }
@@ -485,7 +493,7 @@ export class RaftClient extends AdminClient {
     const request = { type: "revocations", known, consistency: "stale" } as const;
     for (const target of ["leader", "any"] as const) {
       try {
-        const deadlineMs = this.nowMs + REVOCATION_POLL_TIMEOUT_MS;
+        const deadlineMs = this.rpc.clock.monotonicMs() + REVOCATION_POLL_TIMEOUT_MS;
         return await this.rpc.request(request, target, deadlineMs);
       } catch (error) {
         if (!(error instanceof RaftError)) throw error;
@@ -502,7 +510,7 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async changeRevocations(change: RevocationChange): Promise<void> {
-    const limit = this.changeTimeLimit({}, this.timeLimit());
+    const limit = this.limits.forChange({}, this.limits.forCall());
     await this.rpc.request({ type: "changeRevocations", change }, "leader", limit);
   }
 
@@ -525,7 +533,7 @@ export class RaftClient extends AdminClient {
     checkArgument("id", id, RULES.nodeId);
     const { bootId = null, fromSequence = 0 } = options;
     const request = { type: "trace", bootId, fromSequence } as const;
-    const { report } = await this.rpc.request(request, id, this.timeLimit(options));
+    const { report } = await this.rpc.request(request, id, this.limits.forCall(options));
     if (report.node === id) return report;
     const message = `node ${id} responded with the events of node ${report.node}`;
     throw new RaftError("CORRUPT_RESPONSE", message, { advice: SAFE_TO_RETRY });
@@ -584,7 +592,7 @@ export class RaftClient extends AdminClient {
   async diagnoseDelay(id: NodeId | null, waitedMs: number): Promise<RaftError | null> {
     checkArgument("id", id, orValue(RULES.nodeId, null));
     checkArgument("waitedMs", waitedMs, RULES.duration);
-    const startedMs = this.nowMs - waitedMs;
+    const startedMs = this.rpc.clock.monotonicMs() - waitedMs;
     if (delayReason(id, this.rpc.failureContext(startedMs)) === null) return null;
     this.rpc.requestStatusReports();
     await sleep(this.rpc.clock, STATUS_REPORT_WAIT_MS);
@@ -660,7 +668,7 @@ export class RaftClient extends AdminClient {
   /** Asks a node for the internal tail. A failure returns null, because it only costs time. */
   async #fetchTail({ node, stale, signal }: LogOptions): Promise<InternalTail | null> {
     const target = node ?? (stale === true ? "any" : "leader");
-    const deadlineMs = this.nowMs + TAIL_QUERY_TIMEOUT_MS;
+    const deadlineMs = this.rpc.clock.monotonicMs() + TAIL_QUERY_TIMEOUT_MS;
     const response = await this.rpc
       .request({ type: "status", targetId: null }, target, deadlineMs, { signal })
       .catch(ignoreRaftError);
@@ -672,7 +680,7 @@ export class RaftClient extends AdminClient {
   #read(request: ReadRequest, options: LogOptions): Promise<RecordsResponse> {
     const target = options.node ?? (request.consistency === "stale" ? "any" : "leader");
     const { signal } = options;
-    return this.rpc.request(request, target, this.deadlineMs(options) + request.waitMs, {
+    return this.rpc.request(request, target, this.limits.deadlineMs(options) + request.waitMs, {
       signal,
     });
   }

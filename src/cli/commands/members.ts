@@ -5,7 +5,7 @@
 import { formatAddress } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";
-import { ADD_MEMBER_TIMEOUT_MS, JOIN_STALL_TIMEOUT_MS } from "../../client/admin.ts";
+import { ADD_MEMBER_TIMEOUT_MS, JOIN_STALL_TIMEOUT_MS } from "../../client/admin/members.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatEntryCount } from "../../diagnostics/format.ts";

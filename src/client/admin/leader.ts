@@ -1,0 +1,121 @@
+/** Finds the leader, for the calls that need its ID, its term or its status report. */
+
+import { sleep } from "../../base/os/clock.ts";
+import type { LeaderHint } from "../../formats/responses.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
+import type { TimeLimit } from "../call.ts";
+import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
+import type { RpcClient } from "../rpc.ts";
+import type { LeaderInfo } from "../types.ts";
+
+/** The default interval at which the client polls the leader while it waits for a change. */
+export const POLL_INTERVAL_MS = 50;
+/** The time for which the client waits for one node to say which node is the leader. */
+const LEADER_QUERY_TIMEOUT_MS = 300;
+/** The limit up to which a waiting call doubles `LEADER_QUERY_TIMEOUT_MS` if no node responds. */
+const MAX_LEADER_QUERY_TIMEOUT_MS = 2_400;
+const MAX_LEADER_POLL_INTERVAL_MS = 50;
+/**
+ * The first delay between leader queries if the caller waits for a leader. The delay is short
+ * because a leadership transfer takes about 20 ms, and it doubles after each query.
+ */
+const MIN_LEADER_POLL_INTERVAL_MS = 5;
+/**
+ * The number of query rounds without a leader after which the client concludes that there is none.
+ * A call that keeps waiting requests new status reports after every such number of rounds.
+ */
+const LEADERLESS_ROUNDS = 4;
+
+/**
+ * Returns the leader on which the reachable nodes agree.
+ *
+ * @param shouldWait - False to give up after a few rounds in which no node knows a leader.
+ * @throws {RaftError} If no leader is known within `limit`. The error explains why.
+ */
+export async function findLeader(
+  rpc: RpcClient,
+  limit: TimeLimit,
+  shouldWait = true,
+): Promise<LeaderInfo> {
+  let pollMs = shouldWait ? MIN_LEADER_POLL_INTERVAL_MS : MAX_LEADER_POLL_INTERVAL_MS;
+  let queryMs = LEADER_QUERY_TIMEOUT_MS;
+  /** Returns the limit of a step that starts now and takes at most `ms`. */
+  const stepLimit = (ms: number): TimeLimit => ({
+    ...limit,
+    deadlineMs: Math.min(limit.deadlineMs, rpc.clock.monotonicMs() + ms),
+  });
+  for (let leaderlessRounds = 0; rpc.clock.monotonicMs() < limit.deadlineMs;) {
+    rpc.throwIfAborted(limit);
+    const hint = await queryLeader(rpc, stepLimit(queryMs));
+    if (hint === "no response") {
+      if (shouldWait) queryMs = Math.min(MAX_LEADER_QUERY_TIMEOUT_MS, 2 * queryMs);
+    } else if (hint !== null) {
+      const { id, term, address } = hint;
+      const node = rpc.tracker.connection(id);
+      return {
+        id,
+        address: node === undefined ? address : rpc.tracker.addressOf(node, address),
+        term,
+      };
+    }
+    rpc.throwIfUnusable();
+    const nodes = rpc.tracker.nodes();
+    if (nodes.length > 0 && ++leaderlessRounds % LEADERLESS_ROUNDS === 0) {
+      // Request status reports from all nodes, including newly connected ones, so that the error
+      // can explain why there is no leader.
+      const step = stepLimit(LEADER_QUERY_TIMEOUT_MS);
+      const statusRequests = nodes.map(({ remote: { identity } }) =>
+        rpc.request({ type: "status", targetId: null }, identity.id, step).catch(() => null),
+      );
+      if (!shouldWait) {
+        await Promise.all(statusRequests);
+        break;
+      }
+    }
+    await sleep(rpc.clock, Math.min(pollMs, limit.deadlineMs - rpc.clock.monotonicMs()));
+    pollMs = Math.min(MAX_LEADER_POLL_INTERVAL_MS, pollMs * 2);
+  }
+  throw rpc.limitError(limit);
+}
+
+/**
+ * Asks every connected node which node is the leader. Resolves as soon as two nodes agree.
+ * Otherwise, resolves with the hint that has the highest term, or with null if no node knows a
+ * leader. If nodes are connected but none responds in time, resolves with "no response".
+ */
+function queryLeader(rpc: RpcClient, limit: TimeLimit): Promise<LeaderHint | "no response" | null> {
+  const { tracker } = rpc;
+  tracker.discover(rpc.clock.monotonicMs());
+  return new Promise((resolve) => {
+    const suggestions: LeaderHint[] = [];
+    let hasResponse = false;
+    const queries = tracker.nodes().map(async ({ remote: { identity } }) => {
+      const response = await rpc.request({ type: "leader" }, identity.id, limit).catch(() => null);
+      hasResponse ||= response !== null;
+      const leader = response?.leader ?? null;
+      if (leader === null) return;
+      if (suggestions.some(({ id, term }) => id === leader.id && term === leader.term))
+        resolve(leader);
+      suggestions.push(leader);
+    });
+    void Promise.all(queries).then(() => {
+      if (queries.length > 0 && !hasResponse) resolve("no response");
+      else resolve(suggestions.toSorted((a, b) => b.term - a.term)[0] ?? null);
+    });
+  });
+}
+
+/** Finds the leader and returns its status report. */
+export async function leaderReport(rpc: RpcClient, limit: TimeLimit): Promise<NodeReport> {
+  for (;;) {
+    const { id } = await findLeader(rpc, limit);
+    const { report } = await rpc.request({ type: "status", targetId: null }, id, limit);
+    if (report.role === "leader") return report;
+    if (rpc.clock.monotonicMs() >= limit.deadlineMs)
+      throw new RaftError("NO_LEADER", "the leader changed too often to complete the request", {
+        details: { status: null },
+        advice: SAFE_TO_RETRY,
+      });
+    await sleep(rpc.clock, POLL_INTERVAL_MS);
+  }
+}
