@@ -46,7 +46,7 @@ export const RECORD_KIND = {
   retention: 4,
   /** An increase of the format version that is required to read the rest of the log. */
   format: 5,
-  /** Commands of the key-value store (see protocol/store-log.ts). */
+  /** Commands of the key-value store (see formats/store-log.ts). */
   command: 6,
   /** A part of a snapshot of the store. */
   chunk: 7,
@@ -56,12 +56,12 @@ export const RECORD_KIND = {
   clear: 9,
   /**
    * The first entry of a restored or recovered cluster. It holds that cluster's members, and covers
-   * the indexes that the cluster skips (see protocol/successor.ts).
+   * the indexes that the cluster skips (see formats/successor.ts).
    */
   successor: 10,
   /** The report that a run of `raft backup` has completed. */
   backup: 11,
-  /** Old user records, which a cleaning has copied forward (see protocol/cleaning.ts). */
+  /** Old user records, which a cleaning has copied forward (see formats/cleaning.ts). */
   copy: 12,
   /** The deletion of all entries before an index, except for the user entries in the copies. */
   cleaning: 13,

@@ -1,7 +1,7 @@
 /**
  * Carries requests in both directions between `raft up` and one of its services, over the service's
  * standard input and output. A message is a length of four bytes, one byte for its kind, and either
- * a structured clone or the bytes of a store message (protocol/kv/pipe-messages.ts). The format may
+ * a structured clone or the bytes of a store message (formats/kv/pipe-messages.ts). The format may
  * change freely, because both processes are the same build.
  *
  * `startNode` uses a pipe to its node too, with other requests and another codec.

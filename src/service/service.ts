@@ -28,7 +28,7 @@ export const serviceStatus = struct({
 /** The part of its report that a service knows itself. */
 export type ServiceStatus = ValueOf<typeof serviceStatus>;
 
-/** A store service's end of the pipe, for the messages in protocol/kv/pipe-messages.ts. */
+/** A store service's end of the pipe, for the messages in formats/kv/pipe-messages.ts. */
 export interface StorePipe {
   /** Passes a message to the node, without waiting. The bytes must stay unchanged afterward. */
   readonly send: (message: Uint8Array) => void;

@@ -1,5 +1,5 @@
 /**
- * Encodes frames and decodes datagram bodies, using the schemas in protocol/frames.ts.
+ * Encodes frames and decodes datagram bodies, using the schemas in formats/frames.ts.
  *
  *     body  = [timeUs, echoUs | null, frame, frame, ...]
  *     frame = [code, field, ...]

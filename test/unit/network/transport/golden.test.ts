@@ -5,7 +5,7 @@
  *
  * Release 2.0.0 freezes these formats, because releases share clusters and data directories. Add a
  * sample at the end, record it with `vitest -u`, and check that no other entry has changed. Whole
- * files are in ../protocol/golden-files.test.ts.
+ * files are in ../../formats/golden-files.test.ts.
  */
 
 import { readFileSync } from "node:fs";
