@@ -2,8 +2,9 @@
  * Sends the service's requests to its node, which serves them or forwards them to the leader.
  *
  * The pipe loses nothing, but a forwarded request can get lost, and the node sends it only once.
- * This file therefore retransmits. Each transmission is an *attempt*, and stays open until a node
- * rejects that very attempt. A request has certainly had no effect only if no attempt is open.
+ * This file therefore retransmits, because only the service knows how long its caller still waits.
+ * Each transmission is an *attempt*, and stays open until a node rejects that very attempt. A
+ * request has certainly had no effect only if no attempt is open.
  */
 
 import { RttEstimator } from "../../base/rtt-estimator.ts";
