@@ -237,7 +237,7 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async storeState(): Promise<StoreState> {
-    return (await this.rpc.request({ type: "storeState" }, "leader", this.limits.deadlineMs()))
+    return (await this.rpc.request({ type: "storeState" }, "leader", this.timeLimits.deadlineMs()))
       .store;
   }
 
@@ -273,7 +273,7 @@ export class RaftClient extends AdminClient {
   ): Promise<Uint8Array | null> {
     checkArgument("index", index, RULES.index);
     checkOptions(options, { signal: RULES.signal });
-    const limit = this.limits.forCall(options);
+    const limit = this.timeLimits.forCall(options);
     this.rpc.throwIfAborted(limit);
     // The leader would reject index 0, which would fail the reads that share its request.
     if (index === 0) return null;
@@ -286,7 +286,7 @@ export class RaftClient extends AdminClient {
 
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     const request = { type: "readEntries", indexes } as const;
-    return (await this.rpc.request(request, "leader", this.limits.deadlineMs())).payloads;
+    return (await this.rpc.request(request, "leader", this.timeLimits.deadlineMs())).payloads;
   }
 
   /**
@@ -421,7 +421,7 @@ export class RaftClient extends AdminClient {
   async #msSinceRestore(signal: AbortSignal): Promise<number> {
     if (this.bootstrapRecord?.predecessor === null) return Infinity;
     const request = { type: "status", targetId: null } as const;
-    const { report } = await this.rpc.request(request, "leader", this.limits.deadlineMs(), {
+    const { report } = await this.rpc.request(request, "leader", this.timeLimits.deadlineMs(), {
       signal,
     });
     const { predecessor, createdAtMs, clock } = report;
@@ -452,7 +452,7 @@ export class RaftClient extends AdminClient {
     const { rows } = await this.rpc.request(
       { type: "sessions" },
       "leader",
-      this.limits.deadlineMs(),
+      this.timeLimits.deadlineMs(),
     );
     return rows;
   }
@@ -465,7 +465,11 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async reportBackup(lastIndex: LogIndex): Promise<void> {
-    await this.rpc.request({ type: "reportBackup", lastIndex }, "leader", this.limits.deadlineMs());
+    await this.rpc.request(
+      { type: "reportBackup", lastIndex },
+      "leader",
+      this.timeLimits.deadlineMs(),
+    );
   }
 
   /**
@@ -477,7 +481,11 @@ export class RaftClient extends AdminClient {
    */
   async revocations(): Promise<{ readonly list: RevocationList; readonly logEnd: LogPoint }> {
     const request = { type: "revocations", known: null, consistency: "linearizable" } as const;
-    const { list, logEnd } = await this.rpc.request(request, "leader", this.limits.deadlineMs());
+    const { list, logEnd } = await this.rpc.request(
+      request,
+      "leader",
+      this.timeLimits.deadlineMs(),
+    );
     if (list !== null) return { list, logEnd };
     throw new RaftError("CORRUPT_RESPONSE", "the node did not send the revoked certificates");
   }
@@ -510,7 +518,7 @@ export class RaftClient extends AdminClient {
    * @internal
    */
   async changeRevocations(change: RevocationChange): Promise<void> {
-    const limit = this.limits.forChange({}, this.limits.forCall());
+    const limit = this.timeLimits.forChange({}, this.timeLimits.forCall());
     await this.rpc.request({ type: "changeRevocations", change }, "leader", limit);
   }
 
@@ -533,7 +541,7 @@ export class RaftClient extends AdminClient {
     checkArgument("id", id, RULES.nodeId);
     const { bootId = null, fromSequence = 0 } = options;
     const request = { type: "trace", bootId, fromSequence } as const;
-    const { report } = await this.rpc.request(request, id, this.limits.forCall(options));
+    const { report } = await this.rpc.request(request, id, this.timeLimits.forCall(options));
     if (report.node === id) return report;
     const message = `node ${id} responded with the events of node ${report.node}`;
     throw new RaftError("CORRUPT_RESPONSE", message, { advice: SAFE_TO_RETRY });
@@ -680,7 +688,7 @@ export class RaftClient extends AdminClient {
   #read(request: ReadRequest, options: LogOptions): Promise<RecordsResponse> {
     const target = options.node ?? (request.consistency === "stale" ? "any" : "leader");
     const { signal } = options;
-    return this.rpc.request(request, target, this.limits.deadlineMs(options) + request.waitMs, {
+    return this.rpc.request(request, target, this.timeLimits.deadlineMs(options) + request.waitMs, {
       signal,
     });
   }

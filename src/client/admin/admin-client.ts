@@ -1,10 +1,10 @@
 /**
- * Defines the administrative methods of `RaftClient`, and checks their arguments. The other files
- * of this folder have the methods that wait or retry.
+ * Defines the administrative methods of `RaftClient`, and checks their arguments. The loops that
+ * wait or retry are in the other files of this folder, and in ../status/collect.ts.
  *
- * Each administrative request names the state for which it was made, such as a boot ID, a term or
- * the index of the current configuration. A retransmitted request therefore never affects a
- * restarted node or the next leader.
+ * An administrative request that must not be repeated names the state for which it was made, such
+ * as a boot ID, a term or the index of the current configuration. A retransmitted request therefore
+ * never affects a restarted node or the next leader.
  */
 
 import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
@@ -38,7 +38,7 @@ import {
 import { collectStatus } from "../status/collect.ts";
 import { findLeader, leaderReport } from "./leader.ts";
 import { configurationOf, MembershipChanges } from "./members.ts";
-import { TimeLimits } from "./time-limits.ts";
+import { TimeLimits } from "../time-limits.ts";
 import { transferLeadership } from "./transfer.ts";
 
 const STOP_OPTION_RULES: Rules<StopOptions> = { ...CALL_OPTION_RULES, kill: RULES.boolean };
@@ -53,7 +53,7 @@ export class AdminClient {
   /** @internal */
   protected readonly rpc: RpcClient;
   /** @internal */
-  protected readonly limits: TimeLimits;
+  protected readonly timeLimits: TimeLimits;
   readonly #membership: MembershipChanges;
   /** The "user@host" under which nodes and other users see this client. */
   protected readonly userHost: string;
@@ -61,8 +61,8 @@ export class AdminClient {
   /** @internal */
   constructor(rpc: RpcClient, { timeoutMs, userHost = "a client program" }: ClientOptions) {
     this.rpc = rpc;
-    this.limits = new TimeLimits(rpc.clock, timeoutMs);
-    this.#membership = new MembershipChanges(rpc, this.limits);
+    this.timeLimits = new TimeLimits(rpc.clock, timeoutMs);
+    this.#membership = new MembershipChanges(rpc, this.timeLimits);
     this.userHost = userHost;
   }
 
@@ -77,7 +77,7 @@ export class AdminClient {
    */
   async status(options: CallOptions = {}): Promise<ClusterStatus> {
     checkOptions(options, CALL_OPTION_RULES);
-    return collectStatus(this.rpc, this.limits.forCall(options));
+    return collectStatus(this.rpc, this.timeLimits.forCall(options));
   }
 
   /**
@@ -95,7 +95,7 @@ export class AdminClient {
     const startedMs = this.rpc.clock.monotonicMs() - (options.waitedMs ?? 0);
     return findLeader(
       this.rpc,
-      { ...this.limits.forCall(options), startedMs },
+      { ...this.timeLimits.forCall(options), startedMs },
       options.wait === true,
     );
   }
@@ -112,7 +112,7 @@ export class AdminClient {
    */
   async stopLeader(options: StopOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, STOP_OPTION_RULES);
-    const limit = this.limits.forCall(options);
+    const limit = this.timeLimits.forCall(options);
     const leader = await findLeader(this.rpc, limit);
     await this.#stop(leader.id, options, limit, true);
     return leader;
@@ -131,7 +131,7 @@ export class AdminClient {
   async stopNode(id: NodeId, options: StopOptions = {}): Promise<void> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, STOP_OPTION_RULES);
-    return this.#stop(id, options, this.limits.forCall(options), false);
+    return this.#stop(id, options, this.timeLimits.forCall(options), false);
   }
 
   /**
@@ -171,9 +171,9 @@ export class AdminClient {
   ): Promise<TransferResult> {
     checkArgument("to", to, orValue(RULES.nodeId, null));
     checkOptions(options, CALL_OPTION_RULES);
-    const limit = this.limits.forCall(options);
+    const limit = this.timeLimits.forCall(options);
     const before = await findLeader(this.rpc, limit);
-    return transferLeadership(this.rpc, before, to, this.limits.forChange(options, limit));
+    return transferLeadership(this.rpc, before, to, this.timeLimits.forChange(options, limit));
   }
 
   /**
@@ -186,7 +186,7 @@ export class AdminClient {
    */
   async retention(options: CallOptions = {}): Promise<RetentionInfo> {
     checkOptions(options, CALL_OPTION_RULES);
-    const report = await leaderReport(this.rpc, this.limits.forCall(options));
+    const report = await leaderReport(this.rpc, this.timeLimits.forCall(options));
     const { retention, commitIndex, disk } = report;
     const gaps = indexGaps(report.predecessor);
     return {
@@ -222,9 +222,9 @@ export class AdminClient {
   ): Promise<LogIndex> {
     checkOptions(policy, RETENTION_POLICY_RULES, "policy");
     checkOptions(options, { ...CALL_OPTION_RULES, dryRun: RULES.boolean });
-    let limit = this.limits.forCall(options);
+    let limit = this.timeLimits.forCall(options);
     const { retention } = await leaderReport(this.rpc, limit);
-    limit = this.limits.forChange(options, limit);
+    limit = this.timeLimits.forChange(options, limit);
     const replacesIndex = options.dryRun === true ? null : retention.index;
     return (await this.rpc.request({ type: "retention", replacesIndex, policy }, "leader", limit))
       .firstEntry;
@@ -245,9 +245,9 @@ export class AdminClient {
   async trim(firstEntry: LogIndex, options: CallOptions = {}): Promise<LogIndex> {
     checkArgument("firstEntry", firstEntry, RULES.index);
     checkOptions(options, CALL_OPTION_RULES);
-    let limit = this.limits.forCall(options);
+    let limit = this.timeLimits.forCall(options);
     await findLeader(this.rpc, limit);
-    limit = this.limits.forChange(options, limit);
+    limit = this.timeLimits.forChange(options, limit);
     try {
       return (await this.rpc.request({ type: "trim", firstEntry }, "leader", limit)).firstEntry;
     } catch (error) {
@@ -267,7 +267,7 @@ export class AdminClient {
    */
   async members(options: CallOptions = {}): Promise<Configuration> {
     checkOptions(options, CALL_OPTION_RULES);
-    return configurationOf(await leaderReport(this.rpc, this.limits.forCall(options)));
+    return configurationOf(await leaderReport(this.rpc, this.timeLimits.forCall(options)));
   }
 
   /**
@@ -278,8 +278,8 @@ export class AdminClient {
    *
    * @returns The configuration that includes the node.
    * @throws {RaftError} `JOIN_INCOMPLETE` if the node is not a voter when the call ends,
-   *   `MEMBER_EXISTS` if a member with other data has the same ID, or `REJECTED` if the leader
-   *   cannot add the node.
+   *   `MEMBER_EXISTS` if a member with other data has the same ID, `REJECTED` if the leader cannot
+   *   add the node, or `OUTCOME_UNKNOWN` if the change was not committed in time.
    *
    * @example
    * await client.addMember(4, { onProgress: ({ entries }) => console.log(entries) });
@@ -333,6 +333,10 @@ export class AdminClient {
   async removeMember(id: NodeId, options: CallOptions = {}): Promise<Configuration> {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, CALL_OPTION_RULES);
-    return this.#membership.apply({ type: "remove", id }, options, this.limits.forCall(options));
+    return this.#membership.change(
+      { type: "remove", id },
+      options,
+      this.timeLimits.forCall(options),
+    );
   }
 }

@@ -8,7 +8,7 @@ import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { LeaderInfo } from "../types.ts";
 
-/** The default interval at which the client polls the leader while it waits for a change. */
+/** The interval at which the client polls the leader while it waits for a change. */
 export const POLL_INTERVAL_MS = 50;
 /** The time for which the client waits for one node to say which node is the leader. */
 const LEADER_QUERY_TIMEOUT_MS = 300;
@@ -27,7 +27,8 @@ const MIN_LEADER_POLL_INTERVAL_MS = 5;
 const LEADERLESS_ROUNDS = 4;
 
 /**
- * Returns the leader on which the reachable nodes agree.
+ * Returns the leader that two nodes name, or else the one with the highest term that any node
+ * names.
  *
  * @param shouldWait - False to give up after a few rounds in which no node knows a leader.
  * @throws {RaftError} If no leader is known within `limit`. The error explains why.

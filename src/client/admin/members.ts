@@ -16,7 +16,7 @@ import type { RpcClient } from "../rpc.ts";
 import { diagnoseJoining } from "../status/diagnostics.ts";
 import { MIN_DISCOVERY_MS } from "../timeouts.ts";
 import { leaderReport, POLL_INTERVAL_MS } from "./leader.ts";
-import type { TimeLimits } from "./time-limits.ts";
+import type { TimeLimits } from "../time-limits.ts";
 
 /** By default, the client stops waiting for a joining member after this long without progress. */
 export const JOIN_STALL_TIMEOUT_MS = 60_000;
@@ -63,7 +63,7 @@ export class MembershipChanges {
   ): Promise<Configuration> {
     const { id } = change;
     let deadlineMs = this.#nowMs + (timeoutMs ?? JOIN_STALL_TIMEOUT_MS);
-    const changed = await this.apply(
+    const changed = await this.change(
       change,
       { timeoutMs },
       this.#limits.forCall({ timeoutMs: timeoutMs ?? ADD_MEMBER_TIMEOUT_MS }),
@@ -74,7 +74,7 @@ export class MembershipChanges {
       `node ${id} is still joining and will become a voter when it has caught up`,
       { advice: JOIN_CONTINUES_ADVICE },
     );
-    /** The start of the first poll since the last report, from which an error counts. */
+    /** The time since which the leader has sent no report. An error states that duration. */
     let startedMs: MonotonicMs | null = null;
     for (let entries = -1; this.#nowMs < deadlineMs;) {
       if (signal?.aborted === true) break;
@@ -148,15 +148,15 @@ export class MembershipChanges {
    * retried if the configuration has changed in the meantime or the leader is not ready for a
    * change.
    */
-  async apply(
+  async change(
     change: MembershipChange,
     options: CallOptions,
     callLimit: TimeLimit,
   ): Promise<Configuration> {
     const first = configurationOf(await leaderReport(this.#rpc, callLimit));
     const limit = this.#limits.forChange(options, callLimit);
-    // The leader is "busy" while the node to add is not running. Only the commit of a change may
-    // need the longer deadline.
+    // The leader is "busy" while the node to add is not running. That must fail soon, whereas the
+    // commit of an accepted change gets the longer deadline.
     const awaitsNode = "incarnation" in change && options.timeoutMs === undefined;
     const traits = awaitsNode ? { busyDeadlineMs: this.#nowMs + ADD_MEMBER_TIMEOUT_MS } : {};
     for (let before = first; ;) {
@@ -166,7 +166,7 @@ export class MembershipChanges {
         return configuration ?? configurationOf(await leaderReport(this.#rpc, limit));
       } catch (error) {
         if (rejectionOf(error)?.code !== "configuration changed") throw error;
-        const current = await this.#committedMembers(limit);
+        const current = await this.#waitForCommittedConfiguration(limit);
         // If the configuration already shows the change, an earlier attempt succeeded and its
         // response was lost.
         if (current.index > first.index && isChangeApplied(current, change, first)) return current;
@@ -183,7 +183,7 @@ export class MembershipChanges {
    * @throws {RaftError} `OUTCOME_UNKNOWN` at the deadline, because the uncommitted configuration
    *   may come from an earlier attempt and the next leader may still discard it.
    */
-  async #committedMembers(limit: TimeLimit): Promise<Configuration> {
+  async #waitForCommittedConfiguration(limit: TimeLimit): Promise<Configuration> {
     try {
       do {
         const report = await leaderReport(this.#rpc, limit);

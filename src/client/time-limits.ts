@@ -1,10 +1,10 @@
 /** Computes the deadlines of calls from their options and the client's default timeout. */
 
-import type { MonotonicMs } from "../../base/types.ts";
-import type { TimeLimit } from "../call.ts";
-import type { CallOptions } from "../options.ts";
-import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "../timeouts.ts";
-import type { Clock } from "../../base/os/clock.ts";
+import type { MonotonicMs } from "../base/types.ts";
+import type { TimeLimit } from "./call.ts";
+import type { CallOptions } from "./options.ts";
+import { CHANGE_TIMEOUT_MS, DEFAULT_CALL_TIMEOUT_MS } from "./timeouts.ts";
+import type { Clock } from "../base/os/clock.ts";
 
 /** The time limits of one client's calls. All times are on the client's monotonic clock. */
 export class TimeLimits {
