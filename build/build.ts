@@ -106,8 +106,11 @@ async function buildHost(
   mkdirSync(dirname(out), { recursive: true });
   try {
     await compile({ ...options, out: temporaryFile, target: null });
-    console.log(runVersion(temporaryFile));
-    console.log(checkStartupFiles(temporaryFile));
+    const summary = runVersion(temporaryFile);
+    const skipNote = checkStartupFiles(temporaryFile);
+    // Most users lack strace, and do not need it to try the program.
+    if (skipNote !== null && process.env["CI"]) console.log(skipNote);
+    console.log(summary);
     rmSync(hashFile, { force: true });
     renameSync(temporaryFile, out);
     writeFileSync(hashFile, currentHash);
@@ -153,7 +156,11 @@ export async function buildTarget(
   rmSync(out, { force: true });
   try {
     await compile({ ...options, out, target });
-    if (canRunOnHost(target)) console.log(`${runVersion(out)}\n${checkStartupFiles(out)}`);
+    if (canRunOnHost(target)) {
+      console.log(runVersion(out));
+      const skipNote = checkStartupFiles(out);
+      if (skipNote !== null) console.log(skipNote);
+    }
   } catch (error) {
     rmSync(out, { force: true });
     throw error;
@@ -170,7 +177,7 @@ async function compile(options: CompileOptions): Promise<void> {
   const target = options.target ?? hostTarget();
   // Bun compiles ahead of time only for the platform on which it runs.
   const isAheadOfTime = !options.jit && target === AHEAD_OF_TIME_TARGET && canRunOnHost(target);
-  if (isAheadOfTime) console.log("Compiling to machine code");
+  console.log(`Compiling for ${target}`);
   const { success, logs } = await Bun.build({
     entrypoints: [options.entry ?? MAIN_ENTRY],
     format: "esm",
@@ -198,8 +205,13 @@ async function compile(options: CompileOptions): Promise<void> {
   const errors = logs.filter(({ level }) => level === "error");
   const output = errors.map((error) => Bun.inspect(error)).join("\n");
   if (success && errors.length === 0 && existsSync(options.out)) {
-    // Show the confirmation, because Bun would ignore an option that it does not know.
-    for (const { message } of logs) if (message.startsWith("Hardened")) console.log(message);
+    // Require the confirmation, because Bun would ignore an option that it does not know.
+    const confirmation = `Hardened with ${AHEAD_OF_TIME.aotHarden}`;
+    if (isAheadOfTime && !logs.some(({ message }) => message.startsWith(confirmation)))
+      throw new BuildError(
+        `Bun ${Bun.version} did not report "${confirmation}", so the executable may lack bounds ` +
+          "checks. Update AHEAD_OF_TIME in build/build.ts, or build with --jit.",
+      );
     const isForMac = target.startsWith("darwin");
     if (isForMac) writeFileSync(options.out, signMacExecutable(readFileSync(options.out)));
     return;

@@ -15,10 +15,10 @@ const TIMEOUT_MS = 30_000;
 /**
  * Runs `file version` under strace in a directory that contains untrusted files.
  *
- * @returns A sentence that reports success, or that says why the check was skipped.
+ * @returns Null if the check passed, or a sentence that says why it was skipped.
  * @throws {Error} If the executable accessed one of the untrusted files, or failed to run.
  */
-export function checkStartupFiles(file: string): string {
+export function checkStartupFiles(file: string): string | null {
   const strace = Bun.which("strace");
   if (strace === null)
     return "Skipped the check of files opened at startup, because strace is not installed.";
@@ -41,8 +41,7 @@ export function checkStartupFiles(file: string): string {
     const forbiddenPaths = paths.filter((path) =>
       FORBIDDEN_PATH.test(path.slice(path.startsWith(file) ? file.length : 0)),
     );
-    if (forbiddenPaths.length === 0)
-      return `It loads no untrusted files at startup (${paths.length} paths checked).`;
+    if (forbiddenPaths.length === 0) return null;
     throw new Error(
       `the executable accesses files that it must not trust: ${forbiddenPaths.join(", ")}`,
     );

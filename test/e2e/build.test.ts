@@ -101,12 +101,18 @@ describe("the build script", () => {
     expect(buildProgram("console.log('another');").output).toMatch(/Built another/);
   });
 
+  it("prints only its progress and its result", () => {
+    expect(createBuilder()("console.log('raft');").output).toMatch(
+      /^Compiling for \S+\nBuilt raft\n.* MB .* s\n$/,
+    );
+  });
+
   it.skipIf(hostTarget() !== "linux-x64")("compiles ahead of time, except with --jit", () => {
     const buildProgram = createBuilder();
     // Only the ahead-of-time compiler makes built-in objects read-only.
     const program = `declare const RAFT_COMPILER: string;
       console.log(RAFT_COMPILER, Reflect.set(Array.prototype, "findLast", () => 0));`;
-    expect(buildProgram(program).output).toMatch(/Hardened with bounds-checks\nBuilt AOT false/);
+    expect(buildProgram(program).output).toContain("Built AOT false");
     expect(buildProgram(program, "--jit").output).toContain("Built JIT true");
   });
 
