@@ -10,21 +10,25 @@ import {
   type RuleName,
 } from "../src/teaching/playground/rules.ts";
 
+/** The module that defines the edits of the rules. */
+export const RULES_MODULE = "src/teaching/playground/rules.ts";
+
 /** The module that says which rules are off. Only edited files and the bundler refer to it. */
 const SWITCHES_MODULE = "src/web/worker/adapter/switches.ts";
 
 /**
  * Returns `source` with the given edits, in their order.
  *
+ * @param definedIn - The file that defines the edits, which the error tells the reader to update.
  * @throws {Error} If the code that an edit replaces does not occur exactly once.
  */
-export function applyEdits(source: string, edits: readonly Edit[]): string {
+export function applyEdits(source: string, edits: readonly Edit[], definedIn: string): string {
   return edits.reduce((text, { file, find, replace }) => {
     const parts = text.split(find);
     if (parts.length === 2) return parts.join(replace);
     throw new Error(
-      `cannot edit ${file}, because this code occurs ${parts.length - 1} times instead of once:\n${find}\n` +
-        "Update the edit in src/teaching/playground/rules.ts or in test/mutation.",
+      `${definedIn} quotes this code, which occurs ${parts.length - 1} times in ${file} instead of once:\n${find}\n` +
+        `If you have changed that code, update "find" and "replace" in ${definedIn}.`,
     );
   }, source);
 }
@@ -60,7 +64,7 @@ export function insertSwitches(source: string, file: string): string {
       .map((edit) => ({ ...edit, replace: formatChoice(name, edit) })),
   );
   const toRoot = "../".repeat(file.split("/").length - 1);
-  return `import { isRuleOff } from "${toRoot}${SWITCHES_MODULE}";\n${applyEdits(source, edits)}`;
+  return `import { isRuleOff } from "${toRoot}${SWITCHES_MODULE}";\n${applyEdits(source, edits, RULES_MODULE)}`;
 }
 
 function formatChoice(name: RuleName, { find, replace }: Edit): string {

@@ -3,7 +3,7 @@
  * results, because the build evaluates the modules that call these functions (see build/build.ts).
  */
 
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 /** A minified file with everything that it imports. */
@@ -26,10 +26,12 @@ export function bundle(file: string): Bundle {
 /**
  * Runs a script of the folder `build`, and returns its standard output.
  *
- * @throws {Error} If the script fails.
+ * @throws {Error} If the script fails. The message is the script's standard error.
  */
 export function runBuildScript(name: string, ...args: readonly string[]): string {
   const cwd = fileURLToPath(new URL(".", import.meta.url));
   const options = { cwd, encoding: "utf8", stdio: "pipe", maxBuffer: Infinity } as const;
-  return execFileSync(process.execPath, [`../../build/${name}`, ...args], options);
+  const run = spawnSync(process.execPath, [`../../build/${name}`, ...args], options);
+  if (run.status === 0) return run.stdout;
+  throw run.error ?? new Error(`build/${name} failed:\n${run.stderr}`);
 }

@@ -479,3 +479,9 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/unit/kv/etcd/access.test.ts"],
   },
 ];
+
+/** Returns the path of the file that defines a bug, relative to the root of the repository. */
+export function fileOfBug(bug: Bug): string {
+  if (STORE_BUGS.includes(bug)) return "test/mutation/store-bugs.ts";
+  return CLEANING_BUGS.includes(bug) ? "test/mutation/cleaning-bugs.ts" : "test/mutation/bugs.ts";
+}

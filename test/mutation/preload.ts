@@ -6,7 +6,7 @@
 
 import { applyEdits, editingPlugin } from "../../build/source-edits.ts";
 import { editsOf } from "./bug.ts";
-import { BUGS } from "./bugs.ts";
+import { BUGS, fileOfBug } from "./bugs.ts";
 
 const name = process.env["RAFT_BUG"];
 const bug = BUGS.find((candidate) => candidate.name === name);
@@ -16,4 +16,6 @@ const edits = editsOf(bug);
 const files = edits.map(({ file }) => file);
 const editsIn = (file: string) => edits.filter((edit) => edit.file === file);
 
-await Bun.plugin(editingPlugin(files, (source, file) => applyEdits(source, editsIn(file))));
+await Bun.plugin(
+  editingPlugin(files, (source, file) => applyEdits(source, editsIn(file), fileOfBug(bug))),
+);

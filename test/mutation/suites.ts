@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { applyEdits } from "../../build/source-edits.ts";
 import { type Bug, editsOf } from "./bug.ts";
+import { fileOfBug } from "./bugs.ts";
 
 /** The absolute path of the repository root. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -128,7 +129,7 @@ async function testBug(bug: Bug): Promise<readonly SuiteResult[]> {
     symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
     for (const edit of editsOf(bug)) {
       const file = join(directory, edit.file);
-      writeFileSync(file, applyEdits(readFileSync(file, "utf8"), [edit]));
+      writeFileSync(file, applyEdits(readFileSync(file, "utf8"), [edit], fileOfBug(bug)));
     }
     const suiteResults: SuiteResult[] = [];
     for (const suite of bug.detectedBy) {

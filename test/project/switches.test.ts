@@ -7,7 +7,12 @@ import { spawnSync } from "node:child_process";
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { applyEdits, insertSwitches, SWITCHED_FILES } from "../../build/source-edits.ts";
+import {
+  applyEdits,
+  insertSwitches,
+  RULES_MODULE,
+  SWITCHED_FILES,
+} from "../../build/source-edits.ts";
 import { editsOfRule, RULE_NAMES } from "../../src/teaching/playground/rules.ts";
 import { root } from "../support/guides.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -65,9 +70,16 @@ describe("the edits of the rules", () => {
   it.each(RULE_NAMES)("quote whole lines of the source, each exactly once (%s)", (name) => {
     for (const edit of editsOfRule(name)) {
       const source = read(edit.file);
+      expect(applyEdits(source, [edit], RULES_MODULE)).not.toBe(source);
       expect(source).toContain(`\n${edit.find}\n`);
-      expect(applyEdits(source, [edit])).not.toBe(source);
     }
+  });
+
+  it("name the file to update if a quoted variable is renamed", () => {
+    const file = "src/raft/commit.ts";
+    const renamed = read(file).replaceAll(/\bindex\b/g, "renamed");
+    expect(() => insertSwitches(renamed, file)).toThrow(`"replace" in ${RULES_MODULE}.`);
+    expect(read(RULES_MODULE)).toContain(`file: "${file}"`);
   });
 
   it("type-check as switches", () => {
