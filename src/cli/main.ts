@@ -36,7 +36,7 @@ import {
   type ListedCommand,
 } from "./command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
-import { findSections, formatGuide, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
+import { formatGuide, formatMentions, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
 import {
   formatCommandHelp,
   formatContents,
@@ -364,9 +364,10 @@ async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<str
   if (guide !== null && (command === null || words.length > 0)) return guide.trimEnd();
   if (command !== null) return joinTexts([formatCommandHelp(executable, command), guide]);
   const topics = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
-  const suggestions = topics.length > 0 ? topics : await findSections([topic, ...words].join(" "));
-  const question = didYouMean(suggestions.map((name) => `${executable} help ${name}`));
-  throw new UsageError(`there is no command or guide named ${quoted(topic)}${question}`);
+  const question = didYouMean(topics.map((name) => `${executable} help ${name}`));
+  const query = [topic, ...words].join(" ");
+  const mentions = await formatMentions(query, executable);
+  throw new UsageError(`there is no command or guide named ${quoted(query)}${question}${mentions}`);
 }
 
 /**

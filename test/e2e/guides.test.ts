@@ -90,9 +90,31 @@ describe("raft help", () => {
     expect(code).toBe(2);
   });
 
-  it("names the guide of a section that is given without it", async () => {
-    const { stderr } = await createFixture().run(["help", "leader-election"]);
-    expect(stderr).toContain("help locks leader-election");
+  /** Runs `raft help` with words that are no topic, and returns the topics that it lists. */
+  async function search(fixture: ProcessFixture, words: string): Promise<string[]> {
+    const { code, stderr } = await fixture.run(["help", ...words.split(" ")]);
+    expect(stderr).toMatch(/^error: there is no command or guide named/);
+    expect(code).toBe(2);
+    return [...stderr.matchAll(/^ {4,}\S+ help (.*)$/gm)].map(([, topic]) => topic!);
+  }
+
+  it("lists up to eight sections that mention a word, as commands that print them", async () => {
+    const fixture = createFixture();
+    const topics = await search(fixture, "firewall");
+    expect(topics).toHaveLength(8);
+    for (const topic of topics)
+      expect(await fixture.mustRun(["help", ...topic.split(" ")]), topic).toMatch(/firewall/i);
+  });
+
+  it.each([
+    ["firewall", "getting-started firewalls-and-networks-without-multicast"],
+    ["leader-election", "locks leader-election"],
+    ["SSH", "ui over-ssh"],
+    ["machine replace", "operations replace-a-machine"],
+    ["firewall banana", undefined],
+    ["(*", undefined],
+  ])("lists the most relevant section first for %s", async (words, topic) => {
+    expect((await search(createFixture(), words))[0]).toBe(topic);
   });
 });
 

@@ -9,7 +9,7 @@ import { quoted } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { UsageError } from "../exit-codes.ts";
 import { terminalColumns } from "../output/terminal.ts";
-import { sectionsOf, toSectionName } from "./sections.ts";
+import { searchSections, sectionsOf, toSectionName } from "./sections.ts";
 
 interface Guide {
   /** The topic, which is also the file name without `.md`. */
@@ -128,13 +128,25 @@ export const GUIDE_NAMES: readonly string[] = GUIDES.map(({ name }) => name);
 /** The topics of `raft help` that are not commands. */
 export const HELP_TOPICS: readonly string[] = [...GUIDE_NAMES, "licenses"];
 
-/** Returns the arguments of `raft help` for each section that has this name, in any guide. */
-export async function findSections(name: string): Promise<readonly string[]> {
-  const matches: string[] = [];
-  for (const guide of GUIDES)
-    for (const section of sectionsOf((await guide.load()).default))
-      if (section.name === toSectionName(name)) matches.push(`${guide.name} ${section.name}`);
-  return matches;
+/** The maximum number of sections that a search lists, so that the message fits on a screen. */
+const MAX_LISTED_SECTIONS = 8;
+
+/**
+ * Lists the sections of all guides that mention `query` as commands, the most relevant one first.
+ *
+ * @returns Lines to append to an error message, or "" if no section mentions it.
+ */
+export async function formatMentions(query: string, executable: string): Promise<string> {
+  const guides = new Map<string, string>();
+  for (const { name, load } of GUIDES) guides.set(name, (await load()).default);
+  const topics = searchSections(guides, query);
+  if (topics.length === 0) return "";
+  const sentence =
+    topics.length > MAX_LISTED_SECTIONS
+      ? `${topics.length} sections of the guides mention it. The most relevant are:`
+      : "The guides mention it here:";
+  const listed = topics.slice(0, MAX_LISTED_SECTIONS);
+  return `\n${advice(sentence, ...listed.map((topic) => `${executable} help ${topic}`))}`;
 }
 
 /** The line width if standard output is not a terminal. */
