@@ -6,6 +6,7 @@
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "vitest";
+import { UPTIME_TIE_MS } from "../../src/node/bootstrap/id-conflict.ts";
 import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { type Classroom, expectScreens, SCREEN_ROWS } from "../support/e2e/classroom.ts";
 import { noLanReason } from "../support/e2e/lan-fixture.ts";
@@ -302,6 +303,8 @@ describe.skipIf(noLanReason !== null).concurrent("a mistake", () => {
   situation("duplicate-id", 3, async (room) => {
     room.up([1, 2]);
     await room.showStatus(1, /waiting for node 3/i);
+    // If the two uptimes tie, chance decides which node exits. Each compares a slightly old value.
+    await room.waitForUptime(2, 2 * UPTIME_TIE_MS);
     room.tell("The student at lab-03 also starts a node with the ID 2.");
     room.up([3], "", 2);
     await room.showNode(3);

@@ -10,7 +10,7 @@ import { isSameRecord, incarnationIn } from "./bootstrap-record.ts";
  * uptime with a slightly older value from the other, so two that started together would both appear
  * older.
  */
-const UPTIME_TIE_MS = 2_000;
+export const UPTIME_TIE_MS = 2_000;
 
 /**
  * The process that keeps a duplicate node ID. The result is "both" if the hellos come from the same

@@ -143,6 +143,17 @@ export class Classroom {
     );
   }
 
+  /** Waits until the node that has the same number as its machine reports at least this uptime. */
+  async waitForUptime(at: number, uptimeMs: number): Promise<void> {
+    await until(`node ${at} has run for ${uptimeMs} ms`, async () => {
+      const { text } = await this.#complete(at, "raft status --json 2>/dev/null");
+      const { nodes = [] } = JSON.parse(text) as {
+        nodes?: { id: number; uptimeS: number | null }[];
+      };
+      return nodes.some(({ id, uptimeS }) => id === at && (uptimeS ?? 0) * 1_000 >= uptimeMs);
+    });
+  }
+
   /** Runs a command once, and shows its screen. */
   async show(at: number, line: string, maxRows = SCREEN_ROWS): Promise<void> {
     this.#record(at, await this.#complete(at, line), maxRows);
