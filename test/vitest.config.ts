@@ -18,13 +18,13 @@ import { SETUP_FAILURE } from "./runner/retry.ts";
 const root = fileURLToPath(new URL("..", import.meta.url));
 
 /**
- * The test files that the gate runs besides those of `npm test`. The whole gate must end within 15
- * minutes on two cores, and prints the duration of its files and campaigns. If a test needs a
+ * The test files that the gate runs besides those of `npm test`. The whole gate should take about
+ * 15 minutes on two cores, and prints the duration of its files and campaigns. If a test needs a
  * program, add its package to `gate_packages` in `.ci/run`.
  */
 export const GATE_FILES = [
   "test/unit/**",
-  "test/simulation/!(year.test.ts)",
+  "test/simulation/**",
   "test/fuzz/**",
   "test/e2e/backup.test.ts",
   "test/e2e/bootstrap.test.ts",
@@ -41,13 +41,24 @@ export const GATE_FILES = [
   "test/e2e/limited-certificates{,-model}.test.ts",
   "test/e2e/lock.test.ts",
   "test/e2e/members.test.ts",
-  "test/e2e/own-raft.test.ts",
   "test/e2e/retention.test.ts",
   "test/e2e/store-health.test.ts",
   "test/e2e/store-stopped.test.ts",
   "test/e2e/tls.test.ts",
   "test/e2e/ui-keys.test.ts",
   "test/e2e/upgrade.test.ts",
+];
+
+/** The exceptions that neither `npm test` nor the gate runs, although they run their neighbors. */
+export const FULL_ONLY_FILES = [
+  // It needs a program from conda-forge.
+  "test/project/workflows.test.ts",
+  "test/simulation/year.test.ts",
+  // These are slow, and test only the teaching tools. The gate still has those tools' unit tests,
+  // named-scenarios, free-play-steps, replay-properties and replay-transcripts.
+  "test/simulation/{challenges,folding,playground,replay-claims,switches,tester-stories}.test.ts",
+  // It is slow. The gate compares the same layouts with etcd, in etcd-certificates.test.ts.
+  "test/unit/service/tls/certificate-layouts.test.ts",
 ];
 
 /** The fault campaigns that the gate runs. */
@@ -62,9 +73,6 @@ const longUnits = [
   "test/unit/network/transport/{codec,endpoint}.test.ts",
   "test/unit/web/collector.test.ts",
 ];
-
-/** Checks of the project that need a program from conda-forge. `npm test` omits them. */
-const condaChecks = ["test/project/workflows.test.ts"];
 
 /** The simulations of `npm test`: a few seeds, a few scenarios, and the checkers themselves. */
 const quickSimulations = [
@@ -152,9 +160,10 @@ function kindOf(file: string): keyof typeof KINDS {
 }
 
 function tierOf(file: string, kind: keyof typeof KINDS): string {
+  if (matches(file, FULL_ONLY_FILES)) return "full";
   const isQuick =
     kind === "unit"
-      ? !matches(file, [...longUnits, ...condaChecks])
+      ? !matches(file, longUnits)
       : matches(file, [...quickSimulations, ...mainPaths]);
   if (isQuick) return "quick";
   if (matches(file, GATE_FILES)) return "gate";

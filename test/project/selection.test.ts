@@ -2,12 +2,12 @@
 import { describe, expect, it } from "vitest";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { REGRESSION_SEEDS } from "../runner/seeds.ts";
-import { GATE_FILES, matches, TEST_FILES } from "../vitest.config.ts";
+import { FULL_ONLY_FILES, GATE_FILES, matches, TEST_FILES } from "../vitest.config.ts";
 
 describe("the gate", () => {
   it("lists only test files that exist", () => {
     const isUnused = (pattern: string) => !TEST_FILES.some((file) => matches(file, [pattern]));
-    expect(GATE_FILES.filter(isUnused)).toEqual([]);
+    expect([...GATE_FILES, ...FULL_ONLY_FILES].filter(isUnused)).toEqual([]);
   });
 
   it("has no regression seed for an unknown test file or campaign", () => {
