@@ -1,4 +1,4 @@
-# Runs the gate: the same checks and tests as `.ci/run` on a developer's machine.
+# Runs the gate, `.ci/run`.
 name: CI
 
 on:
