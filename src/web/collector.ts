@@ -2,8 +2,8 @@
  * Polls a running cluster and holds what the page shows. Pages read only this copy, so the load on
  * the cluster does not depend on their number.
  *
- * The status, the entries, the locks and each node's events have separate loops, so that a request
- * that waits for a dead node or a missing leader delays nothing else.
+ * The status, the locks and each node's events have separate loops, so that a request that waits
+ * for a dead node or a missing leader delays nothing else.
  */
 
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
@@ -16,7 +16,6 @@ import type { NodeReport } from "../formats/status-report.ts";
 import type { ObserverEvent } from "../formats/trace/events.ts";
 import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";
 import { EventHistory } from "./portable/event-history.ts";
-import { NewestEntries } from "./newest-entries.ts";
 import { NodeTracker } from "./node-tracker.ts";
 import { ChartData } from "./chart-data.ts";
 
@@ -33,9 +32,6 @@ const STATUS_INTERVAL_MS = 1_000;
 const MIN_STATUS_INTERVAL_MS = 100;
 /** The timeout of a status call. It is the default of `raft status`, so that both agree. */
 const STATUS_TIMEOUT_MS = 2_000;
-const ENTRIES_INTERVAL_MS = 250;
-/** The mean rate at which the collector reads large entries, in bytes per millisecond. */
-const MAX_ENTRY_BYTES_PER_MS = 500;
 const LOCKS_INTERVAL_MS = 2_000;
 /** The additional pause for each lock, because only the quota limits their number. */
 const PAUSE_PER_LOCK_MS = 2;
@@ -49,7 +45,7 @@ const MAX_LOCK_ROWS = 100;
 export type HealthFormatter = (status: ClusterStatus | RaftError) => Promise<Health>;
 
 /** The client operations that the collector uses. None of them changes the cluster. */
-type CollectorClient = Pick<RaftClient, "status" | "pages" | "locks" | "trace" | "clusterId">;
+type CollectorClient = Pick<RaftClient, "status" | "locks" | "trace" | "clusterId">;
 
 /** A node and the state of the loop that polls its events. */
 interface PolledNode {
@@ -72,7 +68,6 @@ export class Collector {
   readonly #clock: Clock;
   readonly #history = new EventHistory();
   readonly #charts = new ChartData();
-  readonly #newest: NewestEntries;
   readonly #nodes = new Map<NodeId, PolledNode>();
   readonly #closing = new AbortController();
   /** The latest verdict. Null before `start`, and pending until the first status call has ended. */
@@ -102,7 +97,6 @@ export class Collector {
     this.#client = client;
     this.#formatHealth = formatHealth;
     this.#clock = clock;
-    this.#newest = new NewestEntries(client);
   }
 
   /** The result of the latest status call. Null unless a node of this cluster responded to it. */
@@ -115,7 +109,7 @@ export class Collector {
     if (this.#health !== null) return this.#health;
     this.#health = this.#fetchStatus();
     this.#health
-      .then(() => Promise.all([this.#pollStatus(), this.#pollEntries(), this.#pollLocks()]))
+      .then(() => Promise.all([this.#pollStatus(), this.#pollLocks()]))
       .catch(this.#rejectFailed);
     return this.#health;
   }
@@ -142,7 +136,6 @@ export class Collector {
       nodes: trackers.map((tracker) => tracker.view(nowMs)).sort((a, b) => a.id - b.id),
       health,
       samples: this.#charts.samples,
-      entries: this.#newest.entries,
       locks: this.#hasLeader ? this.#locks : null,
       services: listServices(reports).map(({ node, kind, state }) => ({ node, kind, state })),
       store: clusterStoreUsage(reports),
@@ -282,15 +275,6 @@ export class Collector {
       if (report.bootId !== position.bootId) return this.refresh();
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();
       if (!report.hasMore) return;
-    }
-  }
-
-  async #pollEntries(): Promise<void> {
-    while (this.#isOpen) {
-      const reports = (this.#status?.reports ?? []).filter(({ state }) => state === "member");
-      const bytes = (await this.#newest.refresh(reports).catch(ignoreRaftError)) ?? 0;
-      const pauseMs = ENTRIES_INTERVAL_MS + bytes / MAX_ENTRY_BYTES_PER_MS;
-      await sleep(this.#clock, pauseMs, this.#closing.signal);
     }
   }
 

@@ -96,8 +96,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
         "Cluster",
         new RegExp(`Node ${id}: follower, term \\d+, election timer at \\d+ of \\d+ ms, host `),
       );
-    await waitForRegion(page, "Newest entries", `raft send hello --cluster ${fixture.cluster}`);
-    await waitForRegion(page, "Locks", "raft lock");
+    await waitForRegion(page, "Locks", `raft lock a --cluster ${fixture.cluster}`);
     await waitForRegion(page, "Commit rate", /\d entries\/s/);
     await waitForRegion(page, "Commit latency", "not measured");
     await expectPresentable(page);
@@ -115,8 +114,6 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
       await page
         .locator(`[data-log="${id}"] [data-status="committed"]`, { hasText: "hello" })
         .waitFor();
-    await waitForRegion(page, "Newest entries", /\d hello/);
-    await waitForRegion(page, "Newest entries", /\d counter null/);
     await waitForRegion(page, "Locks", /printer token \d+, ana@/);
     await waitForRegion(page, "Commit latency", /\d ms/);
     await region(page, "Commit rate")
@@ -133,7 +130,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await expectPresentable(page);
     expect(await page.locator("main").innerText()).not.toContain("unseen");
     await pressKeyOf(page, "Resume");
-    await waitForRegion(page, "Newest entries", "unseen");
+    await waitForRegion(page, "Logs", "unseen");
   });
 
   it("folds the lease checkpoints of a new leader, and keeps the users' entries", async () => {
@@ -143,7 +140,6 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await fixture.mustRun(["stop", "leader", "--kill"]);
     const { page } = await openPage(fixture);
     await waitForRegion(page, "Logs", /put owner.*my-entry.*no-op.*([3-9]|\d\d) internal/);
-    await waitForRegion(page, "Newest entries", "my-entry");
     expect(await page.locator("main").innerText()).not.toContain("checkpoint");
     await expectPresentable(page);
     await expectPresentableOnPhone(page);
@@ -332,7 +328,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.content()).not.toContain("secret");
 
     await page.goto(url);
-    await waitForRegion(page, "Newest entries", "secret");
+    await waitForRegion(page, "Logs", "secret");
     expect(page.url()).toBe(`${origin}/`);
     await page.reload();
     await waitForRole(page, 1, "leader");
@@ -403,7 +399,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await page.getByRole("button", { name: "Stop the leader", disabled: true }).press("Enter");
     expect(await page.getByRole("dialog").count()).toBe(0);
     await typeEntry(page, "allowed");
-    await waitForRegion(page, "Newest entries", "allowed");
+    await waitForRegion(page, "Logs", "allowed");
     expect(fixture.node(1).isRunning).toBe(true);
   });
 
@@ -446,9 +442,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await (await fixture.client()).send([`\u202Eab\x1b[2J\n${"W".repeat(500)}`, MARKUP]);
     fixture.start(["lock", `${MARKUP}${"W".repeat(30)}`, "--", "sleep", "600"]);
     const { page } = await openPage(fixture);
-    await waitForRegion(page, "Newest entries", MARKUP);
-    await waitForRegion(page, "Newest entries", String.raw`\u202eab\x1b[2J\nWWW`);
-    await waitForRegion(page, "Logs", "<img");
+    await waitForRegion(page, "Logs", MARKUP);
+    await waitForRegion(page, "Logs", String.raw`\u202eab\x1b[2J\nWWW`);
     await waitForRegion(page, "Locks", MARKUP);
     expect(await page.locator("img").count()).toBe(0);
     expect(await page.locator("#app").innerHTML()).not.toContain("\u202E");

@@ -55,7 +55,7 @@ describe.skipIf(nginx === null || lacksBrowser("the proxy"))("the page behind ng
     for (const path of ["//raft/", "/raft", "/user/ana"]) {
       await page.goto(`${origin}${path}#token=${token}`);
       await typeEntry(page, `through ${path}`);
-      await waitForRegion(page, "Newest entries", `through ${path}`);
+      await waitForRegion(page, "Logs", `through ${path}`);
     }
     expect(await fixture.mustRun(["log"])).toMatch(/through \/raft\n.*through \/user\/ana/);
 

@@ -56,7 +56,7 @@ describe("raft ui", () => {
     const fixture = await startCluster(1);
     await fixture.mustRun(["send", "a secret"]);
     const ui = await UiFixture.start(fixture);
-    await ui.until("the entry", ({ entries }) => entries[0]?.text === "a secret");
+    await ui.until("the entry", ({ labels }) => labels.some(({ text }) => text === "a secret"));
     const { http, authorization } = ui;
     const append = JSON.stringify({ type: "append", text: "forged" });
     const post = async (headers: Record<string, string>, body = append) =>
@@ -206,7 +206,9 @@ describe("raft ui", () => {
     fixture.up(1, "--size", "1");
     await ui.untilHealth("healthy");
     await ui.perform({ type: "append", text: "stale" });
-    const old = await ui.until("the entry", ({ entries }) => entries.length > 0);
+    const old = await ui.until("the entry", ({ labels }) =>
+      labels.some(({ text }) => text === "stale"),
+    );
     await reset();
     fixture.up(1, "--size", "1");
     await ui.until("the next cluster", ({ generation }) => generation > old.generation);

@@ -22,7 +22,6 @@ import { formatSummary, healthOf } from "../output/status-table.ts";
 export function formatPageCommands(suggestions: CommandSuggestions): LiveUpdate["commands"] {
   return {
     ui: suggestions.command("ui"),
-    send: suggestions.command("send hello"),
     lock: suggestions.command("lock a", " -- sleep 60"),
   };
 }

@@ -19,7 +19,7 @@ export function formatCommand(payload: Uint8Array, maxLength = MAX_COMMAND_LENGT
   return `${text.slice(0, maxLength - 1).replace(/[\ud800-\udbff]$/, "")}…`;
 }
 
-/** Formats the payload of a command for the web page, in up to `maxLength` UTF-16 code units. */
-export function formatCommandLabel(payload: Uint8Array, maxLength = MAX_LABEL_BYTES): string {
-  return formatCommand(payload, maxLength) ?? "unreadable command";
+/** Formats the payload of a command for the web page, in up to `MAX_LABEL_BYTES` code units. */
+export function formatCommandLabel(payload: Uint8Array): string {
+  return formatCommand(payload, MAX_LABEL_BYTES) ?? "unreadable command";
 }

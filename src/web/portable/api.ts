@@ -59,7 +59,7 @@ export interface LiveUpdate extends ClusterUpdate {
   /** The nodes that the page can restart. Empty unless `raft up --local` serves the page. */
   readonly localNodes: readonly { readonly id: NodeId; readonly isRunning: boolean }[];
   /** The commands that the page suggests, with the user's program name and cluster options. */
-  readonly commands: Readonly<Record<"ui" | "send" | "lock", string>>;
+  readonly commands: Readonly<Record<"ui" | "lock", string>>;
 }
 
 /** The state of one cluster, and its events since a cursor. */
@@ -72,8 +72,6 @@ export interface ClusterUpdate {
   readonly health: Health;
   /** One sample per second for the last minute, oldest first. */
   readonly samples: readonly ChartSample[];
-  /** The newest committed client entries and commands, newest first. `timeMs` counts from 1970. */
-  readonly entries: readonly (EntryLabel & { readonly timeMs: number })[];
   /** The locks. Null if the store cannot be read. */
   readonly locks: readonly LockRow[] | null;
   /** The services of the nodes that respond. */

@@ -1,11 +1,9 @@
 /** Tests the collector and the actions of `raft ui` against a simulated cluster. */
 
 import { describe, expect, it, vi } from "vitest";
-import { LOG_LIMITS } from "../../../src/storage/types.ts";
 import { parseAction } from "../../../src/web/actions.ts";
 import type { LiveNode } from "../../../src/web/portable/api.ts";
 import { findLeader } from "../../../src/web/page/live/cluster.ts";
-import { NewestEntries } from "../../../src/web/newest-entries.ts";
 import { CleaningFixture } from "../../support/simulator/cleaning-fixture.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { runStoreServices } from "../../support/simulator/store-services.ts";
@@ -199,45 +197,17 @@ describe("Collector", () => {
     expect(scenario.replica(leader.id).log.lastIndex).toBe(lastIndex);
 
     await scenario.sendAll(numberedEntries(1, 30));
-    const { samples, entries } = await page.runFor(2_000);
+    const { samples } = await page.runFor(2_000);
     expect(samples.reduce((sum, { commitRate }) => sum + commitRate!, 0)).toBeCloseTo(30, 0);
     expect(samples.find(({ latencyMs }) => latencyMs !== null)?.latencyMs).toBeGreaterThan(0);
-    expect(entries.map(({ text }) => text)).toEqual(numberedEntries(11, 30).toReversed());
   });
 
-  it("shows the newest of many large entries without reading them all", async () => {
-    const scenario = await ScenarioFixture.bootstrapped({ nodes: 1, limits: LOG_LIMITS });
-    const page = await CollectorFixture.connect(scenario);
-    const large = (at: number) => `${at} `.padEnd(300_000, "x");
-    await scenario.sendAll(Array.from({ length: 12 }, (_, at) => large(at)));
-    const pages = vi.spyOn(page.client, "pages");
-    const { entries } = await page.runFor(10_000);
-    expect(entries.map(({ text }) => text)).toEqual([`${large(11).slice(0, 200)}…`]);
-    expect(pages.mock.calls.length).toBeLessThanOrEqual(3);
-  });
-
-  it("shows the newest entry even if a cleaning has copied it", async () => {
-    const fixture = await CleaningFixture.start();
-    await fixture.wait(fixture.client.send("old"));
-    await fixture.churn();
-    // Hide the store, whose newer commands would otherwise be listed.
-    const { reports } = await fixture.wait(fixture.client.status());
-    const withoutStore = reports.map((each) => ({
-      ...each,
-      disk: { ...each.disk, store: undefined },
-    }));
-    const newest = new NewestEntries(fixture.client);
-    await fixture.wait(newest.refresh(withoutStore));
-    expect(newest.entries).toMatchObject([{ text: "old" }]);
-  });
-
-  it("shows a command of the store, in the list and in the logs", async () => {
+  it("shows a command of the store in the logs", async () => {
     const fixture = await CleaningFixture.start();
     const page = await CollectorFixture.connect(fixture.scenario);
     await fixture.wait(fixture.client.kv.put("a", "😀".repeat(100)));
     await fixture.wait(fixture.client.kv.put("color", "blue"));
-    const { entries, labels } = await page.runFor(3_000);
-    expect(entries[0]).toMatchObject({ kind: "command", text: "put color = blue" });
+    const { labels } = await page.runFor(3_000);
     expect(labels.slice(-2).map(({ text }) => text)).toEqual([
       expect.stringMatching(/^put a = (😀)+…$/u),
       "put color = blue",

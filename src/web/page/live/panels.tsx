@@ -1,35 +1,10 @@
-/** Lists the newest entries, the locks and the services of the cluster. */
+/** Lists the locks and the services of the cluster. */
 
 import type { ComponentChildren } from "preact";
 import { formatNodes, groupBy } from "../../../base/lists.ts";
 import { printable } from "../../../base/text.ts";
 import type { LiveUpdate, LockRow } from "../../portable/api.ts";
 import { CommandText } from "./health.tsx";
-
-/** Lists the newest committed client entries, newest first. */
-export function EntriesPanel(
-  props: Pick<LiveUpdate, "entries" | "commands"> & { readonly isReachable: boolean },
-) {
-  const { entries, commands } = props;
-  return (
-    <Panel title="Newest entries">
-      {entries.length === 0 && !props.isReachable ? (
-        <p class="muted">Unknown until a node responds.</p>
-      ) : entries.length === 0 ? (
-        <Empty text="No recent entries. Try:" command={commands.send} />
-      ) : (
-        <ul>
-          {entries.map(({ index, text }) => (
-            <li key={index} class="live-entry">
-              <span class="muted">{index}</span>{" "}
-              {text === "" ? <span class="muted">(empty)</span> : <Untrusted text={text} />}
-            </li>
-          ))}
-        </ul>
-      )}
-    </Panel>
-  );
-}
 
 /** Lists the locks with their holders. */
 export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "commands">) {
@@ -38,7 +13,9 @@ export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "comm
       {locks === null ? (
         <p class="muted">Unknown until the store responds.</p>
       ) : locks.length === 0 ? (
-        <Empty text="No locks. Try:" command={commands.lock} />
+        <p class="muted">
+          No locks. Try: <CommandText command={commands.lock} />
+        </p>
       ) : (
         <NameList rows={locks.map((lock) => [lock.name, describeLock(lock)])} />
       )}
@@ -87,14 +64,6 @@ function Panel(props: { readonly title: string; readonly children: ComponentChil
         {props.children}
       </div>
     </section>
-  );
-}
-
-function Empty({ text, command }: { readonly text: string; readonly command: string }) {
-  return (
-    <p class="muted">
-      {text} <CommandText command={command} />
-    </p>
   );
 }
 

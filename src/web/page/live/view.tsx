@@ -11,7 +11,7 @@ import { ActionBar, type Actions, adviceOf } from "./actions.tsx";
 import { Chart } from "./chart.tsx";
 import { sceneOf } from "./cluster.ts";
 import { Remedies, VerdictBanner } from "./health.tsx";
-import { EntriesPanel, LocksPanel, ServicesPanel } from "./panels.tsx";
+import { LocksPanel, ServicesPanel } from "./panels.tsx";
 import type { LiveState } from "./use-live-updates.ts";
 import { verdictOf } from "./verdict.ts";
 
@@ -91,11 +91,6 @@ function Panels({ update }: { readonly update: LiveUpdate }): VNode {
     <div class="live-panels">
       <Chart title="Commit rate" unit="entries/s" field="commitRate" {...{ samples, nowMs }} />
       <Chart title="Commit latency" unit="ms" field="latencyMs" {...{ samples, nowMs }} />
-      <EntriesPanel
-        commands={commands}
-        entries={update.entries}
-        isReachable={update.health.level !== "unreachable"}
-      />
       <LocksPanel commands={commands} locks={update.locks} />
       {/* The page's own server alone is not worth the space. */}
       {update.services.some(({ kind }) => kind !== "ui") && (
