@@ -96,7 +96,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
         "Cluster",
         new RegExp(`Node ${id}: follower, term \\d+, election timer at \\d+ of \\d+ ms, host `),
       );
-    await waitForRegion(page, "Locks", `raft lock a --cluster ${fixture.cluster}`);
+    await waitForRegion(page, "Locks", "No lock is held");
     await waitForRegion(page, "Commit rate", /\d entries\/s/);
     await waitForRegion(page, "Commit latency", "not measured");
     await expectPresentable(page);

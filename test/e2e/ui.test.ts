@@ -338,7 +338,7 @@ describe("raft up --ui", () => {
     const ui = await UiFixture.start(fixture, ["up", "--id", "1", "--size", "1", "--ui"]);
     const update = await ui.untilHealth("healthy");
     expect(update.servingNode).toBe(1);
-    expect(update.commands.ui).toMatch(new RegExp(`raft ui --cluster ${fixture.cluster}$`));
+    expect(update.uiCommand).toMatch(new RegExp(`raft ui --cluster ${fixture.cluster}$`));
     const result = await ui.stopLeader(update, false);
     expect(result).toMatchObject({
       outcome: "done",

@@ -9,7 +9,6 @@ import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
 import type { ActionFormatter } from "../../web/actions.ts";
 import type { HealthFormatter } from "../../web/collector.ts";
-import type { LiveUpdate } from "../../web/portable/api.ts";
 import { toLines } from "../../web/portable/message-lines.ts";
 import { explainNameConflict } from "../cluster/fetch-status.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -17,14 +16,6 @@ import type { CommandContext } from "../command.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import { diagnoseFromThisMachine } from "../output/status-report.ts";
 import { formatSummary, healthOf } from "../output/status-table.ts";
-
-/** Returns the commands that the page shows as hints, for example in an empty panel. */
-export function formatPageCommands(suggestions: CommandSuggestions): LiveUpdate["commands"] {
-  return {
-    ui: suggestions.command("ui"),
-    lock: suggestions.command("lock a", " -- sleep 60"),
-  };
-}
 
 /** Returns the functions with which the server of `raft ui` formats its messages. */
 export function createPageFormatter(

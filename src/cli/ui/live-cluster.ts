@@ -16,7 +16,7 @@ import { readTarget } from "../cluster/target.ts";
 import { type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError } from "../exit-codes.ts";
-import { createPageFormatter, formatPageCommands } from "./formatter.ts";
+import { createPageFormatter } from "./formatter.ts";
 import { withRestartAdvice } from "./restart-advice.ts";
 
 /** The interval at which the default cluster is chosen again, until a cluster has responded. */
@@ -124,8 +124,8 @@ export class LiveCluster implements LiveSource {
     const { clock } = this.#context;
     const formatter = createPageFormatter(commandClient, this.#context);
     const collector = new Collector(cluster, client, formatter.formatHealth, clock);
-    const commands = formatPageCommands(suggestions);
-    const constants = { generation: this.#generation++, servingNode, commands };
+    const uiCommand = suggestions.command("ui");
+    const constants = { generation: this.#generation++, servingNode, uiCommand };
     this.#connection.resolve({ client, collector, formatter, clock, constants });
     const replaced = new AbortController();
     // If the client was given a cluster ID, the next client would get the same one.

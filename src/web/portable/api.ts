@@ -58,8 +58,8 @@ export interface LiveUpdate extends ClusterUpdate {
   readonly servingNode: NodeId | null;
   /** The nodes that the page can restart. Empty unless `raft up --local` serves the page. */
   readonly localNodes: readonly { readonly id: NodeId; readonly isRunning: boolean }[];
-  /** The commands that the page suggests, with the user's program name and cluster options. */
-  readonly commands: Readonly<Record<"ui" | "lock", string>>;
+  /** The command that starts `raft ui`, with the user's program name and cluster options. */
+  readonly uiCommand: string;
 }
 
 /** The state of one cluster, and its events since a cursor. */

@@ -55,7 +55,7 @@ export function Remedies({ problems }: Pick<HealthVerdict, "problems">) {
 }
 
 /** Shows a command whose lines break only between words, and not at the hyphens of an option. */
-export function CommandText({ command }: { readonly command: string }) {
+function CommandText({ command }: { readonly command: string }) {
   const words = command.split(" ");
   return (
     <code class="command-text">

@@ -4,18 +4,15 @@ import type { ComponentChildren } from "preact";
 import { formatNodes, groupBy } from "../../../base/lists.ts";
 import { printable } from "../../../base/text.ts";
 import type { LiveUpdate, LockRow } from "../../portable/api.ts";
-import { CommandText } from "./health.tsx";
 
 /** Lists the locks with their holders. */
-export function LocksPanel({ locks, commands }: Pick<LiveUpdate, "locks" | "commands">) {
+export function LocksPanel({ locks }: Pick<LiveUpdate, "locks">) {
   return (
     <Panel title="Locks">
       {locks === null ? (
         <p class="muted">Unknown until the store responds.</p>
       ) : locks.length === 0 ? (
-        <p class="muted">
-          No locks. Try: <CommandText command={commands.lock} />
-        </p>
+        <p class="muted">No lock is held.</p>
       ) : (
         <NameList rows={locks.map((lock) => [lock.name, describeLock(lock)])} />
       )}

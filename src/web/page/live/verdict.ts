@@ -69,7 +69,7 @@ export function verdictOf(state: LiveState, isPaused: boolean): HealthVerdict {
   });
 
   // Without an update, the page knows neither the name of the program nor the cluster.
-  const raftUi = { text: update?.commands.ui ?? "raft ui", isCommand: true };
+  const raftUi = { text: update?.uiCommand ?? "raft ui", isCommand: true };
 
   if (isPaused) return waiting("Paused", "Only the picture is paused, not the cluster.");
   if (connection === "no token")

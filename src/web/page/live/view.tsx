@@ -86,12 +86,12 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
 }
 
 function Panels({ update }: { readonly update: LiveUpdate }): VNode {
-  const { samples, nowMs, commands } = update;
+  const { samples, nowMs } = update;
   return (
     <div class="live-panels">
       <Chart title="Commit rate" unit="entries/s" field="commitRate" {...{ samples, nowMs }} />
       <Chart title="Commit latency" unit="ms" field="latencyMs" {...{ samples, nowMs }} />
-      <LocksPanel commands={commands} locks={update.locks} />
+      <LocksPanel locks={update.locks} />
       {/* The page's own server alone is not worth the space. */}
       {update.services.some(({ kind }) => kind !== "ui") && (
         <ServicesPanel services={update.services} store={update.store} />
