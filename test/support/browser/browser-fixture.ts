@@ -11,6 +11,7 @@ import { checkInstalled, findCommand } from "../programs.ts";
 /** The window sizes that the page is designed for, in CSS pixels. */
 export const VIEWPORTS = {
   projector: { width: 1280, height: 720 },
+  laptop: { width: 1366, height: 768 },
   phone: { width: 390, height: 844 },
   narrowPhone: { width: 320, height: 568 },
 };

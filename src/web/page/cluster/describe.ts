@@ -11,6 +11,12 @@ import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
 /** The number of colors that the terms take turns with. `tokens.css` defines them. */
 const TERM_COLORS = 8;
 
+/** Matches where the details of a command begin: its lease, or the conditions after an
+ *  operation. */
+const DETAILS = /(?<=^(?:grant|renew|revoke|expire) (?:a )?lease) | with lease\b| if \w+\(/;
+/** Matches a lease ID in a condition, or at the end of the key of a lock or an etcd election. */
+const LEASE_ID = /(?<=\blease\(.*\) \S+ )-?\d|(?<=\blocks\/[^/]+\/)[\da-f]|(?<=\/)[\da-f]{12,16}\b/;
+
 /** Returns the value of the attribute `data-term-color`, which sets the CSS variable `--term`. */
 export function termColor(term: Term): number {
   return term % TERM_COLORS;
@@ -68,6 +74,18 @@ export function formatLabel(label: EntryLabel | undefined): string {
   if (label === undefined) return "";
   if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
   return label.kind === "noop" ? "no-op" : label.kind;
+}
+
+/**
+ * Returns the beginning of `formatLabel` that a cell shows. A command of the store ends before its
+ * details and before any lease ID: "revoke lease", "put owner = ana" or "put locks/job/…".
+ */
+export function formatShortLabel(label: EntryLabel | undefined): string {
+  const text = formatLabel(label);
+  if (label?.kind !== "command") return text;
+  const operation = text.split(DETAILS, 1)[0]!;
+  const idAt = operation.search(LEASE_ID);
+  return idAt === -1 ? operation : `${operation.slice(0, idAt)}…`;
 }
 
 /** Returns the newest client entry that each node knows to be committed, if it has one. */

@@ -12,9 +12,9 @@ const TERM_COLUMN_REM = 1.3;
 /** The width below which a replay gives up the texts of entries to show the whole logs, in rem. */
 const PHONE_WIDTH_REM = 24;
 /** The width of a column if only a part of the logs fits, in rem. */
-const WIDE_COLUMN_REM = 5.5;
+const WIDE_COLUMN_REM = 6;
 /** The most characters that fit into a narrow column. A longer text needs a wide one, and wraps. */
-export const MAX_SHORT_TEXT_LENGTH = 6;
+const MAX_SHORT_TEXT_LENGTH = 6;
 
 /** The kinds of entries that are never folded: those of users, and those of Raft itself. */
 const UNFOLDED_KINDS = new Set(["entry", "command", "noop", "configuration"]);
@@ -27,8 +27,14 @@ export interface LogColumn {
   readonly foldedCount: number;
 }
 
-/** How safe an entry is, as far as the node that has it knows. */
-export type EntryStatus = "committed" | "on disk" | "in memory";
+/** How safe an entry is, as far as the node that has it knows, from least to most. */
+export const ENTRY_STATUSES = ["in memory", "on disk", "committed"] as const;
+
+/** One of {@link ENTRY_STATUSES}. */
+export type EntryStatus = (typeof ENTRY_STATUSES)[number];
+
+/** How a cell draws an entry. */
+export type CellStatus = EntryStatus | "overwritten";
 
 /** What the window of columns depends on, besides the scene. */
 export interface WindowOptions {
@@ -131,6 +137,17 @@ export function overwrittenTermAt({ overwritten }: NodeView, index: LogIndex): T
 export function statusAt(state: NodeState, index: LogIndex): EntryStatus {
   if (index <= state.commitIndex) return "committed";
   return index <= state.durableIndex ? "on disk" : "in memory";
+}
+
+/** Reports whether any log of a scene has an entry with the given status. */
+export function hasStatus({ nodes }: Scene, status: CellStatus): boolean {
+  return nodes.some(({ state, overwritten }) => {
+    if (status === "overwritten") return overwritten !== null;
+    if (state === null) return false;
+    // Each status covers one range of the log, which ends at one of these indexes.
+    const ends = [state.commitIndex, state.durableIndex, state.lastIndex];
+    return ends.some((index) => index > 0 && statusAt(state, index) === status);
+  });
 }
 
 function range(first: LogIndex, count: number): LogIndex[] {

@@ -8,13 +8,12 @@ import type { EntryLabel } from "../../../formats/trace/events.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { ComparedEntry, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
 import { Icon } from "../shell/controls.tsx";
-import { formatLabel, formatRole, termColor } from "./describe.ts";
+import { formatLabel, formatRole, formatShortLabel, termColor } from "./describe.ts";
 import {
+  type CellStatus,
   chooseColumns,
   type LogColumn,
-  type EntryStatus,
   foldColumns,
-  MAX_SHORT_TEXT_LENGTH,
   overwrittenTermAt,
   statusAt,
 } from "./log-window.ts";
@@ -28,6 +27,8 @@ const MAX_HEADING_LENGTH = 9;
 interface LogTableProps {
   readonly scene: Scene;
   readonly labelOf: Replay["labelOf"];
+  /** The statuses that the legend explains. */
+  readonly legend: readonly CellStatus[];
   /** The node to highlight, because it acts in the current step. */
   readonly actor?: NodeId | null;
   /** The entries to frame, because a vote compares them. */
@@ -55,7 +56,7 @@ export function LogTable(props: LogTableProps): VNode {
   const widthRem = useWidthRem(root) - NODE_COLUMN_REM;
   const textLengthAt = (index: LogIndex) => {
     const terms = scene.nodes.flatMap(({ state }) => (state && termAt(state, index)) ?? []);
-    return Math.max(0, ...terms.map((term) => formatLabel(labelOf(index, term)).length));
+    return Math.max(0, ...terms.map((term) => formatShortLabel(labelOf(index, term)).length));
   };
   const indexes = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
   const columns = props.foldsInternal
@@ -108,7 +109,7 @@ export function LogTable(props: LogTableProps): VNode {
           </tbody>
         </table>
       </div>
-      <Legend />
+      <Legend statuses={props.legend} />
     </div>
   );
 }
@@ -225,39 +226,36 @@ interface EntryProps {
   /** Undefined if the recording does not have the entry's label. */
   readonly label: EntryLabel | undefined;
   readonly term: Term;
-  readonly status: EntryStatus | "overwritten";
+  readonly status: CellStatus;
   readonly foldedCount: number;
 }
 
 function Entry({ label, term, status, foldedCount }: EntryProps): VNode {
-  const text = foldedCount > 0 ? `${formatNumber(foldedCount)} internal` : formatLabel(label);
-  const isInternal = foldedCount > 0 || (label?.kind !== "entry" && !label?.text);
+  const folded = foldedCount > 0 ? `${formatNumber(foldedCount)} internal` : null;
+  const isInternal = folded !== null || (label?.kind !== "entry" && !label?.text);
   return (
     <div
       class="entry"
       data-status={status}
-      data-is-long={text.length > MAX_SHORT_TEXT_LENGTH}
       data-term-color={termColor(term)}
-      title={[text, `term ${term}`, status].filter(Boolean).join(", ")}
+      title={[folded ?? formatLabel(label), `term ${term}`, status].filter(Boolean).join(", ")}
     >
       <span class="entry-text" data-is-internal={isInternal}>
-        {text}
+        {folded ?? formatShortLabel(label)}
       </span>{" "}
       <span class="entry-term">
         <span>term</span> <b>{term}</b>
       </span>{" "}
-      <span class="entry-status">
-        {status === "committed" && <Icon name="check" />}
-        <span>{status}</span>
-      </span>
+      <span class="visually-hidden">{status}</span>
+      {status === "committed" && <Icon name="check" />}
     </div>
   );
 }
 
-function Legend(): VNode {
+function Legend({ statuses }: { readonly statuses: readonly CellStatus[] }): VNode {
   return (
     <ul class="log-legend" aria-hidden="true">
-      {["in memory", "on disk", "committed", "overwritten"].map((status) => (
+      {statuses.map((status) => (
         <li key={status}>
           <span class="entry" data-status={status}>
             {status === "committed" && <Icon name="check" />}

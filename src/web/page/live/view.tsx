@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { LiveUpdate } from "../../portable/api.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
+import { ENTRY_STATUSES } from "../cluster/log-window.ts";
 import { LogTable } from "../cluster/logs.tsx";
 import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
@@ -77,7 +78,7 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         {scene.nodes.length === 0 ? (
           <p class="placeholder">No log is known yet.</p>
         ) : (
-          <LogTable scene={scene} labelOf={history.labelOf} foldsInternal />
+          <LogTable scene={scene} labelOf={history.labelOf} legend={ENTRY_STATUSES} foldsInternal />
         )}
       </section>
       <Panels update={update} />

@@ -7,7 +7,7 @@ import type { SentMessage } from "../../../teaching/playground/run.ts";
 import type { Replay, Step } from "../../../teaching/trace/steps.ts";
 import { storedValuesOf } from "../cluster/describe.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
-import { focusOf } from "../cluster/log-window.ts";
+import { type CellStatus, ENTRY_STATUSES, focusOf, hasStatus } from "../cluster/log-window.ts";
 import { LogTable } from "../cluster/logs.tsx";
 import type { Marks, Subject } from "../cluster/selection.ts";
 import { Inspector } from "../inspector/inspector.tsx";
@@ -79,6 +79,7 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   const highestIndex = useMemo(() => highestIndexOf(steps), [steps]);
   const { position, isArriving } = playback;
   const step = steps[position]!;
+  const legend = useLegend(steps, position);
   // The nodes keep their previous state until the message has arrived on the screen.
   const previous = (steps[position - 1] ?? step).scene;
   const scene = isArriving ? { ...step.scene, nodes: previous.nodes } : step.scene;
@@ -122,13 +123,28 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
       )}
       {children}
       <section class="panel replay-logs" aria-label="Logs">
-        <LogTable {...{ scene, labelOf, actor, compared, highestIndex, focus, selection, marks }} />
+        <LogTable
+          {...{ scene, labelOf, legend, actor, compared, highestIndex, focus, selection, marks }}
+        />
       </section>
       <Controls replay={replay} playback={playback} firstNumber={simulation ? 0 : 1}>
         {simulation?.buttons}
       </Controls>
     </div>
   );
+}
+
+/** Returns the statuses that have occurred up to a step. */
+function useLegend(steps: readonly Step[], position: number): CellStatus[] {
+  const firstUses = useMemo(
+    () =>
+      [...ENTRY_STATUSES, "overwritten" as const].map((status) => ({
+        status,
+        at: steps.findIndex(({ scene }) => hasStatus(scene, status)),
+      })),
+    [steps],
+  );
+  return firstUses.filter(({ at }) => at !== -1 && at <= position).map(({ status }) => status);
 }
 
 function highestIndexOf(steps: readonly Step[]): LogIndex {

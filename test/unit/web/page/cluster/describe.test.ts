@@ -1,9 +1,9 @@
-/** Tests the words with which the page describes a node. */
+/** Tests the words with which the page describes a node and an entry. */
 
 import { describe, expect, it } from "vitest";
 import type { NodeState } from "../../../../../src/formats/trace/events.ts";
 import type { NodeView, Scene } from "../../../../../src/teaching/trace/steps.ts";
-import { describeNode } from "../../../../../src/web/page/cluster/describe.ts";
+import { describeNode, formatShortLabel } from "../../../../../src/web/page/cluster/describe.ts";
 import { sceneOf } from "../../../../support/browser/scenes.ts";
 
 const TIMER = "election timer at 120 of 300 ms";
@@ -61,5 +61,33 @@ describe("describeNode", () => {
 
   it("shows neither the role nor the timer of a node that is down", () => {
     expect(describeFirst({ role: "candidate" }, { down: "killed" })).toBe("Node 1: killed, term 1");
+  });
+});
+
+describe("formatShortLabel", () => {
+  const shorten = (kind: string, text: string) =>
+    formatShortLabel({ index: 1, term: 1, kind, text });
+
+  it.each([
+    ["put color = blue", "put color = blue"],
+    ["put lease = 7", "put lease = 7"],
+    ["put if = 7", "put if = 7"],
+    ["put owner = ana with lease 1886007212345678901", "put owner = ana"],
+    ["put a = 1 if revision(a) = 4", "put a = 1"],
+    ["grant a lease for 5s without a grace period", "grant a lease"],
+    ["grant lease 7 for 5s", "grant lease"],
+    ["renew lease 7", "renew lease"],
+    ["revoke lease -7", "revoke lease"],
+    ["expire lease 7 unless renewed after index 5", "expire lease"],
+    ["put locks/job/1a2c71a170e4b001 = ana with lease 188…", "put locks/job/…"],
+    ['delete "locks/my job/1a2…', 'delete "locks/my job/…'],
+    ["if createRevision(job/694d71a170e4b001) = 0 then put…", "if createRevision(job/…"],
+    ["if lease(a) = 7 then delete a else get a", "if lease(a) = …"],
+  ])("shows the command %s as %s", (text, short) => {
+    expect(shorten("command", text)).toBe(short);
+  });
+
+  it("leaves the text of a client entry unchanged", () => {
+    expect(shorten("entry", "revoke lease 7")).toBe("revoke lease 7");
   });
 });
