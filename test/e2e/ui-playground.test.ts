@@ -248,6 +248,29 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await page.locator(".safety, .pre-votes").count()).toBe(0);
   });
 
+  it("opens with one sentence of instructions, and adds the rest when a step uses it", async () => {
+    const { page, user } = await open("one-server");
+    const shownText = () => page.locator("main").innerText();
+    expect
+      .soft(await page.locator(".context-text, .prompt, .details").allInnerTexts())
+      .toEqual(["", "Press Play, or step with the arrow keys.", ""]);
+    expect.soft(await shownText()).not.toMatch(/term|link|committed|overwritten/i);
+    await expectPresentable(page);
+
+    const legend = `document.querySelector(".log-legend").innerText.trim().split(/\\n+/).join()`;
+    expect([...new Set(await visitSteps(page, "ArrowRight", legend))]).toEqual([
+      "",
+      "in memory",
+      "in memory,committed",
+    ]);
+    await page.keyboard.press("ArrowLeft");
+    expect(await shownText()).toContain("Click the node");
+    expect(await shownText()).not.toMatch(/term|link/i);
+    await user.actOnNode(1, "Restart");
+    await page.keyboard.press("End");
+    expect(await shownText()).toContain("term 2");
+  });
+
   it("shares a link that another page and the terminal replay", async () => {
     const { page, user } = await open("sandbox-3");
     await user.send(2, "a/b.c&d#é");

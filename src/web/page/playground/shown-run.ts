@@ -1,9 +1,8 @@
 /** Turns the outcome of a run into the replay that the playground shows. */
 
-import { LESSONS } from "../../../teaching/playground/lessons.ts";
+import { isIntroduction, LESSONS } from "../../../teaching/playground/lessons.ts";
 import type { FlippedRun, Outcome, Run } from "../../../teaching/playground/run.ts";
 import type { SafetyProperty } from "../../../teaching/playground/safety.ts";
-import type { Recording } from "../../../formats/trace/events.ts";
 import { findPeriods } from "../../../teaching/trace/periods.ts";
 import { buildReplay } from "../../../teaching/trace/replay.ts";
 import type { Replay, Step } from "../../../teaching/trace/steps.ts";
@@ -29,7 +28,9 @@ export interface FlipReport extends Pick<FlippedRun, "skippedActions" | "rescue"
 /** Builds the replay of a run. It opens at the last action, or where the user's part begins. */
 export function showRun(run: Run, outcome: Outcome): ShownRun {
   const recorded = endAtViolation(buildReplay(outcome.recording), outcome);
-  const replay = withIntroduction(recorded, outcome.recording);
+  const { description, command } = outcome.recording;
+  const shownCommand = isIntroduction(run.scenario) ? null : command;
+  const replay = withIntroduction(recorded, description, shownCommand);
   return { run, outcome, replay, start: startOf(run, replay.steps), flip: null };
 }
 
@@ -93,7 +94,11 @@ function startOf({ scenario, actions }: Run, steps: readonly Step[]): number {
 }
 
 /** Adds a step before the first one that describes the simulation and says how to continue. */
-function withIntroduction(replay: Replay, { description, command }: Recording): Replay {
+function withIntroduction(
+  replay: Replay,
+  description: string | null,
+  command: string | null,
+): Replay {
   const [first] = replay.steps;
   if (first === undefined) return replay;
   const introduction: Step = {
@@ -103,10 +108,7 @@ function withIntroduction(replay: Replay, { description, command }: Recording): 
     sentence: description ?? "This is a simulated cluster.",
     details: command === null ? [] : [`$ ${command}`],
     landmark: null,
-    note: {
-      title: "Watch, and interfere at any step",
-      text: "Press Play or the arrow keys. Each circle is a node, and each row is its log. Click a node to crash it, a link to cut it, or a message to drop it. A term is a numbered period with at most one leader. A committed entry is final. Press ? for help.",
-    },
+    note: { title: "How to start", text: "Press Play, or step with the arrow keys." },
     compared: [],
     preVote: null,
     scene: { ...first.scene, arrows: [], client: null },

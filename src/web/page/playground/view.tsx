@@ -171,11 +171,11 @@ interface PromptProps extends PlaygroundViewProps {
 }
 
 /** Suggests the one thing to do next, in a corner of the diagram. */
-function Prompt(props: PromptProps): VNode {
+function Prompt(props: PromptProps): VNode | null {
   const { shown, playback, next } = props;
   const { steps } = shown.replay;
   const isAtEnd = playback.position === steps.length - 1;
-  const { landmark } = steps[playback.position]!;
+  const { landmark, scene } = steps[playback.position]!;
   if (props.isBusy) {
     return (
       <div class="busy">
@@ -230,9 +230,12 @@ function Prompt(props: PromptProps): VNode {
       </>
     );
   }
+  // The introduction has its own instruction.
+  if (playback.position === 0) return null;
+  const subjects = scene.nodes.length === 1 ? "the node" : "a node, link, message or entry";
   return (
     <p>
-      <Icon name="pointer" /> Click a node, link, message or entry
+      <Icon name="pointer" /> Click {subjects}
     </p>
   );
 }

@@ -85,14 +85,17 @@ function Track({ replay }: { replay: Replay }): VNode {
         >
           {period.leader === null ? (
             <span class="period-word">
-              {period.term > 0 && <b class="period-detail">term {period.term}: </b>}
+              {period.term > 0 && <b class="period-detail period-name">term {period.term}: </b>}
               no leader
             </span>
           ) : (
             <span class="period-term">
-              <span class="period-word">term </span>
-              {period.term}
-              <span class="period-detail">: node {period.leader} leads</span>
+              <span class="period-name">
+                <span class="period-word">term </span>
+                {period.term}
+                <span class="period-detail">: </span>
+              </span>
+              <span class="period-detail">node {period.leader} leads</span>
             </span>
           )}
         </div>

@@ -96,9 +96,12 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   const { actor, compared } = step;
   const values = simulation?.showsValue ? storedValuesOf(scene, labelOf) : undefined;
   const showsClient = simulation?.showsValue === true || Boolean(scene.client);
+  // The lessons about a stored value come before the one that explains terms.
+  const showsTerms = !simulation?.showsValue || replay.periods.some(({ term }) => term > 1);
   return (
     <div
       class="replay"
+      data-shows-terms={showsTerms}
       data-begins-note={
         subject === null &&
         step.note !== null &&
