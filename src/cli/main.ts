@@ -15,7 +15,12 @@ import { systemClock } from "../base/os/clock.ts";
 import { DiskFailure, isDiskFull } from "../base/os/disk.ts";
 import { OFFLOAD_VARIABLE } from "../base/os/host.ts";
 import { createDuplicateDetector, hasLauncher } from "../base/os/launcher-signals.ts";
-import { checkParentBuild, LOOKUP_ARGUMENT, restoreProcessName } from "../base/os/same-build.ts";
+import {
+  checkParentBuild,
+  isStartedByLoader,
+  LOOKUP_ARGUMENT,
+  restoreProcessName,
+} from "../base/os/same-build.ts";
 import {
   exitBySignal,
   hasControllingTerminal,
@@ -136,6 +141,11 @@ function exit(code: number): never {
 async function dispatch(argv: readonly string[]): Promise<number> {
   const [first, ...rest] = argv;
   try {
+    if (isStartedByLoader())
+      throw new CommandError(
+        "raft cannot run through the dynamic loader, because it could neither start its own child processes nor find the key file next to it\nRun the executable directly.",
+        EXIT.rejected,
+      );
     if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
     if (first === LOOKUP_ARGUMENT) return await runAsLookup(rest[0] ?? "");
     if (first === "kv" && rest[0] === "serve") return await runAsStoreService(rest.slice(1));

@@ -83,6 +83,14 @@ export function ownExecutable(): string {
   return isReliable === true ? EXECUTABLE_LINK : process.execPath;
 }
 
+/**
+ * Reports whether this process was started as `ld.so raft`. The system then names the loader as its
+ * executable, so the process can find neither its own file nor the files next to it.
+ */
+export function isStartedByLoader(): boolean {
+  return /^ld[-.].*\bso\b/.test(basename(process.execPath));
+}
+
 /** Names a child of {@link spawnSameBuild} after its `argv0`, because ps(1) would show "exe". */
 export function restoreProcessName(): void {
   const name = process.argv0 === NPX_COMMAND ? "raft" : basename(process.argv0);

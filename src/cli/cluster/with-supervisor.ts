@@ -1,5 +1,6 @@
 /** Connects `raft lock` to the supervisor and to a client. */
 
+import { processStat } from "../../base/os/process.ts";
 import { isLockName, LOCK_NAME_RULE } from "../../client/lock/keys.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { OFF } from "../../client/lookup/variables.ts";
@@ -45,6 +46,11 @@ export async function withSupervisor(
 ): Promise<number> {
   const { machine, terminal, clock } = context;
   args.throwIfInvalid();
+  if (process.platform === "linux" && processStat(process.pid) === null)
+    throw new CommandError(
+      "cannot run a command under a lock, because /proc is not mounted\nraft needs it to find and stop all processes of the command if the lock is lost. Mount it, also inside a chroot or container.",
+      EXIT.rejected,
+    );
   const file = checkProgram(program, args, context);
   // Look up the program first, so that a misspelled name fails before the lease is acquired.
   const runner = createRunner(program, file, context);
