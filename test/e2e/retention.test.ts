@@ -74,7 +74,7 @@ describe("raft trim", () => {
       fixture,
       trim,
       2,
-      `permanently delete all log entries before index ${index + 2} (written `,
+      new RegExp(`all log entries before index ${index + 2} \\(written [^]*state machine`),
     );
     expect(await fixture.mustRun(["log", "--raw"])).toBe("first\nsecond\nthird\n");
 

@@ -54,7 +54,7 @@ async function announceDeletion(
   const to = firstIndex - 1;
   const newest = (await readFirstEntry(client, { to, last: 1 }, to)) ?? oldest;
   context.terminal.printMessage(
-    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
+    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.\nAn existing state machine will then fail to start, unless it has a later saved state.`,
   );
 }
 
