@@ -30,6 +30,7 @@ const ONLY_ETCD_ACCEPTS: Record<"client" | "server", readonly LayoutName[]> = {
     "self-signed, only for certificates",
     "a root with anyExtendedKeyUsage",
     "a renewed root with another serial number",
+    "the subject of its CA",
     "a constraint on the subject",
   ],
   server: [

@@ -94,6 +94,8 @@ export function diagnoseHandshake(
   const nonAuthority = chain.slice(1).find(({ ca }) => !ca);
   if (nonAuthority !== undefined && (reason === "purpose" || reason === "foreign"))
     return blame("not a CA", nonAuthority);
+  const namesake = chain.slice(0, -1).find(({ subject, issuer }) => subject === issuer);
+  if (namesake !== undefined && reason === "foreign") return blame("subject", namesake);
   // The names and the signatures fit, so the runtime has refused the issuer for its identifier.
   return blame(reason === "foreign" ? "key identifier" : reason);
 }

@@ -35,6 +35,8 @@ const EXPLANATIONS = {
     "its certificate was signed with %s, which has limits and therefore may not sign others\nThe holder of that certificate may be trying to escape its limits. Revoke it, and issue clients' certificates with basicConstraints=CA:FALSE.",
   "key identifier":
     "the authority key identifier of %s, or of an intermediate CA, does not match its issuer's certificate\nThat happens if the issuer's certificate was renewed. Issue the certificate again, with authorityKeyIdentifier=keyid.",
+  subject:
+    "%s has the same subject as its CA, so it counts as self-signed\nIssue it again with another common name.",
   "path length":
     "%s has more intermediate CAs above it than one of its CAs allows\nIssue it from a CA that is nearer to the root, or raise pathlen in that CA's basicConstraints.",
   "name constraint":

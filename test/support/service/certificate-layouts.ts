@@ -41,6 +41,8 @@ export interface Layout extends CertificateSpec {
   readonly sent?: readonly number[];
   /** The depths of the certificates that the other party trusts. The default is the root. */
   readonly trusted?: readonly number[];
+  /** The holder's common name. The default is "holder", and the root's name is "ca 0". */
+  readonly holderName?: string;
   /** Set if the root's certificate is replaced after it has signed the others. */
   readonly newRoot?: "same key" | "another key";
   /** The format of the holder's key file. The default is "pkcs8". */
@@ -68,7 +70,8 @@ export class LayoutFactory {
     const keys = specs.map(({ key = "P-256" }, depth) => this.#key(key, last - depth));
     for (const [depth, { extensions = [], options }] of specs.entries()) {
       const args = ["x509", "-new", "-days", "900", "-set_serial", String(depth + 1)];
-      args.push("-subj", `/CN=${depth === last ? "holder" : `ca ${depth}`}${suffix}`);
+      const name = depth === last ? (layout.holderName ?? "holder") : `ca ${depth}`;
+      args.push("-subj", `/CN=${name}${suffix}`);
       if (extensions.length > 0) args.push("-extfile", this.#write("ext", extensions.join("\n")));
       if (depth === 0) args.push("-key", this.#write("key", keys[0]!.privateKey));
       else {
@@ -200,6 +203,7 @@ export const LAYOUTS = {
     ...leaf("authorityKeyIdentifier=keyid,issuer:always"),
     newRoot: "same key",
   },
+  "the subject of its CA": { ...leaf("authorityKeyIdentifier=none"), holderName: "ca 0" },
   "a root that was created again": { ...LEAF, newRoot: "another key" },
   "a root signed with SHA-1": { ...LEAF, authorities: [{ ...RSA_CA, options: "-sha1" }] },
   "an intermediate that is sent": { ...LEAF, authorities: [CA, CA] },

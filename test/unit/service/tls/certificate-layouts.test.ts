@@ -58,6 +58,7 @@ const CLIENT_FAILURES: Partial<Record<LayoutName, RegExp>> = {
   "a DNS constraint that is violated": CONSTRAINT,
   "a constraint on the subject": CONSTRAINT,
   "a renewed root with another serial number": /authority key identifier of .*"CN=holder"/,
+  "the subject of its CA": /"CN=ca 0" has the same subject as its CA/,
   "a root that was created again": /signature of .*"CN=holder" does not match the key of the CA/,
   "an RSA-PSS key": KEY_TYPE,
   "a secp256k1 key": KEY_TYPE,
