@@ -88,12 +88,8 @@ export async function runAll(options: RunnerOptions): Promise<BenchResults> {
       const result = await rejectOnAbort(scenario.run(context, round), signal);
       const run = { scenario: name, round, isBefore, wasIdle, ...result };
       runs.push(run);
-      // If the run had several workloads, show only the first measurement of each workload.
-      const shown = run.measurements.filter(
-        ({ workload }, i, all) => workload === undefined || workload !== all[i - 1]?.workload,
-      );
-      const summaries = shown.map(
-        (item) => `${item.workload ?? item.name} ${formatNumber(item.value)} ${item.unit}`,
+      const summaries = run.measurements.map(
+        (item) => `${item.name} ${formatNumber(item.value)} ${item.unit}`,
       );
       reportProgress(summaries.join(", ") || "done");
     } catch (error) {

@@ -6,17 +6,12 @@
 import type { BenchCluster, BenchClusterOptions } from "./cluster.ts";
 import type { BenchHost } from "./network.ts";
 
-/**
- * One measured value. Its name is unique within a scenario and workload, and is the same in every
- * run.
- */
+/** One measured value. Its name is unique within a scenario, and is the same in every run. */
 export interface Measurement {
   readonly name: string;
   /** The unit that is printed after the value, such as "/s", "ms" or "MB/s". */
   readonly unit: string;
   readonly value: number;
-  /** The name of the workload, if the scenario runs more than one. */
-  readonly workload?: string;
 }
 
 /** The value that a scenario returns from one run. */

@@ -8,7 +8,6 @@ import { idleScenarios } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
 import { playgroundScenario } from "./playground.ts";
 import { startScenario } from "./start.ts";
-import { stateMachineScenario } from "./state-machines.ts";
 import { throughputScenarios } from "./throughput.ts";
 
 /** All scenarios, in the order in which `--help` lists them. */
@@ -18,7 +17,6 @@ export const SCENARIOS: readonly Scenario[] = [
   startScenario,
   ...idleScenarios,
   floodScenario,
-  stateMachineScenario,
   ...kvScenarios,
   playgroundScenario,
 ];
