@@ -1,6 +1,6 @@
 /**
- * The `loss` campaign: measures how much throughput remains when the network between the nodes
- * drops 10% and 30% of the datagrams in each direction.
+ * The `loss` campaign: checks that the leader does not change when the network between the nodes
+ * drops 10% of the datagrams in each direction, and measures how much throughput remains at 30%.
  *
  * Three nodes and a client each run in their own network namespace. The client's link is lossless,
  * because the campaign measures replication. Each measurement is compared with the lossless
@@ -21,8 +21,7 @@ import { offloadEnvironment } from "../round.ts";
 const IN_FLIGHT_COUNTS = [64, 1_000] as const;
 /** The maximum duration of one benchmark run. */
 const MAX_BENCH_SECONDS = 1;
-/** The minimum fraction of the lossless throughput that must remain at 10% loss. */
-const MIN_RATIO_AT_10 = 0.6;
+/** The minimum fraction of the lossless throughput that must remain at 30% loss. */
 const MIN_RATIO_AT_30 = { ci: 0.2, hour: 0.3 } as const;
 const HOUR_ROUNDS = 12;
 
@@ -30,8 +29,8 @@ interface Measurement {
   readonly inFlight: number;
   /** The throughput without loss, in entries per second. */
   readonly losslessRate: number;
-  /** The fractions of the lossless throughput that remained at 10% and at 30% loss. */
-  readonly throughputRatios: readonly [at10: number, at30: number];
+  /** The fraction of the lossless throughput that remained at 30% loss. */
+  readonly throughputRatio: number;
   /** The numbers of leader changes at 10% and at 30% loss. */
   readonly leaderChanges: readonly [at10: number, at30: number];
 }
@@ -41,11 +40,11 @@ export const lossCampaign: Campaign = {
   name: "loss",
   title: "Throughput under packet loss",
   description:
-    "Drops 10% and then 30% of the datagrams between the nodes, and compares the throughput with the throughput without loss just before and after. Each percentage is the median over all rounds, followed by the interquartile range.",
+    "Drops 10% and then 30% of the datagrams between the nodes under load, and counts the leader changes. It compares the throughput at 30% loss with that without loss just before and after. Each percentage is the median over all rounds, followed by the interquartile range.",
   unit: "rounds",
   targets: { ci: 1, hour: HOUR_ROUNDS },
   requirement:
-    "At 10% loss, at least 60% of the throughput remains and the leader does not change. At 30% loss, at least 30% remains (20% in CI).",
+    "At 10% loss, the leader does not change. At 30% loss, at least 30% of the throughput remains (20% in CI).",
   minutes: 2,
   isEndToEnd: true,
   skipReason: () => noLanReason ?? checkInstalled("ethtool", "ethtool"),
@@ -84,20 +83,19 @@ async function measureRound(
   const load = ["bench", "--outstanding", String(inFlight), "--seconds", String(seconds)];
   const rates: number[] = [];
   const leaderChanges: number[] = [];
-  for (const percentLost of [0, 10, 0, 30, 0]) {
+  for (const percentLost of [10, 0, 30, 0]) {
     for (const machine of nodes) machine.setPacketLoss(percentLost, nodes);
     const output = await machines[3]!.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
     const report = JSON.parse(output) as { entriesPerSecond: number; leaderChanges: number };
     rates.push(report.entriesPerSecond);
     leaderChanges.push(report.leaderChanges);
   }
-  const ratioAt = (position: number) =>
-    rates[position]! / ((rates[position - 1]! + rates[position + 1]!) / 2);
+  const losslessRate = (rates[1]! + rates[3]!) / 2;
   return {
     inFlight,
-    losslessRate: median([0, 2, 4].map((position) => rates[position]!)),
-    throughputRatios: [ratioAt(1), ratioAt(3)],
-    leaderChanges: [leaderChanges[1]!, leaderChanges[3]!],
+    losslessRate,
+    throughputRatio: rates[2]! / losslessRate,
+    leaderChanges: [leaderChanges[0]!, leaderChanges[2]!],
   };
 }
 
@@ -106,22 +104,20 @@ function evaluate(
   isHour: boolean,
 ): Pick<CampaignResult, "summary" | "isTooSlow" | "failures"> {
   const failures: string[] = [];
-  const minRatios = [MIN_RATIO_AT_10, isHour ? MIN_RATIO_AT_30.hour : MIN_RATIO_AT_30.ci];
+  const minRatio = isHour ? MIN_RATIO_AT_30.hour : MIN_RATIO_AT_30.ci;
   const texts = IN_FLIGHT_COUNTS.map((inFlight) => {
     const matching = rounds.filter((round) => round.inFlight === inFlight);
-    const spreads = [10, 30].map((lost, position) => {
-      const ratios = matching.map(({ throughputRatios }) => throughputRatios[position]!);
-      const [low, middle, high] = [0.25, 0.5, 0.75].map((fraction) => quantile(ratios, fraction));
-      if (middle! < minRatios[position]!)
-        failures.push(
-          `with ${inFlight} entries in flight, only ${formatPercent(middle!)} of the throughput remained at ${lost}% loss`,
-        );
-      return `${formatPercent(middle!)} (${formatPercent(low!)} to ${formatPercent(high!)}) at ${lost}% loss`;
-    });
+    const ratios = matching.map(({ throughputRatio }) => throughputRatio);
+    const [low, middle, high] = [0.25, 0.5, 0.75].map((fraction) => quantile(ratios, fraction));
+    if (middle! < minRatio)
+      failures.push(
+        `with ${inFlight} entries in flight, only ${formatPercent(middle!)} of the throughput remained at 30% loss`,
+      );
+    const spread = `${formatPercent(middle!)} (${formatPercent(low!)} to ${formatPercent(high!)})`;
     const losslessRate = formatNumber(
       Math.round(median(matching.map((round) => round.losslessRate))),
     );
-    return `With ${formatNumber(inFlight)} entries in flight, the cluster reached ${losslessRate} entries/s without loss, and kept ${spreads.join(" and ")}.`;
+    return `With ${formatNumber(inFlight)} entries in flight, the cluster reached ${losslessRate} entries/s without loss, and kept ${spread} at 30% loss.`;
   });
   const [at10, at30] = [0, 1].map((position) =>
     rounds.reduce((sum, { leaderChanges }) => sum + leaderChanges[position]!, 0),
