@@ -17,7 +17,7 @@ describe.skipIf(python === undefined)(
   "a Python client that follows the protocol description in CLIENT.md",
   () => {
     it.each(["no key", "a client key"])(
-      "appends an entry and reads it back (authentication: %s)",
+      "finds a node, and writes and reads an entry and a key (authentication: %s)",
       async (auth) => {
         const fixture = createFixture();
         const isUnauthenticated = auth === "no key";
@@ -38,7 +38,14 @@ describe.skipIf(python === undefined)(
         const args = [program, "olá", key, ...addresses];
         const run = spawnSync(python as string, args, { encoding: "utf8", timeout: 30_000 });
         expect(run.stderr).toBe("");
-        expect(run.stdout).toMatch(/^\d+ olá\n$/);
+        expect(run.stdout.split("\n")).toEqual([
+          `node ${followers[0]}`,
+          expect.stringMatching(/^\d+ olá$/),
+          // The replies to a `range` with the limits 0 and 1.
+          "1 2 1 0",
+          `1 2 1 1 k 2 2 1 ${"olá".repeat(20)} 0 0`,
+          "",
+        ]);
         expect(await fixture.mustRun(["log", "--raw", ...flags])).toBe("olá\n");
       },
     );

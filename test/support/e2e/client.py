@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Appends an entry and reads it back. This client was written from WIRE.md and CLIENT.md alone.
+"""Asks a node for its beacon, appends an entry and reads it back, and then puts and gets a key.
+
+This client uses only what WIRE.md, CLIENT.md and the store's encoding specify.
 
     python3 client.py ENTRY CLUSTER|FILE.key HOST:PORT...
 """
 
-import hmac, itertools, os, socket, struct, sys, time
+import hashlib, hmac, itertools, os, socket, struct, sys, time
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -24,11 +26,13 @@ counters, attempt_ids = itertools.count(1), itertools.count(1)
 
 
 def pack(value):
-    """Encodes None, a non-negative integer, a list of up to 15 values, or bytes as MessagePack."""
+    """Encodes None, a non-negative integer, a short list or text, or bytes as MessagePack."""
     if value is None:
         return b"\xc0"
     if isinstance(value, int):
         return struct.pack(">BI", 0xCE, value) if value < 2**32 else struct.pack(">Bd", 0xCB, value)
+    if isinstance(value, str):
+        return bytes([0xA0 + len(value.encode())]) + value.encode()
     if isinstance(value, list):
         return bytes([0x90 + len(value)]) + b"".join(map(pack, value))
     kind, size = next(k for k in ((0xC4, 1), (0xC5, 2), (0xC6, 4)) if len(value) < 256 ** k[1])
@@ -58,6 +62,47 @@ def unpack(data, offset=0):
         return values, offset
     value = data[offset : offset + length]
     return (value if kind in (0xC4, 0xC5, 0xC6) else value.decode()), offset + length
+
+
+def pack_fields(*fields):
+    """Encodes non-negative integers and byte arrays in the store's encoding."""
+    packed = bytearray()
+    for field in fields:
+        is_bytes = isinstance(field, bytes)
+        rest, group = divmod(len(field) if is_bytes else field, 64)
+        while rest > 0:
+            packed.append(0x80 | group)
+            rest, group = divmod(rest, 128)
+        packed += bytes([group]) + (field if is_bytes else b"")
+    return bytes(packed)
+
+
+def unpack_fields(data, types):
+    """Decodes a non-negative integer for each "i" in `types`, and a byte array for each "b"."""
+    stream = iter(data)
+    for kind in types:
+        byte = next(stream)
+        number, shift = byte & 0x3F, 6
+        while byte & 0x80:
+            byte = next(stream)
+            number, shift = number | (byte & 0x7F) << shift, shift + 7
+        yield number if kind == "i" else bytes(itertools.islice(stream, number))
+
+
+def discover(address):
+    """Sends a discovery query to a node, and returns the fields of its beacon."""
+    cipher = AESGCM(hashlib.sha256(b"raft discovery 1").digest())
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        udp.settimeout(1)
+        for _ in range(10):
+            header, query = b"rB\2\1" + os.urandom(12), pack([os.urandom(16), "0.0.0.0", 2, None])
+            udp.sendto(header + cipher.encrypt(header[4:], query, header), address)
+            try:
+                reply = udp.recv(1024)
+            except socket.timeout:
+                continue
+            return unpack(cipher.decrypt(reply[4:16], reply[16:], reply[:16]))[0]
+    sys.exit(f"{address} sends no beacon")
 
 
 def kdf(secret, info, size=32):
@@ -185,11 +230,23 @@ def call_cluster(addresses, keys, request):
 def main(entry, cluster, *addresses):
     keys = read_keys(cluster)
     nodes = [(host, int(port)) for host, port in (address.rsplit(":", 1) for address in addresses)]
-    payloads = b"\xdd" + (1).to_bytes(4, "big") + pack(entry.encode())
-    index = call_cluster(nodes, keys, [0, os.urandom(16), 1, 1, 0, None, payloads])[1]
+    print("node", discover(nodes[0])[5])
+
+    def append(code, payload):
+        payloads = b"\xdd" + (1).to_bytes(4, "big") + pack(payload)
+        return call_cluster(nodes, keys, [code, os.urandom(16), 1, 1, 0, None, payloads])
+
+    index = append(0, entry.encode())[1]
     records = call_cluster(nodes, keys, [1, index, 1000, 0, 0])[1]
     first, _term, _kind, _time, _client, _sequence, entries = unpack(records, 8)[0]
     print(index, entries[index - first].decode())
+
+    # The value is long enough for its length to need two bytes.
+    append(18, pack_fields(1, 0b11, b"k", entry.encode() * 20))
+    for limit, types in ((0, "iiii"), (1, "iiii" + "biiibii")):
+        reply = call_cluster(nodes, keys, [17, 0, pack_fields(0, b"k", b"", 0, limit, 0), 1])[1]
+        fields = unpack_fields(reply, types)
+        print(*(field.decode() if isinstance(field, bytes) else field for field in fields))
 
 
 main(*sys.argv[1:])

@@ -5,8 +5,13 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
+import { encodeCommand } from "../../../../src/formats/kv/commands.ts";
+import { NO_BYTES } from "../../../../src/formats/kv/keys.ts";
+import type { StoreReply } from "../../../../src/formats/kv/queries.ts";
+import { encodeQueries, encodeReplies } from "../../../../src/formats/kv/query-codec.ts";
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../../src/formats/record.ts";
 import { encodeRequest, encodeResponse } from "../../../../src/formats/request-codec.ts";
+import { encodeQuery } from "../../../../src/network/discovery/beacon.ts";
 import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,
@@ -105,6 +110,13 @@ describe("test vectors in the protocol documents", () => {
     ["data", dataMessage],
     ["fragment 0", fragments.bytes.subarray(0, fragments.datagramBytes)],
     ["fragment 1", fragments.bytes.subarray(fragments.datagramBytes)],
+    [
+      "query",
+      encodeQuery(
+        { senderId: "06".repeat(16), interface: "0.0.0.0", method: "unicast", beacon: null },
+        (length) => filled(7, length),
+      ),
+    ],
   ])("match the bytes that the code computes (WIRE.md: '%s')", (name, bytes) => {
     expect(toHex(bytes)).toBe(documented(name));
   });
@@ -122,29 +134,50 @@ describe("test vectors in the protocol documents", () => {
   const timeMs = 1_700_000_000_000;
   const record = { firstIndex: 2, term: 1, kind: RECORD_KIND.client, timeMs } as const;
   const entry = { clientId, firstSequence: 1 };
+  const append = { ...entry, count: 1, sessionStartIndex: 0, ifLast: null };
+  const appended = {
+    index: 2,
+    count: 1,
+    term: 1,
+    timeMs,
+    duplicate: false,
+    persistedOn: [1, 2],
+    commitIndex: 2,
+  };
+  const pair = { key: new TextEncoder().encode("k"), value: body, lease: 0n };
+  const put = encodeCommand({
+    type: "put",
+    request: { ...pair, prevKv: false, ignoreValue: false, ignoreLease: false },
+  });
+  const get = encodeQueries([
+    { type: "range", key: pair.key, rangeEnd: NO_BYTES, revision: 0, limit: 1, keysOnly: false },
+  ]);
+  const version = { ...pair, createRevision: 2, modRevision: 2, version: 1 };
+  const encodeReply = (reply: StoreReply) => encodeReplies([reply], () => reply)!;
   it.each([
+    ["append", encodeRequest({ type: "append", ...append, payloads })],
+    ["appended", encodeResponse({ type: "appended", ...appended })],
+    ["put", encodeRequest({ type: "storeAppend", ...append, payloads: encodePayloads([put]) })],
     [
-      "append",
-      encodeRequest({
-        type: "append",
-        ...entry,
-        count: 1,
-        sessionStartIndex: 0,
-        ifLast: null,
-        payloads,
+      "put applied",
+      encodeResponse({
+        type: "applied",
+        ...appended,
+        results: encodeReply({
+          type: "result",
+          revision: 2,
+          succeeded: true,
+          operations: [],
+          kvs: [],
+        }),
       }),
     ],
+    ["get", encodeRequest({ type: "store", waitMs: 0, body: get, consistency: "linearizable" })],
     [
-      "appended",
+      "get reply",
       encodeResponse({
-        type: "appended",
-        index: 2,
-        count: 1,
-        term: 1,
-        timeMs,
-        duplicate: false,
-        persistedOn: [1, 2],
-        commitIndex: 2,
+        type: "store",
+        body: encodeReply({ type: "range", revision: 2, count: 1, kvs: [version] }),
       }),
     ],
     [
