@@ -60,13 +60,14 @@ const importErrorsFromClient: Plugin = {
       : null,
 };
 
-async function bundleClient(): Promise<void> {
+/** Writes the JavaScript of the client package into the directory `dir`. */
+export async function bundleClient(dir: string): Promise<void> {
   const input = { ...INPUT, input: entryFiles(ENTRY_NAMES, ".ts") };
   const esModuleNames = { entryFileNames: "[name].mjs", chunkFileNames: "chunk-[hash].mjs" };
   // The polyfill uses `import.meta`, which would fail in a user's CommonJS bundle.
-  const output = { ...OUTPUT, ...esModuleNames, dir: CLIENT_DIRECTORY, polyfillRequire: false };
+  const output = { ...OUTPUT, ...esModuleNames, dir, polyfillRequire: false };
   await build({ ...input, output });
-  await bundleCommonJs(input, CLIENT_DIRECTORY);
+  await bundleCommonJs(input, dir);
 }
 
 async function bundleServer(): Promise<void> {
@@ -140,8 +141,10 @@ async function bundleDeclarations(cwd: string, names: readonly string[], dir: st
   });
 }
 
-for (const directory of [CLIENT_DIRECTORY, SERVER_DIRECTORY])
-  rmSync(directory, { recursive: true, force: true });
-await bundleClient();
-await bundleServer();
-await generateDeclarations();
+if (import.meta.main) {
+  for (const directory of [CLIENT_DIRECTORY, SERVER_DIRECTORY])
+    rmSync(directory, { recursive: true, force: true });
+  await bundleClient(CLIENT_DIRECTORY);
+  await bundleServer();
+  await generateDeclarations();
+}

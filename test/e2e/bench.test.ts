@@ -13,6 +13,7 @@ import { lacksBrowser } from "../support/browser/browser-fixture.ts";
 import { RunningProcess } from "../support/e2e/cluster-fixture.ts";
 import { noGoClientReason } from "../support/etcd/go-build.ts";
 import { noEtcdReason } from "../support/etcd/real-etcd.ts";
+import { PATH } from "../support/package/project-fixture.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -30,7 +31,7 @@ const TIMEOUT_MS = 400_000;
 /** Runs one short round of the benchmark, checks that it succeeds, and returns its report. */
 async function runBenchmark<Report>(...args: string[]): Promise<Report> {
   const flags = ["--runs", "1", "--seconds", "0.1", "--json", "--dir", temporaryDirectory("bench")];
-  const env = { ...process.env, RAFT_BENCH_KEYS: "1600" };
+  const env = { ...process.env, PATH, RAFT_BENCH_KEYS: "1600" };
   const running = new RunningProcess(
     spawn(process.execPath, [script, ...flags, ...args], { env, stdio: "pipe" }),
   );
@@ -52,14 +53,16 @@ describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, (
 
   it.skipIf(noComparisonReason !== null)("compares raft with etcd and NATS", async () => {
     const flags = ["--against=etcd,nats", "--warm-up", "0.01", "--outstanding", "1"];
-    const { results } = await runBenchmark<ComparisonReport>(...flags);
+    const { conditions, results } = await runBenchmark<ComparisonReport>(...flags);
     const names = results.map(
       ({ system, rows }) => `${system} ${rows[0]!.load.call} ${rows.map(({ api }) => api).join()}`,
     );
     expect(names).toEqual([
-      ...["raft put log", "raft put etcd", "raft put kv", "etcd put log,kv,etcd", "nats put log"],
-      ...["raft get etcd", "raft get kv", "etcd get kv,etcd"],
+      ...["raft put log", "raft put log-node", "raft put etcd", "raft put kv", "raft put kv-node"],
+      ...["etcd put log,log-node,kv,kv-node,etcd", "nats put log,log-node"],
+      ...["raft get etcd", "raft get kv", "raft get kv-node", "etcd get kv,kv-node,etcd"],
     ]);
+    expect(conditions.machine).toMatch(/, Node\.js \d+\./);
     for (const { samples } of results) expect(samples[0]!.operations).toBeGreaterThan(0);
   });
 });

@@ -26,6 +26,14 @@ describe("the published figures", () => {
       expect(chart).toContain(`>${formatRounded(median(samples.map(rateOf)))}<`);
   });
 
+  it("have a chart that names the runtime of each client", () => {
+    const chart = readDocument(".github/performance.svg");
+    for (const { label } of selectWrites(report)) {
+      expect(label).toMatch(/ \((Bun|Node\.js|Go) client\)$/);
+      expect(chart).toContain(`>${label}<`);
+    }
+  });
+
   it("name the commit that was measured", () => {
     for (const { conditions } of [report, ...readStoreReports()])
       expect(readDocument("test/bench/RESULTS.md")).toContain(conditions.commit);

@@ -48,7 +48,9 @@ export abstract class Loop {
   readonly #sendOptions: { readonly timeoutMs: number };
   readonly #pauses = new PauseTracker();
   #failure: Error | null = null;
-  readonly #finished = Promise.withResolvers<void>();
+  // The benchmark also runs this class in Node.js 20, which lacks `Promise.withResolvers`.
+  #finish!: () => void;
+  readonly #finished = new Promise<void>((resolve) => (this.#finish = resolve));
 
   constructor(options: LoadOptions, tracker: EntryTracker) {
     this.options = options;
@@ -74,7 +76,7 @@ export abstract class Loop {
     this.fromMs = startMs + warmUpMs;
     this.untilMs = this.fromMs + measureMs;
     this.startSending(startMs);
-    await this.#finished.promise;
+    await this.#finished;
     return this.#stats();
   }
 
@@ -88,7 +90,7 @@ export abstract class Loop {
   }
 
   protected maybeFinish(): void {
-    if (this.inFlight === 0 && this.isDoneSending) this.#finished.resolve();
+    if (this.inFlight === 0 && this.isDoneSending) this.#finish();
   }
 
   protected createSlot(target: LoadTarget): Slot {

@@ -6,6 +6,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { bundleClient } from "../../../build/package.ts";
 import type { Address } from "../../../src/base/hosts.ts";
 import { RunningProcess } from "../../support/e2e/running-process.ts";
 import { buildGoProgram } from "../../support/etcd/go-build.ts";
@@ -14,13 +15,15 @@ import type { Load, Setup } from "./plan.ts";
 
 /**
  * The client to use. raft's own clients are imported from the file `library`, and find their
- * cluster through the environment. The Go client spreads its connections over `endpoints`.
+ * cluster through the environment. They run in Bun, or in Node.js if `inNode` is true. The Go
+ * client spreads its connections over `endpoints`.
  */
 export type DriverOptions = Setup &
   (
-    | { readonly client: "log" | "kv"; readonly library: string }
+    | { readonly client: "log" | "kv"; readonly library: string; readonly inNode?: boolean }
     | { readonly client: "go"; readonly endpoints: readonly string[] }
-    | (Address & { readonly client: "nats" | "etcd over HTTP" | "raft over HTTP" })
+    | (Address & { readonly client: "nats" | "etcd over HTTP" })
+    | (Address & { readonly client: "raft over HTTP"; readonly token: string })
   );
 
 /** One step of a client process. */
@@ -46,6 +49,12 @@ export interface DriverResult {
 /** The client library of this checkout. */
 export const LIBRARY = join(import.meta.dirname, "../../../src/index.ts");
 
+const DRIVER = join(import.meta.dirname, "driver.ts");
+const NODE_DIRECTORY = join(import.meta.dirname, "../../../build/out/bench-node");
+const NODE_DRIVER = join(NODE_DIRECTORY, "driver.js");
+/** The same library as the npm package has it. `buildNodeDriver` creates this file. */
+export const PACKAGED_LIBRARY = join(NODE_DIRECTORY, "index.js");
+
 const GO_DRIVER = join(import.meta.dirname, "../../../build/out/bench-driver");
 /** The time that a step may take in addition to its `seconds`. */
 const TIMEOUT_MARGIN_MS = 60_000;
@@ -60,6 +69,18 @@ const FILL_REQUEST: DriverRequest = {
 /** Compiles driver.go. It must be called before a Go client is started. */
 export function buildGoDriver(): Promise<void> {
   return buildGoProgram(join(import.meta.dirname, "driver.go"), GO_DRIVER);
+}
+
+/** Bundles driver.ts and the library. It must be called before a client is started in Node.js. */
+export async function buildNodeDriver(): Promise<void> {
+  await bundleClient(NODE_DIRECTORY);
+  await Bun.build({ entrypoints: [DRIVER], outdir: NODE_DIRECTORY, target: "node" });
+}
+
+function commandOf(options: DriverOptions): readonly [string, ...string[]] {
+  if (options.client === "go") return [GO_DRIVER];
+  const inNode = "library" in options && options.inNode === true;
+  return inNode ? ["node", NODE_DRIVER] : [process.execPath, DRIVER];
 }
 
 /** Formats an address as an endpoint of the Go client. */
@@ -87,13 +108,10 @@ export class DriverProcess extends RunningProcess {
     env = process.env,
   ): Promise<DriverProcess> {
     signal.throwIfAborted();
-    const isGo = options.client === "go";
-    const [program, ...args] = isGo
-      ? [GO_DRIVER]
-      : [process.execPath, join(import.meta.dirname, "driver.ts")];
+    const [program, ...args] = commandOf(options);
     const driver = new DriverProcess(spawn(program, [...args, JSON.stringify(options)], { env }));
     defer(() => driver.kill());
-    if (isGo && options.keys > 0) await driver.request(FILL_REQUEST);
+    if (options.client === "go" && options.keys > 0) await driver.request(FILL_REQUEST);
     return driver;
   }
 

@@ -1,12 +1,12 @@
 /**
  * The client process for raft's client library, NATS and HTTP. It is separate so that its costs can
- * be measured. driver-process.ts defines its input and output.
+ * be measured. driver-process.ts defines its input and output. It also runs in Node.js, so it must
+ * not import code that needs Bun.
  */
 import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
 import type { LoadTarget } from "../../../src/tools/bench/types.ts";
 import type { RaftClient } from "../../../src/index.ts";
-import { HTTP_TOKEN } from "../cluster.ts";
 import { LibraryLoad, type ReadableTarget } from "../library-load.ts";
 import type { DriverOptions, DriverRequest, DriverResult } from "./driver-process.ts";
 import { HttpClient } from "./http-client.ts";
@@ -38,7 +38,7 @@ async function connect(): Promise<ReadableTarget> {
   if (options.client === "go") throw new Error("the Go client is driver.go");
   if (options.client === "nats") return new NatsClient(options);
   return options.client === "raft over HTTP"
-    ? new HttpClient("raft", options, HTTP_TOKEN)
+    ? new HttpClient("raft", options, options.token)
     : new HttpClient("etcd", options);
 }
 

@@ -5,7 +5,7 @@
 import type { Address } from "../../../src/base/hosts.ts";
 import type { LogIndex } from "../../../src/index.ts";
 import type { ReadableTarget } from "../library-load.ts";
-import { keyOf, indexOf, readEtcd } from "./etcd.ts";
+import { keyOf, indexOf, readEtcd } from "./etcd-entries.ts";
 import { type EntryPosition, TcpClient } from "./tcp-client.ts";
 
 /**

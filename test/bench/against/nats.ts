@@ -83,7 +83,7 @@ async function startNats(
     ...addresses[leader]!,
   });
   const pids = servers.map(({ pid }) => pid);
-  return [{ apis: ["log"], driver, hosts, pids: leaderFirst(pids, leader) }];
+  return [{ apis: ["log", "log-node"], driver, hosts, pids: leaderFirst(pids, leader) }];
 }
 
 /**

@@ -1,11 +1,21 @@
 /** Decides which rows a comparison measures. Performs no I/O. */
 import { formatCount, formatNumber } from "../report.ts";
 
-/** The ways to use raft, with their names in the report. */
-export const API_LABELS = { log: "log", kv: "client.kv", etcd: "etcd API", http: "HTTP" } as const;
+/**
+ * The ways to use raft. Each has its name in the report, the data that it works on, and the runtime
+ * of its client.
+ */
+export const APIS = {
+  log: { label: "log", data: "log", runtime: "Bun" },
+  "log-node": { label: "log", data: "log", runtime: "Node.js" },
+  kv: { label: "client.kv", data: "store", runtime: "Bun" },
+  "kv-node": { label: "client.kv", data: "store", runtime: "Node.js" },
+  etcd: { label: "etcd API", data: "store", runtime: "Go" },
+  http: { label: "HTTP", data: "log", runtime: "Bun" },
+} as const;
 
 /** A way to use raft. */
-export type Api = keyof typeof API_LABELS;
+export type Api = keyof typeof APIS;
 
 /** The cluster and the data with which a system is measured. */
 export interface Setup {
@@ -40,7 +50,7 @@ export interface Selection {
   readonly apis: readonly Api[];
   readonly calls: readonly Load["call"][];
   readonly outstanding: readonly number[];
-  /** The number of clients in an additional row for the log, or 0 for no such row. */
+  /** The number of clients in an additional row for the log in Bun, or 0 for no such row. */
   readonly clients: number;
 }
 
@@ -73,7 +83,7 @@ export function planRows(setup: Setup, selection: Selection): readonly Row[] {
     .filter(({ api, load }) => {
       // Only the Go client has watchers, and only puts cause events.
       if (setup.watchers > 0) return api === "etcd" && load.call === "put";
-      if (api === "kv" || api === "etcd") return true;
+      if (APIS[api].data === "store") return true;
       return load.call === "put" && setup.keys === DEFAULT_SETUP.keys;
     });
 }
@@ -98,12 +108,12 @@ export function formatSetup({ nodes, keys, watchers }: Setup): string {
   return `${formatCount(nodes, "node")}, ${formatCount(keys, "key")}${watching}`;
 }
 
-/** Formats the work of a row, such as "client.kv put, 64 in flight". */
+/** Formats the work of a row, such as "client.kv put (Bun), 64 in flight". */
 export function formatWork({ api, load }: Row): string {
-  const call = api === "log" || api === "http" ? "append" : load.call;
+  const call = APIS[api].data === "log" ? "append" : load.call;
   const amount =
     load.clients > 1
       ? formatCount(load.clients, "client")
       : `${formatNumber(load.outstanding)} in flight`;
-  return `${API_LABELS[api]} ${call}, ${amount}`;
+  return `${APIS[api].label} ${call} (${APIS[api].runtime}), ${amount}`;
 }

@@ -1,20 +1,26 @@
 /** Runs raft for a comparison, with default settings. */
 import { execFileSync } from "node:child_process";
 import { until } from "../../support/e2e/wait.ts";
-import type { BenchCluster } from "../cluster.ts";
+import { type BenchCluster, HTTP_TOKEN } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
 import { startStore } from "../kv/start-store.ts";
 import type { ScenarioContext } from "../scenario.ts";
-import { type DriverOptions, DriverProcess, toEndpoint } from "./driver-process.ts";
+import {
+  type DriverOptions,
+  DriverProcess,
+  LIBRARY,
+  PACKAGED_LIBRARY,
+  toEndpoint,
+} from "./driver-process.ts";
+import { type Api, APIS } from "./plan.ts";
 import { type ComparedSystem, type Deployment, leaderFirst } from "./system.ts";
-
-const API_OF_CLIENT = { log: "log", kv: "kv", go: "etcd", "raft over HTTP": "http" } as const;
 
 /**
  * Returns the system for one build of raft. The log and the store get separate clusters, because
  * the store's servers would otherwise have to read past the entries of the log's rows.
  *
- * @param library - The path of the module that exports the build's `RaftClient`.
+ * @param library - The path of the module that exports the build's `RaftClient`. Node.js is
+ *   measured only with the library of this checkout, because no other one is packaged.
  */
 export function raftSystem(name: string, executable: string, library: string): ComparedSystem {
   return {
@@ -26,10 +32,18 @@ export function raftSystem(name: string, executable: string, library: string): C
     async start(context, setup, apis) {
       const options = { executable, nodes: setup.nodes };
       const deployments: Deployment[] = [];
-      if (apis.includes("log")) {
+      const deployLibrary = async (cluster: BenchCluster, id: number, client: "log" | "kv") => {
+        const inBun = { ...setup, client, library };
+        const inNode = { ...inBun, library: PACKAGED_LIBRARY, inNode: true };
+        if (apis.includes(client))
+          deployments.push(await deploy(context, cluster, id, client, inBun));
+        if (apis.includes(`${client}-node`) && library === LIBRARY)
+          deployments.push(await deploy(context, cluster, id, `${client}-node`, inNode));
+      };
+      if (apis.includes("log") || apis.includes("log-node")) {
         const cluster = await context.startCluster(options);
         const { id } = await cluster.leader();
-        deployments.push(await deploy(context, cluster, id, { ...setup, client: "log", library }));
+        await deployLibrary(cluster, id, "log");
       }
       if (apis.includes("http")) {
         const httpPorts = await freePorts(setup.nodes);
@@ -38,18 +52,18 @@ export function raftSystem(name: string, executable: string, library: string): C
         const address = { host: cluster.hosts[id - 1]!.address, port: httpPorts[id - 1]! };
         const isListening = () => fetch(`http://${address.host}:${address.port}`).catch(() => null);
         await until("the HTTP gateway listens", isListening);
-        deployments.push(
-          await deploy(context, cluster, id, { ...setup, client: "raft over HTTP", ...address }),
-        );
+        const client = { client: "raft over HTTP", token: HTTP_TOKEN, ...address } as const;
+        deployments.push(await deploy(context, cluster, id, "http", { ...setup, ...client }));
       }
-      if (apis.includes("etcd") || apis.includes("kv")) {
+      if (apis.some((api) => APIS[api].data === "store")) {
         const { cluster, servers } = await startStore(context, options);
         const { id } = await cluster.leader();
         const endpoints = [toEndpoint(servers[id - 1]!)];
         // The Go client also creates the keys for `client.kv`.
-        deployments.push(await deploy(context, cluster, id, { ...setup, client: "go", endpoints }));
-        if (apis.includes("kv"))
-          deployments.push(await deploy(context, cluster, id, { ...setup, client: "kv", library }));
+        deployments.push(
+          await deploy(context, cluster, id, "etcd", { ...setup, client: "go", endpoints }),
+        );
+        await deployLibrary(cluster, id, "kv");
       }
       return deployments;
     },
@@ -60,7 +74,8 @@ async function deploy(
   context: ScenarioContext,
   cluster: BenchCluster,
   leaderId: number,
-  options: DriverOptions & { readonly client: keyof typeof API_OF_CLIENT },
+  api: Api,
+  options: DriverOptions,
 ): Promise<Deployment> {
   const isRestored = async () => {
     if ((await cluster.leader()).id === leaderId) return true;
@@ -71,7 +86,7 @@ async function deploy(
     return false;
   };
   return {
-    apis: [API_OF_CLIENT[options.client]],
+    apis: [api],
     driver: await DriverProcess.start(context, options, cluster.env),
     hosts: cluster.hosts,
     pids: leaderFirst(cluster.pids, leaderId - 1),

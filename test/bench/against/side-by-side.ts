@@ -11,11 +11,13 @@
  *                         before it acknowledges). NATS is compared only with the log.
  *     --before FILE       Also measure this executable
  *     --before-client FILE  The client library for --before, such as src/index.ts in its
- *                         checkout (default: the library of this checkout)
- *     --api LIST          log, kv (client.kv), or etcd (with etcd's Go client) (default: all)
+ *                         checkout (default: the library of this checkout). That library is
+ *                         not measured in Node.js.
+ *     --api LIST          log or kv (client.kv) in Bun, log-node or kv-node for the same in the
+ *                         Node.js of the PATH, or etcd with etcd's Go client (default: all)
  *     --call LIST         put or get (default: both). A put to the log is an append.
  *     --outstanding LIST  Operations in flight from a single client (default: 1,64,1000)
- *     --clients N         Also append with N clients on ten connections, with one entry in
+ *     --clients N         Also append with N clients in Bun on ten connections, with one entry in
  *                         flight each (default: 1000, or none with --outstanding or --growth)
  *     --http              Compare appends over HTTP instead (etcd only). --outstanding then counts
  *                         connections. A last load sends 100 entries per request.
@@ -24,7 +26,7 @@
  *     --watchers N        Watchers, spread over the keys. Only puts through the etcd API are
  *                         then measured, each until all of its events have arrived.
  *     --growth            Measure 3, 5 and 9 nodes, 1,000 watchers and a million keys in turn,
- *                         by default with 64 puts in flight and 3 rounds (etcd only)
+ *                         by default with 64 puts in flight, 3 rounds and no Node.js (etcd only)
  *     --size B            Size of an entry or value, 16 to 2097152 bytes (default: 100). At most
  *                         64 MiB may be in flight, which limits --outstanding and --clients.
  *     --runs N            Number of rounds in which the systems take turns (default: 5)
@@ -55,6 +57,7 @@ import {
   parseInteger,
 } from "../../support/command-line.ts";
 import { executable } from "../../support/e2e/process-fixture.ts";
+import { checkInstalled, versionOf } from "../../support/programs.ts";
 import { sum } from "../costs.ts";
 import { type BenchConditions, formatConditions, collectConditions } from "../machine.ts";
 import { NETWORK_FLAGS } from "../network.ts";
@@ -62,11 +65,12 @@ import { formatCount, formatBusyWarning } from "../report.ts";
 import { runAll } from "../runner.ts";
 import type { Scenario } from "../scenario.ts";
 import { formatComparison } from "./comparison.ts";
-import { buildGoDriver, LIBRARY } from "./driver-process.ts";
+import { buildGoDriver, buildNodeDriver, LIBRARY } from "./driver-process.ts";
 import { etcd, etcdOverHttp } from "./etcd.ts";
 import { nats, natsSynced } from "./nats.ts";
 import {
   type Api,
+  APIS,
   DEFAULT_SETUP,
   formatSetup,
   GROWTH_STEPS,
@@ -122,6 +126,8 @@ export async function runComparison(args: readonly string[], directory: string):
   const seconds = parsePositiveNumber("--seconds", flags.seconds);
   const warmUpSeconds = parsePositiveNumber("--warm-up", flags["warm-up"] ?? "2");
   if (systems.includes(etcd)) await buildGoDriver();
+  const usesNode = allRows.some(({ api }) => runsInNode(api));
+  const nodeSuffix = usesNode ? `, Node.js ${await prepareNode()}` : "";
 
   const results: Series[] = [];
   const scenarios = [...Map.groupBy(allRows, ({ setup }) => formatSetup(setup))].map(
@@ -137,7 +143,8 @@ export async function runComparison(args: readonly string[], directory: string):
     }),
   );
   const work = { scenarios, seconds, directory: flags.dir, seed: 1 };
-  const conditions = collectConditions({ ...work, executable });
+  const collected = collectConditions({ ...work, executable });
+  const conditions = { ...collected, machine: collected.machine + nodeSuffix };
   const { runs, isInterrupted, ...outcome } = await runAll({ ...work, runs: 1, keepsFiles: true });
   const failures = [...outcome.failures, ...results.flatMap(({ failure }) => failure ?? [])];
   const verified = sum(runs.map((run) => run.verified));
@@ -163,6 +170,18 @@ export async function runComparison(args: readonly string[], directory: string):
   console.log(flags.json ? JSON.stringify(json) : report.join("\n"));
   if (isInterrupted) return 130;
   return failures.length > 0 ? 1 : 0;
+}
+
+function runsInNode(api: Api): boolean {
+  return APIS[api].runtime === "Node.js";
+}
+
+/** Builds the client for Node.js, and returns the version of Node.js. */
+async function prepareNode(): Promise<string> {
+  const missingReason = checkInstalled("node", "nodejs");
+  if (missingReason !== null) throw new UsageError(missingReason);
+  await buildNodeDriver();
+  return versionOf("node", /^v(\S+)/);
 }
 
 type Flags = ReturnType<typeof parseFlags>;
@@ -237,8 +256,10 @@ function selectRows(flags: Flags, hasEtcd: boolean): readonly Row[] {
   const clients = parseInteger("--clients", flags.clients ?? defaultClients, 0, BENCH.maxClients);
   checkBytesInFlight("--outstanding", Math.max(...outstanding), setup.size);
   checkBytesInFlight("--clients", clients, setup.size);
-  const knownApis = flags.http === true ? ["http"] : ["log", ...(hasEtcd ? ["kv", "etcd"] : [])];
-  const apis = parseNames("--api", flags.api ?? knownApis.join(), knownApis) as Api[];
+  const storeApis: Api[] = hasEtcd ? ["kv", "kv-node", "etcd"] : [];
+  const knownApis: Api[] = flags.http === true ? ["http"] : ["log", "log-node", ...storeApis];
+  const defaultApis = knownApis.filter((api) => !(isGrowth && runsInNode(api)));
+  const apis = parseNames("--api", flags.api ?? defaultApis.join(), knownApis) as Api[];
   const calls = parseNames("--call", flags.call ?? (isGrowth ? "put" : "put,get"), [
     "put",
     "get",

@@ -7,7 +7,10 @@ import { formatRounded, selectWrites, SHOWN_IN_FLIGHT, type ShownWrites } from "
 const RAFT_COLOR = 0x54aeff;
 const OTHER_COLOR = 0xc8d1da;
 /** The width of a panel in multiples of its highest rate. The extra space is for the numbers. */
-const PANEL_WIDTH_FACTOR = 1.45;
+const PANEL_WIDTH_FACTOR = 1.55;
+/** The height in pixels of one bar with its spacing, and of the titles above the bars. */
+const ROW_PIXELS = 35;
+const TITLE_PIXELS = 62;
 
 /**
  * Returns a gnuplot script that prints an SVG image of the writes per second. The image has one
@@ -16,9 +19,11 @@ const PANEL_WIDTH_FACTOR = 1.45;
 export function formatChartScript(report: ComparisonReport): string {
   const writes = selectWrites(report);
   const rounds = writes[0]!.samples[0]!.length;
+  const height = TITLE_PIXELS + ROW_PIXELS * writes.length;
+  const top = 1 - TITLE_PIXELS / height;
   return `
-set terminal svg size 880,280 font "Arial,14" background "white" noenhanced
-set multiplot layout 1,${SHOWN_IN_FLIGHT.length} margins 0.22,0.99,0.03,0.78 spacing 0.02 \\
+set terminal svg size 880,${height} font "Arial,14" background "white" noenhanced
+set multiplot layout 1,${SHOWN_IN_FLIGHT.length} margins 0.3,0.99,0.03,${top} spacing 0.02 \\
   title "Writes per second (median and range of ${rounds} rounds; each panel has its own scale)"
 set border 2
 set style fill solid noborder

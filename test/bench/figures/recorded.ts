@@ -1,6 +1,6 @@
 /** Reads the recorded comparisons, and selects the measurements that the README shows. */
 import { readDocument } from "../../support/guides.ts";
-import type { Api } from "../against/plan.ts";
+import { type Api, APIS } from "../against/plan.ts";
 import type { Sample } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
 import type { BenchReport } from "../report.ts";
@@ -28,12 +28,14 @@ export function readStoreReports(): readonly BenchReport[] {
 }
 
 /**
- * Returns the writes of a single client, for each of raft's APIs and each other system.
+ * Returns the writes of a single client, for each of raft's APIs that the comparison has rows for,
+ * and for each other system. A label names the runtime of the client.
  *
  * @throws If one of these measurements failed or is missing from the report.
  */
 export function selectWrites({ results, versions }: ComparisonReport): readonly ShownWrites[] {
-  const select = (label: string, system: string, api: Api): ShownWrites => {
+  const select = (name: string, system: string, api: Api): ShownWrites => {
+    const label = `${name} (${APIS[api].runtime} client)`;
     const samples = SHOWN_IN_FLIGHT.map((outstanding) => {
       const load = { call: "put", outstanding, clients: 1, connections: 1 };
       const series = results
@@ -45,10 +47,13 @@ export function selectWrites({ results, versions }: ComparisonReport): readonly 
     });
     return { label, isRaft: system === "raft", samples };
   };
+  const measured = new Set(results.flatMap(({ rows }) => rows.map(({ api }) => api)));
+  const apis = (Object.keys(APIS) as Api[]).filter((api) => measured.has(api));
   return [
-    select("raft: log", "raft", "log"),
-    select("raft: store, client.kv", "raft", "kv"),
-    select("raft: store, etcd API", "raft", "etcd"),
+    ...apis.map((api) => {
+      const { label, data } = APIS[api];
+      return select(data === "store" ? `raft: store, ${label}` : `raft: ${label}`, "raft", api);
+    }),
     select(`etcd ${versions["etcd"]}`, "etcd", "etcd"),
     select(`NATS ${versions["nats-sync"]}, synced`, "nats-sync", "log"),
     select(`NATS ${versions["nats"]}, not synced`, "nats", "log"),

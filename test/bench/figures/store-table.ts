@@ -1,6 +1,6 @@
 /** Formats the recorded runs of the store's scenarios as a table of RESULTS.md. */
 import { median } from "../../support/quantile.ts";
-import { API_LABELS } from "../against/plan.ts";
+import { APIS } from "../against/plan.ts";
 import type { BenchReport } from "../report.ts";
 import type { Measurement } from "../scenario.ts";
 import { formatRounded } from "./recorded.ts";
@@ -9,10 +9,10 @@ import { formatRounded } from "./recorded.ts";
 type StoreRow = readonly [title: string, scenario: string, raft: string, etcd?: string];
 
 const ROWS: readonly StoreRow[] = [
-  ...[API_LABELS.kv, API_LABELS.etcd].flatMap((api) =>
+  ...[APIS.kv, APIS.etcd].flatMap(({ label, runtime }) =>
     [1_000, 64].map((outstanding): StoreRow => {
-      const title = `${api} puts, ${formatRounded(outstanding)} in flight`;
-      return [title, `kv-fresh-${outstanding}`, api, "etcd"];
+      const title = `${label} puts (${runtime}), ${formatRounded(outstanding)} in flight`;
+      return [title, `kv-fresh-${outstanding}`, label, "etcd"];
     }),
   ),
   fullStoreRow("Restart of a member", "start"),

@@ -2,7 +2,7 @@
 import { readDocument } from "../../support/guides.ts";
 import { median } from "../../support/quantile.ts";
 import { costPerOperation, cpuSecondsOf, rateOf, ratiosOf } from "../against/comparison.ts";
-import { API_LABELS, formatSetup, formatWork, type Row } from "../against/plan.ts";
+import { APIS, formatSetup, formatWork, type Row } from "../against/plan.ts";
 import type { Sample, Series } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
 import {
@@ -36,7 +36,7 @@ export function renderDocuments(): Readonly<Record<string, string>> {
       ratiosTable(
         readReport("growth"),
         "Setup",
-        (row) => `${formatSetup(row.setup)}: ${API_LABELS[row.api]}`,
+        ({ setup, api }) => `${formatSetup(setup)}: ${APIS[api].label} (${APIS[api].runtime})`,
       ),
     ],
   };
@@ -103,9 +103,9 @@ function ratiosTable(
   return [[title, "raft", "Ratio (range)", ...Object.keys(COSTS)], ...lines];
 }
 
-/** Orders rows by the size of their setup, and then by API, in the order of `API_LABELS`. */
+/** Orders rows by the size of their setup, and then by API, in the order of `APIS`. */
 function compareRows(a: Row, b: Row): number {
-  const apis = Object.keys(API_LABELS);
+  const apis = Object.keys(APIS);
   return (
     a.setup.watchers - b.setup.watchers ||
     a.setup.keys - b.setup.keys ||

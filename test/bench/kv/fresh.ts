@@ -5,7 +5,7 @@
 import { noGoClientReason } from "../../support/etcd/go-build.ts";
 import { noEtcdReason, realEtcdVersion } from "../../support/etcd/real-etcd.ts";
 import { buildGoDriver, DriverProcess, LIBRARY, toEndpoint } from "../against/driver-process.ts";
-import { API_LABELS, DEFAULT_SETUP } from "../against/plan.ts";
+import { APIS, DEFAULT_SETUP } from "../against/plan.ts";
 import { measureCosts, sum } from "../costs.ts";
 import { waitForIdleMachine } from "../idle-machine.ts";
 import { childPids } from "../process-use.ts";
@@ -56,7 +56,7 @@ export async function measureFreshPuts(
 }
 
 function labelOf(side: Side): string {
-  return side === "real" ? "etcd" : API_LABELS[side];
+  return side === "real" ? "etcd" : APIS[side].label;
 }
 
 /** Starts a cluster, runs the load and stops the cluster. */
