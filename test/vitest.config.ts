@@ -9,7 +9,7 @@
  * - `full` and `benchmarks`: only in `npm run test:full`, after the other two.
  */
 import { readdirSync, readFileSync } from "node:fs";
-import { posix } from "node:path";
+import { delimiter, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { progressReporter } from "./runner/reporter.ts";
@@ -99,6 +99,15 @@ const exclusive = [
 
 const benchmarks = ["test/e2e/bench.test.ts"];
 
+/**
+ * The search path without the directory in which `bun --bun` disguises itself as `node`. A test
+ * that starts `node` would otherwise say nothing about Node.js.
+ */
+const searchPath = (process.env["PATH"] ?? "")
+  .split(delimiter)
+  .filter((directory) => !directory.includes("bun-node-"))
+  .join(delimiter);
+
 const measuresCoverage = process.argv.includes("--coverage");
 
 // The timeouts only end a test that hangs. They leave room for a slow or busy machine.
@@ -109,7 +118,7 @@ const common = {
   experimental: { viteModuleRunner: measuresCoverage, nodeLoader: false },
   setupFiles: "test/runner/property-seed.ts",
   // Tests that run in this environment must not read the developer's own raft.env.
-  env: { RAFT_ENV_FILE: "off" },
+  env: { RAFT_ENV_FILE: "off", PATH: searchPath },
   testTimeout: 180_000,
   hookTimeout: 60_000,
 } as const;

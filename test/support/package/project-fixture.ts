@@ -2,7 +2,7 @@
 
 import { spawn, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { version } from "../../../package.json";
 import { RunningProcess } from "../e2e/running-process.ts";
@@ -18,11 +18,8 @@ export type Runtime = (typeof RUNTIMES)[number];
 const TOOL_TIMEOUT_MS = 120_000;
 const EXIT_TIMEOUT_MS = 60_000;
 
-/** The search path without the directory in which `bun --bun` disguises itself as `node`. */
-export const PATH = (process.env["PATH"] ?? "")
-  .split(delimiter)
-  .filter((directory) => !directory.includes("bun-node-"))
-  .join(delimiter);
+/** The search path of the tests, in which `node` is the real Node.js (see vitest.config.ts). */
+export const PATH = process.env["PATH"] ?? "";
 
 /** The settings of a strict project that has the types of Node.js, but not those of Bun. */
 const COMPILER_OPTIONS = {
