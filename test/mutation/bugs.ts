@@ -226,6 +226,37 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/attacker.test.ts"],
   },
   {
+    name: "session-key-without-ephemeral-secret",
+    description: "An attacker who obtains the cluster key later can decrypt a recording.",
+    file: "src/network/transport/handshake.ts",
+    find: "[shared, epoch.staticSecrets.get(key)!]",
+    replace: "[epoch.staticSecrets.get(key)!]",
+    extraEdits: [
+      {
+        file: "src/network/transport/handshake.ts",
+        find: "[epoch.ephemeral, node.staticKeyPair]",
+        replace: "[node.staticKeyPair]",
+      },
+    ],
+    detectedBy: ["test/unit/network/transport/wire-rules.test.ts"],
+  },
+  {
+    name: "ephemeral-key-never-replaced",
+    description: "A busy node keeps its ephemeral key, so its memory can decrypt old recordings.",
+    file: "src/network/transport/handshake.ts",
+    find: "keyPairFrom(entropy(KEY_BYTES))",
+    replace: "epoch?.ephemeral ?? keyPairFrom(entropy(KEY_BYTES))",
+    detectedBy: ["test/unit/network/transport/wire-rules.test.ts"],
+  },
+  {
+    name: "one-key-for-both-directions",
+    description: "Both ends of a session encrypt with the same key, and so reuse its nonces.",
+    file: "src/network/transport/secure-session.ts",
+    find: "parameters.isInitiator ? keys : [keys[1], keys[0]]",
+    replace: "[keys[0], keys[0]]",
+    detectedBy: ["test/unit/network/transport/wire-rules.test.ts"],
+  },
+  {
     name: "lock-taken-after-one-wait",
     description:
       "A waiter takes the lock when its predecessor is gone, although that was only another waiter.",

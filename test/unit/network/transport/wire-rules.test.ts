@@ -7,10 +7,12 @@ import type { Frame } from "../../../../src/formats/frames.ts";
 import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,
+  KEY_BYTES,
   keyPairFrom,
   sharedSecret,
 } from "../../../../src/network/transport/crypto.ts";
 import {
+  type DatagramHeader,
   MESSAGE_TYPE,
   decryptDatagram,
   readCookieReply,
@@ -638,6 +640,55 @@ describe("forward secrecy", () => {
     );
     expect(sentTo(network, b.address, MESSAGE_TYPE.data).length).toBeGreaterThan(0);
     expect(decrypted).toEqual([]);
+  });
+
+  it("replaces the ephemeral key every 5 s, even if handshakes never pause", () => {
+    const { network, b, cookieRequest } = recordHandshake();
+    network.repeat(30, 1_000, () =>
+      b.endpoint.receive(cookieRequest, OTHER_ADDRESS, network.nowMs),
+    );
+    const keys = sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieReply).map((reply) =>
+      toHex(readCookieReply(reply)[0]),
+    );
+    expect(keys).toHaveLength(30);
+    expect(keys.filter((key, second) => key === keys[second + 5])).toEqual([]);
+  });
+
+  // Two endpoints that make the same mistake still understand each other, so this test derives the
+  // keys itself, as WIRE.md describes.
+  it("encrypts each direction with its own key, which depends on both ephemeral keys", () => {
+    const network = new FakeNetwork();
+    const random = seededEntropy(1);
+    const drawn: Uint8Array[] = [];
+    const entropy = (count: number) => drawn[drawn.push(random(count)) - 1]!;
+    const a = network.node({ id: 1, boot: 1, entropy });
+    const b = network.node({ id: 2, boot: 2 });
+    network.connect(a, b);
+    sendTo(a, 2);
+    sendTo(b, 1);
+    network.run(10);
+    const [reply] = sentTo(network, a.address, MESSAGE_TYPE.cookieReply);
+    const [responderPublicKey, cookie] = readCookieReply(reply!);
+    const [initiation] = sentTo(network, b.address, MESSAGE_TYPE.initiation);
+    const cleartext = readInitiationCleartext(initiation!);
+    const ephemeral = drawn
+      .filter(({ length }) => length === KEY_BYTES)
+      .map(keyPairFrom)
+      .find(({ publicKey }) => toHex(publicKey) === toHex(cleartext.subarray(4)));
+    expect(ephemeral, "an ephemeral key that consists of random bytes").toBeDefined();
+    const { node, staticPublicKey } = unauthenticatedKey("test");
+    const keys = deriveSessionKeys(
+      node!.key,
+      [responderPublicKey, staticPublicKey].map((other) => sharedSecret(ephemeral!, other)!),
+      [responderPublicKey, cookie, cleartext],
+    );
+    const fittingKeys = ({ address }: TestProcess): boolean[] => {
+      const datagram = sentTo(network, address, MESSAGE_TYPE.data).at(-1)!;
+      const header = readHeader(datagram) as DatagramHeader;
+      return keys.map((key) => decryptDatagram(key, datagram, header) !== null);
+    };
+    expect(fittingKeys(b)).toEqual([true, false]);
+    expect(fittingKeys(a)).toEqual([false, true]);
   });
 });
 
