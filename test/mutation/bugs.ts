@@ -353,6 +353,19 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/scenarios-write-order.test.ts", SIMULATOR_WITH_REPLICAS],
   },
   {
+    name: "long-send-split",
+    description: "A call of send with more entries than a batch is appended as several requests.",
+    file: "src/client/session.ts",
+    find: "    return this.sendSince(",
+    replace:
+      "    if (Array.isArray(entries) && entries.length > 1_000)\n" +
+      "      return Promise.all(\n" +
+      "        [entries.slice(0, 1_000), entries.slice(1_000)].map((part) => this.send(part, options)),\n" +
+      "      ).then(([first]) => ({ ...first!, count: entries.length }));\n" +
+      "    return this.sendSince(",
+    detectedBy: ["test/unit/client/send.test.ts"],
+  },
+  {
     name: "other-state-machine-applied",
     description:
       "A replica applies the commands of a state machine whose name begins with its own.",

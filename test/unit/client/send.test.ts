@@ -1,6 +1,7 @@
 /** Tests `RaftClient.send`: batching, routing to the leader, and the errors of failed calls. */
 
 import { describe, expect, it } from "vitest";
+import { MAX_ENTRIES_PER_RECORD } from "../../../src/base/limits.ts";
 import type { AppendResult } from "../../../src/client/types.ts";
 import { InterceptedCluster, MAX_SESSIONS } from "../../support/client/intercepted-cluster.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
@@ -30,6 +31,14 @@ describe("RaftClient.send", () => {
     const result = await cluster.settled(client.send(["a", "", "c"]));
     expect(result).toMatchObject({ index: 2, count: 3 });
     expect(cluster.committedRecords()).toHaveLength(2);
+  });
+
+  it("does not split a call that has more entries than a batch of several calls", async () => {
+    const { cluster, client } = await createClient();
+    const longest = Array.from({ length: MAX_ENTRIES_PER_RECORD }, () => "x");
+    await cluster.settled(Promise.all([client.send("a"), client.send(longest), client.send("b")]));
+    const counts = cluster.committedRecords().map(({ texts }) => texts.length);
+    expect(counts).toEqual([0, 1, MAX_ENTRIES_PER_RECORD, 1]);
   });
 
   it("batches concurrent calls in call order, with at most four requests in flight", async () => {
