@@ -366,6 +366,14 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/unit/client/send.test.ts"],
   },
   {
+    name: "last-entries-skip-trimmed",
+    description: "A read of the last entries from a given index silently omits trimmed entries.",
+    file: "src/client/reader.ts",
+    find: "new ReadCursor(start, isFixed)",
+    replace: "new ReadCursor(start, isFixed && start > firstIndex)",
+    detectedBy: ["test/unit/client/reader.test.ts"],
+  },
+  {
     name: "other-state-machine-applied",
     description:
       "A replica applies the commands of a state machine whose name begins with its own.",

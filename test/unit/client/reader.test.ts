@@ -128,6 +128,7 @@ describe("RaftClient.log", () => {
       summary: "cannot read from index 2: entries before index 4 have been trimmed",
       message: expect.stringContaining('from: "oldest"'),
     });
+    await expect(read({ from: 2, last: 9 })).rejects.toMatchObject({ code: "TRIMMED" });
     await expect(read({ from: "oldest", to: 3 })).rejects.toMatchObject({
       code: "TRIMMED",
       details: { firstIndex: 4 },
