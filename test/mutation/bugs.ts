@@ -113,6 +113,21 @@ export const BUGS: readonly Bug[] = [
     detectedBy: [SIMULATOR_UNDER_LOAD, "linearizable"],
   },
   {
+    name: "entry-read-before-commit",
+    description: "A read of several entries by index returns one that is not committed.",
+    file: "src/node/replica/read-queue.ts",
+    find: "if (index > core.commitIndex) payloads.push(null);",
+    replace: "if (index > core.commitIndex && !log.readRetained(index, 0)) payloads.push(null);",
+    extraEdits: [
+      {
+        file: "src/node/replica/read-queue.ts",
+        find: "committedPrefix(read, core.commitIndex)",
+        replace: "committedPrefix(read, read.lastIndex)",
+      },
+    ],
+    detectedBy: ["test/unit/node/replica/read-queue.test.ts"],
+  },
+  {
     name: "ack-before-commit",
     description: "A leader acknowledges an entry as soon as the entry is in its memory.",
     file: "src/node/replica/append-queue.ts",

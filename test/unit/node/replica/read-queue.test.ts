@@ -44,6 +44,15 @@ describe("ReadQueue with linearizable reads", () => {
     expect(responses.at(-1)).toMatchObject({ type: "records", firstIndex: 6, lastIndex: 6 });
   });
 
+  it("returns no uncommitted entry among several that are requested by index", () => {
+    const { leader, reads, responses } = setUp(1, 1, 1);
+    leader.commitIndex = 2;
+    reads.handleEntriesRequest([1, 2, 3], (response) => void responses.push(response), 0, null);
+    for (const readId of leader.localReadIds) reads.handleReadIndex(readId, 2, 1);
+    const payload = expect.any(Uint8Array);
+    expect(responses).toEqual([{ type: "entries", payloads: [payload, payload, null] }]);
+  });
+
   it("spreads many large reads over time, so that they do not block the event loop", () => {
     const { leader, reads, responses, send } = setUp(...Array.from({ length: 50 }, () => 1_000));
     for (let reader = 0; reader < 30; reader++) send();
