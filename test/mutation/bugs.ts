@@ -506,6 +506,14 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/unit/storage/recovery/backup.test.ts"],
   },
   {
+    name: "backup-writes-through-hard-link",
+    description: "A backup overwrites a file elsewhere if another user plants a hard link to it.",
+    file: "src/base/os/real-disk.ts",
+    find: "isOffline || (!create && isReadOnly(fullPath))",
+    replace: "!create && (isOffline || isReadOnly(fullPath))",
+    detectedBy: ["test/unit/base/os/real-disk.test.ts"],
+  },
+  {
     name: "restore-accepts-corrupt-log",
     description: "A restore silently omits the entries that its source has lost to corruption.",
     file: "src/storage/recovery/restore.ts",
