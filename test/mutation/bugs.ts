@@ -530,6 +530,14 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/unit/storage/recovery/backup.test.ts"],
   },
   {
+    name: "removed-machine-administers",
+    description: "Without a key, the machine of a removed node may still stop the other nodes.",
+    file: "src/node/peers.ts",
+    find: "if (members !== undefined) return members.some(({ id }) => this.#hostsOf(id).includes(host));",
+    replace: "if (members?.some(({ id }) => this.#hostsOf(id).includes(host))) return true;",
+    detectedBy: ["test/unit/node/peers.test.ts"],
+  },
+  {
     name: "client-key-skips-validation",
     description: "A node accepts a store command from a client key although it cannot decode it.",
     file: "src/formats/permissions.ts",

@@ -86,6 +86,13 @@ describe("Peers.isAdmin", () => {
     },
   );
 
+  it("rejects the machine of a removed node, although that node claims to be a member", () => {
+    const connections = [2, 3].map((id) => connectionOf(id, `10.0.0.${id}`, { hasJoined: true }));
+    const { peers } = setUp(connections, [{ id: 2, incarnation: "2a" }]);
+    const isAdmin = ["10.0.0.2", "10.0.0.3"].map((host) => peers.isAdmin(connectionOf(9, host)));
+    expect(isAdmin).toEqual([true, false]);
+  });
+
   it("accepts every address of a member's machine, also while the member is not connected", () => {
     const members = [{ id: 2, incarnation: "2a" }];
     const { peers } = setUp([], members, "10.0.0.22");
