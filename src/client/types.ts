@@ -202,8 +202,8 @@ export interface NodeStatus {
    */
   readonly diskFull: boolean;
   /**
-   * The time for which the node has stored nothing although it has entries to store, in
-   * milliseconds. Null if the node makes progress, however far it lags.
+   * The time for which the node has stored nothing although it has entries to store, or has lacked
+   * a committed entry, in milliseconds. Null if the node is at most a few seconds behind.
    */
   readonly stalledMs: number | null;
   /** Whether the node's log has corruption that is not repaired yet. */

@@ -117,6 +117,32 @@ describe("cluster health", () => {
     expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
   });
 
+  it("is degraded until a follower that makes progress has caught up", async () => {
+    const { fixture, client, leader, followerB, runForSeconds, status } = await startCluster();
+    followerB.kill();
+    await sendLarge(fixture, client, 400);
+    const { network } = fixture.cluster;
+    network.setQuality(leader.host, followerB.host, { ...network.quality, bytesPerMs: 60 });
+    followerB.start();
+    await runForSeconds(4);
+    const before = matchIndex();
+    await runForSeconds(2);
+    const behind = await status();
+    expect(matchIndex()).toBeGreaterThan(before);
+    expect(matchIndex()).toBeLessThan(400);
+    // If the other follower failed now, no write could commit until this one has caught up.
+    expect(behind).toMatchObject({ healthy: false, failureTolerance: 0 });
+    expect(statusText(behind)).toContain(`Node ${followerB.id} has been behind the leader`);
+
+    network.resetQualities();
+    await fixture.runUntil("the follower catches up", () => matchIndex() > 401);
+    expect(await status()).toMatchObject({ healthy: true, failureTolerance: 1 });
+
+    function matchIndex(): number {
+      return fixture.replica(leader.id).core.matchIndexOf(followerB.id) ?? 0;
+    }
+  });
+
   it("is degraded while a lagging follower needs an entry that has no intact copy", async () => {
     const { fixture, client, leader, followerA, followerB, runForSeconds, status } =
       await startCluster();

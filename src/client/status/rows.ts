@@ -10,7 +10,7 @@ import { countEntriesBetween } from "../../formats/successor.ts";
 import { type ReceivedReport, MEMBER_CONTACT_TIMEOUT_MS, latestPeerReport } from "./reports.ts";
 import type { NodeStatus } from "../types.ts";
 
-/** A member that stores nothing for this long is stalled. A busy disk takes far less for a sync. */
+/** A member that is behind for this long is stalled. A busy disk takes far less for a sync. */
 export const STALL_THRESHOLD_MS = 3_000;
 /** The reason shown for a member that does not vote because its cluster has been superseded. */
 export const SUPERSEDED_REASON =

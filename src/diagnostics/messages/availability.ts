@@ -58,11 +58,11 @@ export interface UnreachableDiagnostic {
   readonly voterCounts: Readonly<{ reachable: number; total: number }> | null;
 }
 
-/** Reports running members that have entries to store but make no progress. */
+/** Reports running members that have entries to store, but make no progress or stay behind. */
 export interface StalledDiagnostic {
   readonly type: "stalled";
   readonly peers: readonly PeerName[];
-  /** The time for which they have stored no entries. */
+  /** The time for which they have stored no entries, or have lacked a committed one. */
   readonly stalledMs: number;
   /**
    * The reason for the stall. "disk" means that a write on the member has not finished, and
@@ -136,9 +136,9 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
         suggestions.adminAdvice("Let a different leader send the entries:", "transfer-leader"),
       );
     return lines(
-      heading,
-      `${capitalize(they)} ${is} reachable, and the leader has entries for ${them}.`,
-      `Check that large UDP datagrams can reach ${them}, as described in ${guide(suggestions, "a-node-makes-no-progress")}.`,
+      `${nodes} ${has} been behind the leader for ${formatDuration(stalledMs)}`,
+      `${capitalize(they)} ${is} reachable. If the LAG in the status shrinks, wait before you stop another node.`,
+      `Otherwise, check that large UDP datagrams can reach ${them}, as described in ${guide(suggestions, "a-node-makes-no-progress")}.`,
     );
   },
 

@@ -1,14 +1,18 @@
-/** Measures, on the leader, for how long each follower has made no replication progress. */
+/** Measures, on the leader, for how long each follower has been behind. */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
 
-type Leader = Pick<Core, "term" | "lastIndex" | "configuration" | "matchIndexOf">;
+type Leader = Pick<Core, "term" | "lastIndex" | "commitIndex" | "configuration" | "matchIndexOf">;
+
+/** The limit on the remembered commit indexes, which is a minute of them. */
+const MAX_COMMIT_SAMPLES = 60;
 
 /**
  * Detects stalled followers. A follower is stalled while it lacks entries and its matchIndex does
- * not advance. The size of the lag does not matter, because a follower that lags under load still
- * advances.
+ * not advance. It also counts as stalled for as long as it has lacked a committed entry, even if it
+ * advances, because a quorum that needs this follower commits nothing until it has caught up. The
+ * number of entries that it lacks does not matter, because that depends on the load.
  */
 export class StallWatch {
   readonly #core: Leader;
@@ -18,6 +22,8 @@ export class StallWatch {
    * since which that index has not changed.
    */
   #lagging = new Map<NodeId, { readonly matchIndex: LogIndex; readonly sinceMs: MonotonicMs }>();
+  /** Earlier commit indexes, each with the time of the first sample that saw it, oldest first. */
+  #commits: { readonly index: LogIndex; readonly sinceMs: MonotonicMs }[] = [];
 
   constructor(core: Leader) {
     this.#core = core;
@@ -25,8 +31,12 @@ export class StallWatch {
 
   /** Records the matchIndex of every follower. Call once a second. */
   sample(nowMs: MonotonicMs): void {
-    const { term, lastIndex, configuration } = this.#core;
+    const { term, lastIndex, commitIndex, configuration } = this.#core;
     const previous = term === this.#term ? this.#lagging : undefined;
+    if (term !== this.#term) this.#commits = [];
+    if (this.#commits.at(-1)?.index !== commitIndex)
+      this.#commits.push({ index: commitIndex, sinceMs: nowMs });
+    if (this.#commits.length > MAX_COMMIT_SAMPLES) this.#commits.shift();
     this.#term = term;
     this.#lagging = new Map();
     for (const { id } of configuration.members) {
@@ -41,8 +51,13 @@ export class StallWatch {
   /** Lists the stalled followers. The list is empty unless this node is the leader. */
   stalled(nowMs: MonotonicMs): { readonly id: NodeId; readonly stalledMs: number }[] {
     if (this.#core.term !== this.#term) return [];
-    return [...this.#lagging]
-      .filter(([id, { matchIndex }]) => this.#core.matchIndexOf(id) === matchIndex)
-      .map(([id, { sinceMs }]) => ({ id, stalledMs: nowMs - sinceMs }));
+    return [...this.#lagging].flatMap(([id, sampled]) => {
+      const matchIndex = this.#core.matchIndexOf(id) ?? Infinity;
+      const sinceMs = Math.min(
+        matchIndex === sampled.matchIndex ? sampled.sinceMs : Infinity,
+        this.#commits.find(({ index }) => index > matchIndex)?.sinceMs ?? Infinity,
+      );
+      return sinceMs === Infinity ? [] : [{ id, stalledMs: nowMs - sinceMs }];
+    });
   }
 }
