@@ -2,6 +2,7 @@
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
 import type { Core } from "../../raft/core.ts";
+import { memberOf } from "../../raft/membership.ts";
 
 type Leader = Pick<Core, "term" | "lastIndex" | "commitIndex" | "configuration" | "matchIndexOf">;
 
@@ -10,9 +11,9 @@ const MAX_COMMIT_SAMPLES = 60;
 
 /**
  * Detects stalled followers. A follower is stalled while it lacks entries and its matchIndex does
- * not advance. It also counts as stalled for as long as it has lacked a committed entry, even if it
- * advances, because a quorum that needs this follower commits nothing until it has caught up. The
- * number of entries that it lacks does not matter, because that depends on the load.
+ * not advance. A voter also counts as stalled for as long as it has lacked a committed entry, even
+ * if it advances, because a quorum that needs this voter commits nothing until it has caught up.
+ * The number of entries that it lacks does not matter, because that depends on the load.
  */
 export class StallWatch {
   readonly #core: Leader;
@@ -53,9 +54,11 @@ export class StallWatch {
     if (this.#core.term !== this.#term) return [];
     return [...this.#lagging].flatMap(([id, sampled]) => {
       const matchIndex = this.#core.matchIndexOf(id) ?? Infinity;
+      const isVoter = memberOf(this.#core.configuration, id)?.role === "voter";
+      const oldestLacking = this.#commits.find(({ index }) => isVoter && index > matchIndex);
       const sinceMs = Math.min(
         matchIndex === sampled.matchIndex ? sampled.sinceMs : Infinity,
-        this.#commits.find(({ index }) => index > matchIndex)?.sinceMs ?? Infinity,
+        oldestLacking?.sinceMs ?? Infinity,
       );
       return sinceMs === Infinity ? [] : [{ id, stalledMs: nowMs - sinceMs }];
     });
