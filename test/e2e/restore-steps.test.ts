@@ -50,6 +50,25 @@ describe.skipIf(noLanReason !== null)("a restore onto three machines with old da
   });
 });
 
+describe.skipIf(noLanReason !== null)("a recovery from node 4", () => {
+  it("keeps the empty nodes 1, 2 and 3 from bootstrapping a separate cluster", async () => {
+    const machines = createLan(4);
+    const survivor = machines[3]!;
+    await survivor.start(["up", "--id", "4", "--voters", "4"]).waitForLine(/node\.ready/);
+    await survivor.mustRun(["send", "precious"]);
+    await survivor.mustRun(["stop", "4"]);
+    await survivor.mustRun(["recover", "--yes"]);
+    await survivor.start(["up", "--id", "4"]).waitForLine(/node\.ready/);
+
+    for (const machine of machines.slice(0, 3)) {
+      const node = machine.start(["up", "--id", `${machine.id}`]);
+      await node.waitForLine(/members add|bootstrap\.completed/);
+    }
+    await survivor.mustRun(["members", "add", "1", "2", "3", "--timeout", "20s"]);
+    expect(await survivor.mustRun(["log", "--raw", "--node", "3"])).toBe("precious\n");
+  });
+});
+
 describe("a restore of a cluster that served etcd's API", () => {
   it("reminds the operator of --etcd", async () => {
     const fixture = createFixture();

@@ -15,6 +15,8 @@
  *
  * Those rules cannot protect data that no process has opened. A node therefore stays in the first
  * stage while its machine has the data of a stopped member, which the user may have meant to start.
+ * It also stays there while it is connected to a restored or recovered cluster, which it is meant
+ * to join.
  */
 
 import { assert } from "../../base/assert.ts";
@@ -84,7 +86,8 @@ export class BootstrapState {
   readonly acceptedBy = new Set<NodeId>();
   /**
    * Whether this node takes no part in a bootstrap, because its machine has a stopped member of a
-   * cluster with this name. It may still join an existing cluster.
+   * cluster with this name, or because it is connected to a successor cluster. It may still join an
+   * existing cluster.
    */
   isDeclining = false;
 
@@ -112,7 +115,8 @@ export class BootstrapState {
     localMembers: readonly { readonly incarnation: Incarnation }[] = [],
   ): void {
     this.hellos = hellos;
-    this.isDeclining = this.record === null && localMembers.some((each) => !this.isConnected(each));
+    const hasStoppedMember = localMembers.some((each) => !this.isConnected(each));
+    this.isDeclining = this.record === null && (hasStoppedMember || this.#isBesideSuccessor());
     if (this.hasJoined || this.isDeclining) return;
     this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
     if (this.record === null || this.phase === "copy") return;
@@ -189,6 +193,15 @@ export class BootstrapState {
    */
   hellosFrom(id: NodeId): readonly NodeHello[] {
     return this.hellos.filter((hello) => hello.id === id);
+  }
+
+  /**
+   * Reports whether this node is connected to a restored or recovered cluster, but to no member of
+   * it that is an initial voter. The record of such a member would already prevent a bootstrap.
+   */
+  #isBesideSuccessor(): boolean {
+    const members = this.hellos.filter(({ bootstrapRecord }) => bootstrapRecord?.predecessor);
+    return members.length > 0 && !members.some(({ id }) => this.initialVoters.includes(id));
   }
 
   /**

@@ -141,6 +141,30 @@ describe("BootstrapState", () => {
   });
 });
 
+describe("an empty node that is connected to a restored or recovered cluster", () => {
+  const emptyPeers = [2, 3].map((id) => helloConnectedToNode1({ id }));
+  const predecessor = {
+    ...{ clusterId: "0123456789abcdef", firstIndex: 1, index: 9, term: 1, checksum: 1 },
+    ...{ gapEnd: 1_000_000_000, clockMs: null, earlierGaps: [] },
+  };
+  const successorHello = (id: NodeId): NodeHello =>
+    helloOf({ id, bootstrapRecord: { ...recordOf("4a"), predecessor }, hasJoined: true });
+
+  it("creates no record and confirms no peer, until that cluster is gone", () => {
+    const node1 = nodeOf(1);
+    node1.update([...emptyPeers, successorHello(4)]);
+    expect([node1.record, node1.connectedMembers()]).toEqual([null, []]);
+    node1.update(emptyPeers);
+    expect(node1.record).toEqual(RECORD);
+  });
+
+  it("confirms its peers once an initial voter is a member, which prevents a bootstrap", () => {
+    const node1 = nodeOf(1);
+    node1.update([successorHello(2), emptyPeers[1]!, successorHello(4)]);
+    expect([node1.record, node1.connectedMembers().length]).toEqual([null, 2]);
+  });
+});
+
 describe("an empty node whose machine has the data of a member", () => {
   const local = (id: NodeId, incarnation = `${id}a`) => {
     return { id, incarnation, startCommand: "", wipeCommand: "", isLocked: false };
