@@ -19,7 +19,9 @@ describe("raft retention", () => {
     expect(await fixture.mustRun(["retention"])).toMatch(unlimitedPolicy);
     const deletion = /delete all log entries before index \d+ \(written on /;
     const prompt = await expectFailure(fixture, ["retention", "5MB"], 2, deletion);
-    expect(prompt).toMatch(/^This will permanently delete .*\nerror: [^]* retention .*--yes/);
+    expect(prompt).toMatch(
+      /^This will permanently delete .*\n.*state machine.*\nerror: [^]* retention .*--yes/,
+    );
     const confirmation =
       /^Retention policy: keep up to 5 MB\.\nEntries before index \d+ have been trimmed/;
     expect(await fixture.mustRun(["retention", "5MB", "--yes"])).toMatch(confirmation);
