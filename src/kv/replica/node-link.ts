@@ -69,7 +69,7 @@ export class NodeLink {
   readonly #rtt = new RttEstimator();
   readonly #deliveries = new Set<Delivery>();
   readonly #byAttempt = new Map<number, Delivery>();
-  /** Aborted and replaced when the node learns of a leader, which ends all pauses. */
+  /** The controller that ends every `backOff` early when the node learns of a new leader. */
   #newLeader = new AbortController();
   #nextAttemptId = 0;
 

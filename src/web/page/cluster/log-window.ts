@@ -5,7 +5,10 @@ import type { NodeState } from "../../../formats/trace/events.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
 
-/** The narrowest legible column, in rem. It is used if the whole logs and their texts then fit. */
+/**
+ * The narrowest column in which a short text is legible, in rem. The table shows the whole logs if
+ * all entries fit at this width.
+ */
 const NARROW_COLUMN_REM = 3.1;
 /** The narrowest column that still shows the term of each entry, as in Figure 7, in rem. */
 const TERM_COLUMN_REM = 1.3;
