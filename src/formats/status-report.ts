@@ -134,8 +134,9 @@ const health = struct({
    */
   intactFrom: nullable(uint),
   /**
-   * The followers that lack entries, each with the time since it last acknowledged any, or
-   * since the oldest of them was committed if that is longer. Only the leader fills in this list.
+   * The followers that lack entries, each with the time since it last acknowledged any. For a
+   * voter, it is the time since the oldest of them was committed, if that is longer. Only the
+   * leader fills in this list.
    */
   stalledPeers: list(struct({ id: nodeId, stalledMs: finiteNumber }), MAX_MEMBERS),
   /** The format version of the node's log. */

@@ -143,6 +143,25 @@ describe("cluster health", () => {
     }
   });
 
+  it("stays degraded if a follower that is behind restarts, or gets a new leader", async () => {
+    const { fixture, client, leader, followerA, followerB, runForSeconds, status } =
+      await startCluster();
+    followerB.kill();
+    await sendLarge(fixture, client, 400);
+    await runForSeconds(4);
+    const { network } = fixture.cluster;
+    for (const { host } of [leader, followerA])
+      network.setQuality(host, followerB.host, { ...network.quality, bytesPerMs: 60 });
+    followerB.start();
+    await runForSeconds(1);
+    const degraded = { healthy: false, reachableVoters: 3, failureTolerance: 0 };
+    expect(await status(), "after the restart").toMatchObject(degraded);
+
+    await fixture.waitFor("a transfer", client.transferLeadership(followerA.id));
+    await runForSeconds(1);
+    expect(await status(), "after the election").toMatchObject(degraded);
+  });
+
   it("is degraded while a lagging follower needs an entry that has no intact copy", async () => {
     const { fixture, client, leader, followerA, followerB, runForSeconds, status } =
       await startCluster();
@@ -154,7 +173,9 @@ describe("cluster health", () => {
     await runForSeconds(12);
     const degraded = await status();
     expect(degraded).toMatchObject({ healthy: false, failureTolerance: 0 });
-    expect(statusText(degraded)).toContain(`Node ${followerB.id} has stored no new entries`);
+    expect(statusText(degraded)).toMatch(
+      new RegExp(`Node ${followerB.id} has been behind .* the leader's log is corrupt`),
+    );
     // The leader's request for an intact copy made the other follower find its own corrupt record.
     // The status therefore suggests a trim.
     const advised = [...statusText(degraded).matchAll(/raft trim --before (\d+)/g)].map(

@@ -55,7 +55,7 @@ export const statusCommand: RaftCommand = {
       ["clockOffsetMs", "Time by which the node's clock is ahead of this machine's clock"],
       [
         "stalledMs",
-        "Time for which the node has had entries to store but has stored none, or has lacked a committed entry; null if it keeps up",
+        "Time for which the node has had entries to store but has stored none or, for a voter, has lacked a committed entry; null if it keeps up",
       ],
       ["corrupt", "True while the node's log has corruption that is not yet repaired"],
       [

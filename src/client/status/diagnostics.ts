@@ -172,8 +172,12 @@ function diagnoseStorage(
     diagnostics.push({ type: "corrupt header", peer, isReplaceable });
   }
   if (stalledMs === null || diskFull) return diagnostics;
-  if ((own?.writePendingMs ?? 0) >= STALL_THRESHOLD_MS)
-    return [...diagnostics, { type: "stalled", peers: [peer], stalledMs, cause: "disk" }];
+  const pendingMs = own?.writePendingMs ?? 0;
+  if (pendingMs >= STALL_THRESHOLD_MS)
+    return [
+      ...diagnostics,
+      { type: "stalled", peers: [peer], stalledMs: pendingMs, cause: "disk" },
+    ];
   if (cutOff !== null || votingDisabledReason !== null) return diagnostics;
   // The leader's own warning explains the stall of a member that is too old for the log.
   const format = healthOfNode(leader)?.format ?? FIRST_FORMAT;

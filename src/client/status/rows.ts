@@ -95,15 +95,13 @@ function lacksHeadroom({ disk }: NodeReport, leader: NodeReport | null): boolean
 
 /** Combines a member's own account of its health with the leader's view of its progress. */
 function healthOf(
-  { id, health, votingDisabledReason, uptimeMs }: NodeReport,
+  { id, health, votingDisabledReason }: NodeReport,
   leader: NodeReport | null,
   timeoutMs: number,
 ): Pick<NodeStatus, "stalledMs" | "corrupt" | "votingDisabledReason"> {
   const leaderStalledMs =
     leader?.health?.stalledPeers.find((peer) => peer.id === id)?.stalledMs ?? 0;
-  // Limit the leader's figure to the member's uptime, because the leader also counts the time
-  // before the member restarted.
-  const stalledMs = Math.max(Math.min(leaderStalledMs, uptimeMs), health?.writePendingMs ?? 0);
+  const stalledMs = Math.max(leaderStalledMs, health?.writePendingMs ?? 0);
   // If the leader has adapted to slow commits, a member that is about as slow is not stalled.
   const { currentMs = 0, configuredMs = 0 } = leader?.electionTimeout ?? {};
   const thresholdMs = Math.max(STALL_THRESHOLD_MS, timeoutMs, 1.5 * (currentMs - configuredMs));

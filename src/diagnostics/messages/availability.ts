@@ -124,10 +124,11 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
 
   stalled: ({ peers, stalledMs, cause }, { suggestions }) => {
     const { nodes, has, they, them, is } = wordsFor(peers);
-    const heading = `${nodes} ${has} stored no new entries for ${formatDuration(stalledMs)}`;
+    const duration = formatDuration(stalledMs);
+    const heading = `${nodes} ${has} been behind the leader for ${duration}`;
     if (cause === "disk")
       return lines(
-        `${heading} because a write to disk has not finished`,
+        `${nodes} ${has} stored no new entries for ${duration} because a write to disk has not finished`,
         `Check the disk, its mount and its quota${onHosts(peers)}. No restart is needed.`,
       );
     if (cause === "leader's log")
@@ -136,7 +137,7 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
         suggestions.adminAdvice("Let a different leader send the entries:", "transfer-leader"),
       );
     return lines(
-      `${nodes} ${has} been behind the leader for ${formatDuration(stalledMs)}`,
+      heading,
       `${capitalize(they)} ${is} reachable. If the LAG in the status shrinks, wait before you stop another node.`,
       `Otherwise, check that large UDP datagrams can reach ${them}, as described in ${guide(suggestions, "a-node-makes-no-progress")}.`,
     );

@@ -494,8 +494,8 @@ export class Replica {
     this.#diskQuorum.update(nowMs);
     this.#storage.hardStateFile.scrub();
     this.#broadcastResourceReport();
-    if (this.core.role !== "leader") return;
     this.#stallWatch.sample(nowMs);
+    if (this.core.role !== "leader") return;
     this.#formatUpgrade.maybeRaise(nowMs);
     this.#applyRetention(nowMs);
     for (const { to, frame } of this.#divergenceCheck.framesToSend())

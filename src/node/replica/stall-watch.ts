@@ -30,11 +30,13 @@ export class StallWatch {
     this.#core = core;
   }
 
-  /** Records the matchIndex of every follower. Call once a second. */
+  /**
+   * Records the commit index and, on the leader, the matchIndex of every follower. Call once a
+   * second in every role, so that a new leader knows how old the committed entries are.
+   */
   sample(nowMs: MonotonicMs): void {
     const { term, lastIndex, commitIndex, configuration } = this.#core;
     const previous = term === this.#term ? this.#lagging : undefined;
-    if (term !== this.#term) this.#commits = [];
     if (this.#commits.at(-1)?.index !== commitIndex)
       this.#commits.push({ index: commitIndex, sinceMs: nowMs });
     if (this.#commits.length > MAX_COMMIT_SAMPLES) this.#commits.shift();
