@@ -152,10 +152,14 @@ function diagnoseStorage(
   const own = healthOfNode(id);
   const peer = peerNameOfRow(row);
   // Suggest deleting corrupt entries only if no other member may have an intact copy, because
-  // deletion is the last resort.
+  // deletion is the last resort. A stalled member has one only if its log reaches far enough.
+  const lastSuspectIndex = (own?.intactFrom ?? Infinity) - 1;
   const mayHaveCopy = rows.some(
     (other) =>
-      other !== row && other.member !== "none" && !other.corrupt && other.stalledMs === null,
+      other !== row &&
+      other.member !== "none" &&
+      !other.corrupt &&
+      (other.stalledMs === null || (other.lastIndex ?? 0) >= lastSuspectIndex),
   );
   const intactFrom = mayHaveCopy ? null : (own?.intactFrom ?? null);
   const diagnostics: Diagnostic[] = [];

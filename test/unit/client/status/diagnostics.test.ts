@@ -7,6 +7,7 @@ import { peerNameOfRow } from "../../../../src/client/status/rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
 import { localTime, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
+import { nodeReportOf } from "../../../support/client/sample-messages.ts";
 
 const address = { host: "10.0.0.7", port: 7_401 };
 const voters = [nodeStatus(1, {}), nodeStatus(2, { role: "leader" }), nodeStatus(3, {})];
@@ -22,6 +23,24 @@ function unreachableRow(id: number, changes: Partial<NodeStatus> = {}): NodeStat
 describe("diagnoseCluster", () => {
   it("returns no diagnostics for a healthy cluster", () =>
     expect(diagnoseCluster(clusterStatus(voters))).toEqual([]));
+
+  it("offers no trim if a member that is still catching up has the corrupt entries", () => {
+    const health = {
+      ...{ writePendingMs: 0, diverged: false, superseded: false, corrupt: true },
+      ...{ corruptHeader: false, intactFrom: 30, format: 2_000_001, stalledPeers: [] },
+    };
+    const diagnose = (lastIndex: number) => {
+      const rows = [
+        nodeStatus(1, { stalledMs: 5_000, lastIndex }),
+        nodeStatus(2, { role: "leader", corrupt: true }),
+      ];
+      return diagnoseCluster({ ...clusterStatus(rows), reports: [nodeReportOf(2, { health })] });
+    };
+    const corruptLog = (intactFrom: number | null) =>
+      expect.objectContaining({ type: "corrupt log", intactFrom });
+    expect(diagnose(29)).toContainEqual(corruptLog(null));
+    expect(diagnose(28)).toContainEqual(corruptLog(30));
+  });
 
   it("reports each unreachable member with its last contact and whether it is stopped or suspended", () => {
     const stopped = unreachableRow(3, { lastContactWallMs: localTime(14, 12), stopped: true });
