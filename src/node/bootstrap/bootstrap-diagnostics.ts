@@ -281,7 +281,8 @@ function diagnoseInitialVoters(
   ]);
   if (voterGroups.length > 1)
     diagnostics.push({ type: "initial members mismatch", groups: voterGroups });
-  diagnostics.push(...diagnoseDeclining(state, fresh));
+  // Peers also decline beside a successor cluster, which is no sign of old data on their machines.
+  if (!state.isBesideSuccessor()) diagnostics.push(...diagnoseDeclining(state, fresh));
   for (const peer of fresh) {
     if (!isSameIds(peer.initialVoters, state.initialVoters)) continue;
     for (const id of others) {

@@ -116,7 +116,7 @@ export class BootstrapState {
   ): void {
     this.hellos = hellos;
     const hasStoppedMember = localMembers.some((each) => !this.isConnected(each));
-    this.isDeclining = this.record === null && (hasStoppedMember || this.#isBesideSuccessor());
+    this.isDeclining = this.record === null && (hasStoppedMember || this.isBesideSuccessor());
     if (this.hasJoined || this.isDeclining) return;
     this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
     if (this.record === null || this.phase === "copy") return;
@@ -196,10 +196,10 @@ export class BootstrapState {
   }
 
   /**
-   * Reports whether this node is connected to a restored or recovered cluster, but to no member of
-   * it that is an initial voter. The record of such a member would already prevent a bootstrap.
+   * Reports whether this node is connected to a restored or recovered cluster, and none of the
+   * connected members has the ID of an initial voter. Such a member already prevents a bootstrap.
    */
-  #isBesideSuccessor(): boolean {
+  isBesideSuccessor(): boolean {
     const members = this.hellos.filter(({ bootstrapRecord }) => bootstrapRecord?.predecessor);
     return members.length > 0 && !members.some(({ id }) => this.initialVoters.includes(id));
   }

@@ -158,6 +158,17 @@ describe("an empty node that is connected to a restored or recovered cluster", (
     expect(node1.record).toEqual(RECORD);
   });
 
+  it("does not suspect old data on the machines of peers that decline for the same reason", () => {
+    const declining = helloOf({ id: 2, incarnation: "2b" });
+    const successor = successorHello(4);
+    const recordOfThree = { ...RECORD, predecessor };
+    const hellos = [declining, { ...successor, bootstrapRecord: recordOfThree }];
+    const types = diagnoseAfter(nodeOf(1, null, { incarnation: "1b" }), hellos).map(
+      ({ type }) => type,
+    );
+    expect(types).not.toContain("bootstrap declined");
+  });
+
   it("confirms its peers once an initial voter is a member, which prevents a bootstrap", () => {
     const node1 = nodeOf(1);
     node1.update([successorHello(2), emptyPeers[1]!, successorHello(4)]);
