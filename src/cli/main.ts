@@ -144,7 +144,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
     if (isStartedByLoader())
       throw new CommandError(
         "raft cannot run through the dynamic loader, because it could neither start its own child processes nor find the key file next to it\nRun the executable directly.",
-        EXIT.rejected,
+        first === "lock" ? EXIT.lockFailed : EXIT.rejected,
       );
     if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
     if (first === LOOKUP_ARGUMENT) return await runAsLookup(rest[0] ?? "");

@@ -20,6 +20,9 @@ describe("the executable", () => {
     const args = ["up", "--id", "1", "--size", "1"];
     await expectFailure(fixture, args, 8, /through the dynamic loader/, { wrapper: [LOADER] });
     expect(existsSync(fixture.dataDirOf(1))).toBe(false);
+    // Lower exit codes belong to the command under the lock.
+    const lock = ["lock", "job", "--", "true"];
+    await expectFailure(fixture, lock, 125, /through the dynamic loader/, { wrapper: [LOADER] });
   });
 
   it.skipIf(!canHideProc)("says that only a command under a lock needs /proc", async () => {
