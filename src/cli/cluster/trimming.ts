@@ -41,6 +41,9 @@ export async function confirmTrim(
     context.terminal.printMessage(
       "The entries that exceed the new limits but are needed by the key-value store will be permanently deleted as soon as it releases them, which can be within seconds.",
     );
+  context.terminal.printMessage(
+    "An existing state machine will then fail to start, unless it has a later saved state.",
+  );
   return confirmAction("Continue?", "Nothing was changed.", cluster, context);
 }
 
@@ -54,7 +57,7 @@ async function announceDeletion(
   const to = firstIndex - 1;
   const newest = (await readFirstEntry(client, { to, last: 1 }, to)) ?? oldest;
   context.terminal.printMessage(
-    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.\nAn existing state machine will then fail to start, unless it has a later saved state.`,
+    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
   );
 }
 
