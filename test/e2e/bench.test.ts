@@ -13,7 +13,6 @@ import { lacksBrowser } from "../support/browser/browser-fixture.ts";
 import { RunningProcess } from "../support/e2e/cluster-fixture.ts";
 import { noGoClientReason } from "../support/etcd/go-build.ts";
 import { noEtcdReason } from "../support/etcd/real-etcd.ts";
-import { PATH } from "../support/package/project-fixture.ts";
 import { checkInstalled } from "../support/programs.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -31,7 +30,7 @@ const TIMEOUT_MS = 400_000;
 /** Runs one short round of the benchmark, checks that it succeeds, and returns its report. */
 async function runBenchmark<Report>(...args: string[]): Promise<Report> {
   const flags = ["--runs", "1", "--seconds", "0.1", "--json", "--dir", temporaryDirectory("bench")];
-  const env = { ...process.env, PATH, RAFT_BENCH_KEYS: "1600" };
+  const env = { ...process.env, RAFT_BENCH_KEYS: "1600" };
   const running = new RunningProcess(
     spawn(process.execPath, [script, ...flags, ...args], { env, stdio: "pipe" }),
   );
