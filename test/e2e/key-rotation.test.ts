@@ -37,6 +37,25 @@ describe("key rotation", () => {
     expect(attributesOf(path)).toBe(before);
   });
 
+  it("does not make the members report the key that a node had before its restart", async () => {
+    const fixture = createFixture();
+    await fixture.mustRun(["key", "new", "--key-file", "raft.key"]);
+    const run = (...args: string[]) => fixture.mustRun([...args, "--key-file", "raft.key"]);
+    await fixture.bootstrap(3, "--key-file", "raft.key");
+    await run("key", "rotate");
+    await run("key", "rotate", "--finish");
+    await fixture.node(3).stop();
+    await fixture.restart(3).ready();
+    // A node reports a problem only after it has lasted for 2 s.
+    await until("node 3 has run for 5 s", async () => {
+      const { nodes } = JSON.parse(await run("status", "--json")) as {
+        nodes: { id: number; uptimeS: number | null }[];
+      };
+      return nodes.some(({ id, uptimeS }) => id === 3 && (uptimeS ?? 0) >= 5);
+    });
+    expect(await run("status")).not.toContain("different cluster key");
+  });
+
   it("keeps long-running clients working while a cluster key is added and later replaced", async () => {
     const fixture = createFixture();
     const [nodeConfigDir = "", clientConfigDir = ""] = ["config", "clients"].map((name) => {

@@ -375,7 +375,10 @@ export class Bootstrapper {
       localHost: hosts.every(isLoopback) && !options.loopbackOnly ? null : hosts.join(","),
       cluster,
       unconnected: discovered.filter(
-        (node) => node.beacon.clusterId === directory.clusterId && !this.#wasConnected(node),
+        (node) =>
+          node.beacon.clusterId === directory.clusterId &&
+          !this.#wasConnected(node) &&
+          !this.#hasRestarted(node),
       ),
     });
     const wrongId = diagnoseWrongId(bootstrapState, cluster, this.#localMembers(), problems);
@@ -408,6 +411,16 @@ export class Bootstrapper {
       known?.hello.bootId === beacon.bootId &&
       receivedMs - known.lastContactMs < 2 * KEEP_ALIVE_INTERVAL_MS
     );
+  }
+
+  /**
+   * Reports whether another process with the ID in a member's beacon has been connected since that
+   * beacon. The beacon is then obsolete, and may name a key that the cluster has dropped.
+   */
+  #hasRestarted({ beacon, receivedMs }: DiscoveryReport["discovered"][number]): boolean {
+    const known = this.#deps.peers.known.get(beacon.id);
+    if (known === undefined) return false;
+    return known.hello.bootId !== beacon.bootId && known.lastContactMs > receivedMs;
   }
 
   /** Reports which initial members this node is waiting for, whenever that list changes. */
