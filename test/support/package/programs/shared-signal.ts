@@ -29,13 +29,14 @@ const calls: Record<string, Call> = {
   read: (options) => replica.read(() => 0, options),
   leader: (options) => client.leader(options),
   members: (options) => client.members(options),
+  // Each watch searches the history from its revision on, so the watches precede the writes.
+  watch: (options) => kv.watch("first", { from: revision, ...options }).next(),
   locks: (options) => client.locks(options),
   withLock: (options) => client.withLock(`lock-${lockCount++}`, () => {}, options),
   put: (options) => kv.put("key", "value", options),
   get: (options) => kv.get("key", options),
   list: (options) => kv.list({ prefix: "key" }, options),
   delete: (options) => kv.delete("key", options),
-  watch: (options) => kv.watch("first", { from: revision, ...options }).next(),
   renewLease: (options) => kv.renewLease(lease.id, options),
 };
 
