@@ -89,12 +89,14 @@ export class NativeQueries {
     try {
       const evaluate = await this.#prepare(queries, txnBytes, leaderTerm);
       const { budget } = this.#deps;
-      // A poll has paid for its page when it read it.
+      // A poll has paid for its page when it read it. A renewal costs almost nothing, and its lease
+      // could expire while it waits behind other queries.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
-      if (!isPoll) while (budget.nextTurn !== null) await budget.nextTurn;
+      const needsTurn = !isPoll && !queries.every(isLeaderQuery);
+      if (needsTurn) while (budget.nextTurn !== null) await budget.nextTurn;
       const replies = encodeReplies(queries, (query) => {
         // The client sends the remaining queries of the batch again.
-        if (!isPoll && budget.nextTurn !== null) return null;
+        if (needsTurn && budget.nextTurn !== null) return null;
         const reply = evaluate(query);
         this.#deps.onProgress?.();
         record(query, failureOf(reply));

@@ -49,9 +49,18 @@ export class WatchPolls {
     return this.#size;
   }
 
-  /** Returns a page of events. If there are none yet, waits for up to {@link WATCH_POLL_MS}. */
+  /**
+   * Returns a page of events. If there are none yet, waits for up to {@link WATCH_POLL_MS}. The
+   * page is empty if the poll gets no turn in that time.
+   */
   async poll(query: StoreQuery<"watch">): Promise<StoreReply<"events"> | "compacted"> {
-    while (this.#budget.nextTurn !== null) await this.#budget.nextTurn;
+    const deadlineMs = this.#clock.monotonicMs() + WATCH_POLL_MS;
+    while (this.#budget.nextTurn !== null) {
+      // A client repeats a poll that gets no reply, so a longer queue would only keep growing.
+      if (this.#clock.monotonicMs() >= deadlineMs)
+        return { type: "events", kvs: [], from: query.from, skip: query.skip };
+      await this.#budget.nextTurn;
+    }
     const history = this.#history;
     const page = this.#read(query, query.from);
     if (page === "compacted" || page.kvs.length > 0 || page.from <= history.revision) return page;

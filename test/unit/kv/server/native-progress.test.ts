@@ -6,7 +6,7 @@ import {
   type NativeQueriesDependencies,
 } from "../../../../src/kv/server/native-queries.ts";
 import type { StoreReplica } from "../../../../src/kv/replica/replica.ts";
-import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
+import { TURN_BYTES, TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
 import type { Store } from "../../../../src/kv/store/store.ts";
 import { decodeReplies, encodeQueries } from "../../../../src/formats/kv/query-codec.ts";
 import { stub } from "../../../support/stub.ts";
@@ -30,6 +30,26 @@ describe("NativeQueries", () => {
       leaderTerm: null,
     });
     expect(onProgress).toHaveBeenCalledTimes(2);
+  });
+
+  it("renews a lease without waiting for a turn", async () => {
+    const budget = new TurnBudget({ defer: () => {} });
+    budget.spend(0, TURN_BYTES);
+    const reply = { type: "lease", id: 7n, ttl: 5, remainingMs: 5_000, revision: 1 } as const;
+    const deps = stub<NativeQueriesDependencies>({
+      replica: stub<StoreReplica>({ appliedIndex: 0 }),
+      meter: { start: () => () => {} },
+      leases: stub({ prepare: () => Promise.resolve(() => reply) }),
+      results: stub({}),
+      budget,
+      onProgress: undefined,
+    });
+    const body = await new NativeQueries(deps).handleBatch({
+      body: encodeQueries([{ type: "renew", id: 7n, isForwarded: false, owner: "" }]),
+      isCurrent: true,
+      leaderTerm: 1,
+    });
+    expect(decodeReplies(body!)).toEqual([reply]);
   });
 
   it("decodes only one page of transactions from each batch, and pauses between batches", async () => {
