@@ -428,10 +428,12 @@ export class LivenessChecker {
   /** Returns whether `PROBE_COUNT` appends succeed, each from a new client. */
   async #sendsSucceed(): Promise<boolean> {
     for (let probe = 0; probe < PROBE_COUNT; probe++) {
-      // Allow retries if datagrams are lost or a node is partitioned in one direction. With a small
-      // session table, a client that first contacts a lagging node can get a "session expired"
-      // error, and a real caller would then send again.
-      const mayNeedRetries = this.#cluster.plan.healingLoss > 0 || this.keptDown.size > 0;
+      // Allow retries if datagrams are lost, a node is partitioned in one direction, or a node has
+      // not yet learned the newest term. With a small session table, a client that first contacts a
+      // lagging node can get a "session expired" error, and a real caller would then send again.
+      const terms = new Set(this.#runningMembers().map(({ node }) => node?.replica?.core.term));
+      const mayNeedRetries =
+        this.#cluster.plan.healingLoss > 0 || this.keptDown.size > 0 || terms.size > 1;
       const retryElections = mayNeedRetries ? CONVERGENCE_DEADLINE_ELECTIONS : 0;
       const untilMs = this.#cluster.nowMs + retryElections * this.#cluster.adaptedTimeoutMs;
       while (!(await this.#sendSucceeds())) if (this.#cluster.nowMs >= untilMs) return false;
