@@ -203,8 +203,8 @@ export interface NodeStatus {
   readonly diskFull: boolean;
   /**
    * The time for which the node has stored nothing although it has entries to store, in
-   * milliseconds. For a voter, the age of the oldest committed entry that it lacks also counts, up
-   * to at least a minute. Null if the node is at most a few seconds behind.
+   * milliseconds. For a voter, the age of the oldest committed entry that it lacks also counts, but
+   * may stop growing after a minute. Null if the node is at most a few seconds behind.
    */
   readonly stalledMs: number | null;
   /** Whether the node's log has corruption that is not repaired yet. */

@@ -89,8 +89,8 @@ export class NativeQueries {
     try {
       const evaluate = await this.#prepare(queries, txnBytes, leaderTerm);
       const { budget } = this.#deps;
-      // A poll has paid for its page when it read it. A renewal costs almost nothing, and its lease
-      // could expire while it waits behind other queries.
+      // A poll has already waited for its turn. A renewal needs no turn, because it costs almost
+      // nothing, and its lease could expire while it waits behind other queries.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
       const needsTurn = !isPoll && !queries.every(isLeaderQuery);
       if (needsTurn) while (budget.nextTurn !== null) await budget.nextTurn;

@@ -6,7 +6,7 @@ import { memberOf } from "../../raft/membership.ts";
 
 type Leader = Pick<Core, "term" | "lastIndex" | "commitIndex" | "configuration" | "matchIndexOf">;
 
-/** The limit on the remembered commit indexes, which is a minute of them. */
+/** The maximum number of stored commit indexes. At one sample a second, they cover a minute. */
 const MAX_COMMIT_SAMPLES = 60;
 
 /**

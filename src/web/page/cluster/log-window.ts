@@ -12,7 +12,10 @@ import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
 const NARROW_COLUMN_REM = 3.1;
 /** The narrowest column that still shows the term of each entry, as in Figure 7, in rem. */
 const TERM_COLUMN_REM = 1.3;
-/** The width below which a replay gives up the texts of entries to show the whole logs, in rem. */
+/**
+ * The width of the table, in rem, below which a replay shows only the term of each entry, so that
+ * the whole logs still fit.
+ */
 const PHONE_WIDTH_REM = 24;
 /** The width of a column if only a part of the logs fits, in rem. */
 const WIDE_COLUMN_REM = 6;
