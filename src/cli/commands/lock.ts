@@ -43,6 +43,7 @@ export const lockCommand: RaftCommand = {
     "The exit code is that of COMMAND, 128 + N after signal N, or 125 if the lock was lost. See `raft help locks run-a-service-on-one-machine-at-a-time`.",
   ],
   notes: [
+    "A lock does not suit a cron job, because every machine would run the job in turn. See `raft help locks run-a-job-at-most-once`.",
     "The lock consists of the keys under locks/NAME/ in the key-value store, so NAME cannot contain a slash. In COMMAND, `raft kv put` and `raft kv delete` take effect only while the lock is held.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
