@@ -227,7 +227,8 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
 
   it("runs the program of the project's README on Node.js, with the README's commands", async () => {
     const readme = readDocument("README.md");
-    const steps = /`(npx .*?)`\. Save this program as `(.*?)`, and run `(node .*?)`/.exec(readme);
+    const sentences = /`(npx [^`]*)`\. Save this program as `(.*?)`, and run `(node .*?)`/;
+    const steps = sentences.exec(readme.replaceAll("\n", " "));
     expect(steps).not.toBeNull();
     const [, up = "", file = "", command = ""] = steps ?? [];
     project.write(".", { [file]: samplesInDocument(readme)[0] ?? "" });
