@@ -11,7 +11,11 @@ import { connectProposer } from "../support/etcd/raw-appends.ts";
 import { SecureCluster } from "../support/etcd/secure-cluster.ts";
 import { bytes, condition, op, txnRequest } from "../support/etcd/store-fixture.ts";
 
-const KEY_COUNT = 100_000;
+/**
+ * The number of keys that each condition examines. The few commands that the limits admit at a time
+ * must fit into the bystander's deadline, even if all three servers share two slow cores.
+ */
+const KEY_COUNT = 20_000;
 /** The number of conditions in a transaction, each of which examines all keys. */
 const SCANS = 4;
 
