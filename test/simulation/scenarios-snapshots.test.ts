@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, it, type MockInstance, vi } from "vitest";
 import type { KvClient } from "../../src/client/kv/types.ts";
-import type { SnapshotHead } from "../../src/client/state-machine/snapshot-store.ts";
+import type { SnapshotHead } from "../../src/formats/snapshot-head.ts";
 import { SIZE_LIMITS } from "../../src/formats/kv/limits.ts";
 import { JOURNAL, type Journal, JournalFixture } from "../support/simulator/journal-fixture.ts";
 import { recoverOn } from "../support/simulator/recovery-commands.ts";
@@ -56,11 +56,12 @@ async function linesOfNewReplica(definition = savingJournal(), options = {}): Pr
   return lines;
 }
 
-/** Starts a replica, proposes "a" and saves a snapshot. */
+/** Starts a replica, proposes "a" and saves a snapshot, which follows the first one, in slot 1. */
 async function startWithSnapshot(minLength = 0) {
   const definition = savingJournal(minLength);
   const program = await fixture.replicate(definition);
   await fixture.propose(program.replica, "a");
+  definition.snapshot.mockClear();
   return { ...program, definition, index: await fixture.wait(program.replica.saveSnapshot()) };
 }
 
@@ -77,6 +78,27 @@ function beforeChunk(client: KvClient, number: number, interrupt: () => unknown)
 async function trimBefore(index: number): Promise<void> {
   await fixture.wait(kv.defragment());
   await fixture.wait(fixture.admin.trim(index));
+}
+
+/** Trims as release 2.2.0 did, whatever the head says. */
+async function trimPastHead(index: number): Promise<void> {
+  const head = await readHead();
+  await fixture.wait(kv.delete(HEAD));
+  await trimBefore(index);
+  await fixture.wait(kv.put(HEAD, JSON.stringify(head)));
+}
+
+async function changeHead(fields: object): Promise<void> {
+  await fixture.wait(kv.put(HEAD, JSON.stringify({ ...(await readHead()), ...fields })));
+}
+
+/** Appends 4 MiB of user entries that are no commands, and waits for the saves that are due. */
+async function appendOtherEntries(): Promise<number> {
+  let index = 0;
+  for (let count = 0; count < 8; count++)
+    ({ index } = await fixture.wait(fixture.admin.send("x".repeat(1 << 19))));
+  await fixture.runFor(3_000);
+  return index;
 }
 
 /** Puts small keys until the store has no room for another. */
@@ -156,20 +178,28 @@ describe("a new replica", () => {
     expect(await fixture.lines(later)).toEqual(["a", "b"]);
   });
 
-  it("gives up an earlier snapshot with the option from, and soon saves its own", async () => {
-    const { replica, index } = await startWithSnapshot();
-    await fixture.propose(replica, "b");
-    const { index: from } = await fixture.wait(fixture.admin.send('journal "c"'));
-    expect(await linesOfNewReplica(savingJournal(), { from: index + 1 })).toEqual(["a", "b", "c"]);
-    await fixture.wait(fixture.admin.replicate("journal", savingJournal(), { from }));
-    await fixture.runFor(2_000);
-    await trimBefore(from + 1);
-    expect(await linesOfNewReplica(savingJournal(), { from })).toEqual(["c"]);
+  it("prefers a snapshot to the option from, even if a trim has passed it", async () => {
+    const { index, replica } = await startWithSnapshot();
+    replica.close();
+    await trimPastHead(index + 3);
+    expect(await linesOfNewReplica(savingJournal(), { from: index + 3 })).toEqual(["a"]);
+
+    const from = (await fixture.wait(fixture.admin.send('journal "lost"'))).index + 1;
+    await trimPastHead(from);
+    const head = await readHead();
+    const error = await fixture.failure(
+      fixture.admin.replicate("journal", savingJournal(), { from }),
+    );
+    expect([error.code, error.advice]).toEqual(["TRIMMED", expect.stringContaining("rescue")]);
+    expect(await readHead()).toEqual(head);
+
+    await fixture.wait(kv.delete({ prefix: "snapshots/journal/" }));
+    expect(await linesOfNewReplica(savingJournal(), { from })).toEqual([]);
   });
 
   it.each<[string, (head: SnapshotHead) => Promise<unknown>, string]>([
-    ["a missing chunk", () => kv.delete("snapshots/journal/0/00000"), "changed or deleted"],
-    ["a changed chunk", () => kv.put("snapshots/journal/0/00000", '{"lines":["x"]}'), "changed"],
+    ["a missing chunk", () => kv.delete("snapshots/journal/1/00000"), "changed or deleted"],
+    ["a changed chunk", () => kv.put("snapshots/journal/1/00000", '{"lines":["x"]}'), "changed"],
     ["a head that is no JSON", () => kv.put(HEAD, "{"), "not from the log"],
     ["another size", (head) => kv.put(HEAD, JSON.stringify({ ...head, bytes: 99 })), "changed"],
     ["another log", (head) => kv.put(HEAD, JSON.stringify({ ...head, logId: "0" })), "not from"],
@@ -214,6 +244,99 @@ describe("a new replica", () => {
   });
 });
 
+describe("the save at a start", () => {
+  const TOO_LARGE = 2 * QUOTA_BYTES;
+  const start = (definition = savingJournal(), options = {}) =>
+    fixture.admin.replicate("journal", definition, options);
+
+  async function holdSaverLock(): Promise<void> {
+    let isHeld = false;
+    void fixture.admin.withLock("snapshot-journal", () => new Promise(() => (isHeld = true)));
+    await fixture.until("the lock is held", () => isHeld);
+  }
+
+  it("writes a head before the first command, and nothing at the next start", async () => {
+    await linesOfNewReplica();
+    expect(await readHead()).not.toBeNull();
+    const { lastIndex } = await fixture.wait(fixture.admin.retention());
+    await linesOfNewReplica();
+    expect(await fixture.wait(fixture.admin.retention())).toMatchObject({ lastIndex });
+  });
+
+  it.each<[string, (head: SnapshotHead) => Promise<unknown>]>([
+    ["is ten minutes old", ({ timeMs }) => changeHead({ timeMs: timeMs! - SAVE_INTERVAL_MS })],
+    ["is from the future", ({ timeMs }) => changeHead({ timeMs: 2 * timeMs! })],
+    ["is from release 2.2.0", () => changeHead({ timeMs: undefined })],
+    ["is followed by 4 MiB of user entries", appendOtherEntries],
+  ])("is complete before the program ends if the snapshot %s", async (_, makeDue) => {
+    await linesOfNewReplica();
+    const { index } = await fixture.wait(fixture.admin.send('journal "a"'));
+    await makeDue((await readHead())!);
+    await linesOfNewReplica();
+    expect((await readHead())!.index).toBeGreaterThan(index);
+  });
+
+  it("fails the start only if the name has neither a head nor a command", async () => {
+    expect((await fixture.failure(start(savingJournal(TOO_LARGE)))).code).toBe("STORE_FULL");
+    await fixture.wait(fixture.admin.send('journal "a"'));
+    expect(await linesOfNewReplica(savingJournal(TOO_LARGE))).toEqual(["a"]);
+    await linesOfNewReplica();
+    await fixture.wait(fixture.admin.send('journal "b"'));
+    await changeHead({ timeMs: 0 });
+    expect(await linesOfNewReplica(savingJournal(TOO_LARGE))).toEqual(["a", "b"]);
+    const saysUnprotected = emitWarning.mock.calls.map(([text]) => /unprotected/.test(text));
+    expect(saysUnprotected).toEqual([true, false]);
+  });
+
+  it("waits for another saver only until a head exists", async () => {
+    await startWithSnapshot();
+    const head = await readHead();
+    await holdSaverLock();
+    await fixture.wait(kv.delete(HEAD));
+    const onStarted = vi.fn();
+    void start().then(onStarted);
+    await fixture.runFor(3_000);
+    expect(onStarted).not.toHaveBeenCalled();
+    await fixture.wait(kv.put(HEAD, JSON.stringify({ ...head, timeMs: 0 })));
+    await fixture.runFor(1_000);
+    expect([onStarted.mock.calls.length, emitWarning.mock.calls]).toEqual([1, []]);
+  });
+
+  it("ends its wait at the timeout or the signal of the call", async () => {
+    await holdSaverLock();
+    expect((await fixture.failure(start(undefined, { timeoutMs: 500 }))).isRetryable).toBe(true);
+    const controller = new AbortController();
+    const outcome = start(undefined, { signal: controller.signal }).catch((error) => error);
+    await fixture.runFor(1_000);
+    controller.abort();
+    expect(await fixture.wait(outcome)).toMatchObject({ code: "ABORTED" });
+  });
+
+  it("gives replicas that start together one state, whatever their option from", async () => {
+    const { index } = await fixture.wait(fixture.admin.send('journal "a"'));
+    const replicas = await fixture.wait(
+      Promise.all([start(), start(undefined, { from: index + 1 })]),
+    );
+    expect(await fixture.lines(replicas[0])).toEqual(await fixture.lines(replicas[1]));
+  });
+
+  it("saves again for as long as trims pass the first head", async () => {
+    const { client } = await fixture.connect();
+    const transaction = client.kv.transaction.bind(client.kv);
+    let trims = 0;
+    client.kv.transaction = async (request, options) => {
+      if (JSON.stringify(request).includes(`"put":"${HEAD}"`) && ++trims <= 2) {
+        const { index } = await fixture.admin.send("no command");
+        await kv.defragment();
+        await fixture.admin.trim(index + 1);
+      }
+      return transaction(request, options);
+    };
+    await fixture.propose(await fixture.wait(client.replicate("journal", savingJournal())), "a");
+    expect(await linesOfNewReplica()).toEqual(["a"]);
+  });
+});
+
 describe("a recovery", () => {
   /** Recovers node 1, and returns a client of the new cluster, whose store becomes `kv`. */
   async function recover() {
@@ -230,7 +353,7 @@ describe("a recovery", () => {
 
   it("accepts a snapshot that a trim has passed once its index is raised by hand", async () => {
     const { index } = await startWithSnapshot();
-    await trimBefore(index + 3);
+    await trimPastHead(index + 3);
     const client = await recover();
     const error = await fixture.failure(client.replicate("journal", savingJournal()));
     expect(error).toMatchObject({ code: "TRIMMED", details: { firstIndex: index + 3 } });
@@ -255,7 +378,7 @@ describe("a save", () => {
     for (let count = 0; count < 3; count++)
       programs.push(await fixture.replicate(savingJournal(THREE_CHUNKS)));
     await fixture.wait(Promise.all(programs.map(({ replica }) => replica.saveSnapshot())));
-    expect(await snapshotKeys()).toEqual(["0/00000", "0/00001", "0/00002", "head"]);
+    expect(await snapshotKeys()).toEqual(["1/00000", "1/00001", "1/00002", "head"]);
   });
 
   it("writes no chunk if the snapshot would exceed the quota", async () => {
@@ -271,7 +394,7 @@ describe("a save", () => {
     const { replica, client } = await startWithSnapshot(THREE_CHUNKS);
     beforeChunk(client.kv, 2, () => kv.put("other", "x".repeat(1_000_000)));
     expect((await fixture.failure(replica.saveSnapshot())).code).toBe("STORE_FULL");
-    expect(await snapshotKeys()).toEqual(["0/00000", "0/00001", "0/00002", "head"]);
+    expect(await snapshotKeys()).toEqual(["1/00000", "1/00001", "1/00002", "head"]);
   });
 
   it("deletes the chunks of a crashed saver, even if the store has no room for the lock", async () => {
@@ -281,7 +404,7 @@ describe("a save", () => {
     void replica.saveSnapshot().catch(() => {});
     await fixture.runFor(20_000);
     await fillStore();
-    expect(await snapshotKeys()).toContain("1/00001");
+    expect(await snapshotKeys()).toContain("0/00001");
     expect((await fixture.failure(other.replica.saveSnapshot())).code).toBe("STORE_FULL");
     await fixture.wait(other.replica.saveSnapshot());
     expect(await linesOfNewReplica()).toEqual(["a"]);
@@ -314,21 +437,12 @@ describe("a save", () => {
 });
 
 describe("an automatic save", () => {
-  /** Appends 4 MiB of user entries that are no commands, and waits for the saves that are due. */
-  async function appendOtherEntries(): Promise<number> {
-    let index = 0;
-    for (let count = 0; count < 8; count++)
-      ({ index } = await fixture.wait(fixture.admin.send("x".repeat(1 << 19))));
-    await fixture.runFor(3_000);
-    return index;
-  }
-
   it("follows 4 MiB of user entries, and only one replica makes it", async () => {
     const definition = savingJournal();
     const { replica } = await fixture.replicate(definition);
     await fixture.replicate(definition);
     await fixture.propose(replica, "a");
-    expect(await readHead()).toBeNull();
+    definition.snapshot.mockClear();
     await trimBefore((await appendOtherEntries()) + 1);
     expect(definition.snapshot).toHaveBeenCalledTimes(1);
     expect(await linesOfNewReplica()).toEqual(["a"]);
@@ -342,8 +456,8 @@ describe("an automatic save", () => {
   });
 
   it.each<[string, (program: Awaited<ReturnType<typeof startWithSnapshot>>) => Promise<unknown>]>([
-    ["a chunk was deleted", () => kv.delete("snapshots/journal/0/00000")],
-    ["a chunk was changed", () => kv.put("snapshots/journal/0/00000", "{}")],
+    ["a chunk was deleted", () => kv.delete("snapshots/journal/1/00000")],
+    ["a chunk was changed", () => kv.put("snapshots/journal/1/00000", "{}")],
     ["the store was cleared", () => kv.clear()],
     ["a command was applied", ({ replica }) => replica.propose("b")],
   ])("writes the state again if %s", async (_, change) => {
@@ -361,13 +475,13 @@ describe("an automatic save", () => {
     expect(definition.snapshot).toHaveBeenCalledTimes(2);
   });
 
-  it("replaces, instead of keeping, the snapshot of a replica with another from", async () => {
+  it("replaces, instead of keeping, the snapshot of a replica with another state", async () => {
     await startWithSnapshot();
     const { index: from } = await fixture.wait(fixture.admin.send("no command"));
+    await fixture.wait(kv.delete({ prefix: "snapshots/" }));
     const stray = await fixture.wait(
       fixture.admin.replicate("journal", savingJournal(), { from: from + 1 }),
     );
-    await fixture.runFor(2_000);
     stray.close();
     for (const _ of ["skipped", "saved"]) await appendOtherEntries();
     expect(await linesOfNewReplica()).toEqual(["a"]);
@@ -375,23 +489,25 @@ describe("an automatic save", () => {
 
   it("is not repeated sooner than a successful one if the snapshot does not fit", async () => {
     const definition = savingJournal(12 << 20);
+    await fixture.wait(fixture.admin.send('journal "a"'));
     await fixture.replicate(definition);
-    for (const _ of ["failed", "not due"]) await appendOtherEntries();
+    await appendOtherEntries();
     expect(definition.snapshot).toHaveBeenCalledTimes(1);
   });
 
   it("is a process warning if it fails, and the replica goes on", async () => {
     const definition = savingJournal();
+    const { replica } = await fixture.replicate(definition);
+    await fixture.propose(replica, "a");
     definition.snapshot.mockImplementationOnce(() => {
       throw new Error("circular structure");
     });
-    const { replica } = await fixture.replicate(definition);
     await appendOtherEntries();
     expect(emitWarning.mock.calls).toEqual([
       [expect.stringMatching(/"journal": circular structure/), "RaftSnapshotWarning"],
     ]);
-    expect(await fixture.propose(replica, "a")).toEqual([1]);
-    await appendOtherEntries();
-    expect(await readHead()).not.toBeNull();
+    expect(await fixture.propose(replica, "b")).toEqual([2]);
+    const index = await appendOtherEntries();
+    expect((await readHead())!.index).toBeGreaterThan(index);
   });
 });

@@ -3,6 +3,7 @@
 import { messageOf, printable } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { formatSize } from "../../diagnostics/format.ts";
+import { snapshotPrefix } from "../../formats/snapshot-head.ts";
 import { RaftError, reworded, SAFE_TO_RETRY } from "../errors.ts";
 import { outcomeUnknownError } from "../failures.ts";
 
@@ -42,17 +43,45 @@ export function invalidCommandError(cause: unknown): RaftError {
 /** Returns the error of a replica that needs the entries from `next` on, which were trimmed. */
 export function entriesTrimmedError(name: string, next: LogIndex, firstIndex: LogIndex): RaftError {
   const summary = `${formatReplica(name)} has stopped, because it needs the entries from index ${next} on, but those before index ${firstIndex} have been trimmed`;
-  const advice = `The trimmed entries may have included commands, so the replica cannot skip them. Only a snapshot can replace them, which needs snapshot() and restore() in the definition. With those, call replicate() again. If that fails too, call saveSnapshot() on a replica that is still running. To give up the state instead, and begin again at the oldest retained entry, pass the option { from: ${firstIndex} } to replicate() for every replica.`;
+  const advice = `The trimmed entries may have included commands, so the replica cannot skip them. Only a snapshot can replace them, which needs snapshot() and restore() in the definition. With those, call replicate() again. If that fails too, call saveSnapshot() on a replica that is still running. If the state machine is new, or to give up its state, begin at the oldest retained entry: pass the option { from: ${firstIndex} } to replicate() for every replica.`;
   return new RaftError("TRIMMED", summary, {
     details: { requestedIndex: next, firstIndex },
     advice,
   });
 }
 
+/** Returns the error for a snapshot at `index` whose following entries were trimmed. */
+export function snapshotTrimmedError(
+  name: string,
+  index: LogIndex,
+  details: { readonly requestedIndex: LogIndex; readonly firstIndex: LogIndex },
+): RaftError {
+  const summary = `cannot start ${formatReplica(name)}, because its snapshot ends at index ${index}, and the entries before index ${details.firstIndex} have been trimmed`;
+  const advice =
+    "Nothing was changed. The trimmed entries may have included commands. To rescue the state or give it up, see 'raft help troubleshooting a-trim-has-passed-a-snapshot'.";
+  return new RaftError("TRIMMED", summary, { details, advice });
+}
+
+/** Explains why a failed save fails the start of a new state machine. */
+export function firstSaveFailedError(name: string, cause: unknown): unknown {
+  if (!(cause instanceof RaftError)) return cause;
+  const summary = `cannot start ${formatReplica(name)} without a first snapshot, which protects its commands from trims: ${cause.summary}`;
+  // The program has proposed nothing, so it need not know whether the save had an effect.
+  return cause.code === "OUTCOME_UNKNOWN" || cause.code === "LEASE_LOST"
+    ? new RaftError("BUSY", summary, { advice: SAFE_TO_RETRY, cause })
+    : reworded(cause, summary, { advice: cause.advice, cause });
+}
+
+/** Returns the error for a first snapshot that a trim has passed during every attempt. */
+export function snapshotPassedError(name: string): RaftError {
+  const summary = `the log is trimmed faster than a snapshot of state machine "${name}" can be saved`;
+  return new RaftError("BUSY", summary, { advice: SAFE_TO_RETRY });
+}
+
 /** Returns the error for a snapshot that is incomplete, or belongs to another log. */
 export function unusableSnapshotError(name: string, reason: string): RaftError {
   const summary = `cannot start ${formatReplica(name)} from its snapshot, because ${reason}`;
-  const advice = `Nothing was changed. If a replica is still running, call its saveSnapshot(). Otherwise, delete the keys with the prefix snapshots/${name}/ to give up the snapshot. A new replica then has only the commands that are still in the log.`;
+  const advice = `Nothing was changed. If a replica is still running, call its saveSnapshot(). Otherwise, delete the keys with the prefix ${snapshotPrefix(name)} to give up the snapshot. A new replica then has only the commands that are still in the log.`;
   return new RaftError("SNAPSHOT_UNUSABLE", summary, { advice });
 }
 

@@ -3,6 +3,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
 import { randomId } from "../../base/os/entropy.ts";
+import { minResumableIndex } from "../../formats/snapshot-head.ts";
 import type { TimeLimit } from "../call.ts";
 import { RaftError } from "../errors.ts";
 import type { CallOptions, PagesOptions } from "../options.ts";
@@ -121,11 +122,8 @@ export class ReplicaLog {
     const report = response?.report;
     if (report?.role !== "leader" || report.clusterId !== this.#rpc.tracker.binding.clusterId)
       return next;
-    const { firstRetainedIndex, lastTrimmedClientIndex, predecessor } = report;
-    if (firstRetainedIndex <= next) return next;
-    // A restored or recovered cluster does not know what its predecessor has trimmed.
-    const isInherited = predecessor !== null && next <= predecessor.index;
-    if (lastTrimmedClientIndex < next && !isInherited) return firstRetainedIndex;
+    const { firstRetainedIndex } = report;
+    if (next > minResumableIndex(report)) return Math.max(next, firstRetainedIndex);
     throw entriesTrimmedError(this.#name, next, firstRetainedIndex);
   }
 

@@ -11,6 +11,7 @@
 
 import { onAbort } from "../../base/abort.ts";
 import type { LogIndex } from "../../base/types.ts";
+import type { SnapshotHead } from "../../formats/snapshot-head.ts";
 import type { TimeLimit } from "../call.ts";
 import { CALL_OPTION_RULES, type CallOptions } from "../options.ts";
 import type { RaftError } from "../errors.ts";
@@ -27,7 +28,7 @@ import {
 } from "./errors.ts";
 import type { ReplicaLog } from "./replica-log.ts";
 import { SnapshotSaver } from "./snapshot-saver.ts";
-import type { SnapshotHead, SnapshotStore } from "./snapshot-store.ts";
+import type { SnapshotStore } from "./snapshot-store.ts";
 import { requireSynchronous } from "./synchronous.ts";
 import type { ReplicaReadOptions, SnapshotData, StateMachine } from "./types.ts";
 
@@ -218,8 +219,8 @@ export class StateMachineReplica<State extends object, Command, Result> {
   }
 
   /**
-   * Saves a snapshot now, with every command that was committed before the call (§7). A running
-   * replica also saves by itself, so call this only before a trim, or in a short-lived program.
+   * Saves a snapshot now, with every command that was committed before the call (§7). Replicas also
+   * save by themselves, so call this only to let a trim delete the newest commands.
    *
    * @returns The index of the last entry that the snapshot includes.
    * @throws {RaftError} `INVALID_ARGUMENT` if the definition has no `snapshot`, `STORE_FULL` if the
@@ -238,12 +239,18 @@ export class StateMachineReplica<State extends object, Command, Result> {
   }
 
   /**
-   * Starts the automatic saves. Call it once the replica has caught up.
+   * Completes a save that is due, and starts the automatic saves. See `SnapshotSaver.start`.
    *
    * @internal
    */
-  startSaving(): void {
-    void this.#saver?.run();
+  async startSaving(options: CallOptions): Promise<boolean> {
+    try {
+      return (await this.#saver?.start(options)) ?? true;
+    } catch (error) {
+      this.#throwIfStopped();
+      this.#log.throwIfAborted(this.#log.timeLimit(options));
+      throw error;
+    }
   }
 
   /**

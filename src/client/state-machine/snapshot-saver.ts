@@ -4,21 +4,29 @@ import { onAbort } from "../../base/abort.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
+import type { SnapshotHead } from "../../formats/snapshot-head.ts";
+import { ignoreRaftError, isRaftError } from "../errors.ts";
 import { DATA } from "../kv/conversions.ts";
 import type { KvWriteOptions } from "../kv/types.ts";
+import type { CallOptions } from "../options.ts";
 import { checkArgument, type Rule } from "../validation.ts";
-import type { EncodedSnapshot, SnapshotHead, SnapshotStore } from "./snapshot-store.ts";
+import { firstSaveFailedError, snapshotPassedError } from "./errors.ts";
+import type { EncodedSnapshot, SnapshotStore } from "./snapshot-store.ts";
 import { requireSynchronous } from "./synchronous.ts";
 import type { SnapshotData } from "./types.ts";
 
-/** The longest time between two attempts. A retention policy must keep entries much longer. */
+/** The longest time between two attempts, and the age of a snapshot at which a start saves. */
 const SAVE_INTERVAL_MS = 600_000;
 /** The size of the new user entries that causes an attempt, unless the snapshot is larger. */
 const MIN_UNSAVED_BYTES = 4 << 20;
 /** The size that each entry counts in addition, because a small one also takes time to apply. */
 const ENTRY_OVERHEAD_BYTES = 100;
-/** The time for which `saveSnapshot` waits for the store, or for the save of another replica. */
-const MANUAL_WAIT_MS = 60_000;
+/** The time for which `saveSnapshot` and the first save wait for the save of another replica. */
+const MAX_WAIT_MS = 60_000;
+/** The interval at which the first save checks whether another replica has saved instead. */
+const FIRST_SAVE_RETRY_MS = 100;
+/** The number of times that a save tries to get its first head ahead of the trims. */
+const MAX_CONFIRM_ATTEMPTS = 5;
 
 /** UTF-8 would replace half of a surrogate pair, so `restore` would get another string. */
 const SNAPSHOT_RULE: Rule = {
@@ -41,6 +49,9 @@ export interface SaverDependencies {
   readonly snapshot: () => SnapshotData;
 }
 
+/** The work of a save under the lock. It gets the head in the store, and returns the new one. */
+type Save = (head: SnapshotHead | null, fence: KvWriteOptions) => Promise<SnapshotHead>;
+
 /** Saves the snapshots of one replica. */
 export class SnapshotSaver {
   readonly #deps: SaverDependencies;
@@ -50,8 +61,8 @@ export class SnapshotSaver {
   #ownSha256: string | null;
   /** The size of the latest snapshot of this replica, even if it could not be saved. */
   #snapshotBytes: number;
-  /** The index of the replica's first state. The option `from` gives up any earlier snapshot. */
-  readonly #minIndex: LogIndex;
+  /** Whether the replica has applied any command. */
+  #hasCommand = false;
   /** An upper bound for the index of the last command that the state includes. */
   #lastCommandIndex: LogIndex;
   /** The size of the user entries since the last attempt began, with their overhead. */
@@ -68,69 +79,153 @@ export class SnapshotSaver {
     this.#known = loaded;
     this.#ownSha256 = loaded?.sha256 ?? null;
     this.#snapshotBytes = loaded?.bytes ?? 0;
-    this.#minIndex = index;
     this.#lastCommandIndex = index;
-    // With the option `from`, the next trim can delete the starting point, so do not wait.
-    if (loaded === null && index > 0) this.#due.abort();
     onAbort(deps.stopped, () => this.#due.abort());
   }
 
   /** Counts a user entry. Other entries than commands count too, because a start reads them. */
   handleEntry(index: LogIndex, bytes: number, isCommand: boolean): void {
     if (isCommand) this.#lastCommandIndex = index;
+    this.#hasCommand ||= isCommand;
     this.#unsavedBytes += bytes + ENTRY_OVERHEAD_BYTES;
     const dueBytes = Math.max(MIN_UNSAVED_BYTES, this.#snapshotBytes, this.#known?.bytes ?? 0);
     if (this.#unsavedBytes >= dueBytes && !this.#due.signal.aborted) this.#due.abort();
   }
 
-  /** Saves whenever a snapshot is due, until the replica stops. Never rejects. */
-  async run(): Promise<void> {
+  /**
+   * Completes a save that is due, because the program may end soon, and then starts the automatic
+   * saves. Call it once the replica has caught up.
+   *
+   * @returns False if the replica must start again, because another one has saved the first
+   *   snapshot. The two states differ if the replicas were given different values of `from`.
+   * @throws If the first save fails, unless the state machine already has commands.
+   */
+  async start(options: CallOptions): Promise<boolean> {
     const { name, clock, stopped } = this.#deps;
-    while (!stopped.aborted) {
-      await sleep(clock, SAVE_INTERVAL_MS, this.#due.signal);
-      this.#due = new AbortController();
-      this.#unsavedBytes = 0;
+    const interruption = new AbortController();
+    const { signal } = interruption;
+    const removers = [stopped, options.signal].map((each) =>
+      onAbort(each, () => interruption.abort()),
+    );
+    // The clock of the saver may have been ahead.
+    const isRecent = Math.abs(clock.wallMs() - (this.#known?.timeMs ?? 0)) < SAVE_INTERVAL_MS;
+    try {
+      if (this.#known === null) {
+        if (!(await this.#saveFirst(options.timeoutMs ?? MAX_WAIT_MS, signal))) return false;
+      } else if (this.#due.signal.aborted || !isRecent) await this.#attempt(0, signal);
+    } catch (error) {
+      if (signal.aborted) throw error;
+      if (this.#known === null && !this.#hasCommand) throw firstSaveFailedError(name, error);
+      if (this.#known === null || !isRaftError(error, "LOCK_BUSY")) this.#warn(error);
+    } finally {
+      for (const remove of removers) remove();
+    }
+    void this.#run();
+    return true;
+  }
+
+  /** Saves a snapshot with every command that was committed before, and returns its index. */
+  async save(): Promise<LogIndex> {
+    const write: Save = (head, fence) => this.#write(head, fence);
+    return (await this.#withLock(write, MAX_WAIT_MS, this.#deps.stopped)).index;
+  }
+
+  /**
+   * Saves the first snapshot, or returns false if a head appears otherwise. It does not queue for
+   * the lock, because it would then also wait for the saves that follow the first one.
+   */
+  async #saveFirst(waitMs: number, signal: AbortSignal): Promise<boolean> {
+    const { store, clock } = this.#deps;
+    for (const deadlineMs = clock.monotonicMs() + waitMs; ;) {
       try {
-        await this.#withLock((fence) => this.#saveIfNeeded(fence), SAVE_INTERVAL_MS);
+        return (await this.#attempt(0, signal)).sha256 === this.#ownSha256;
       } catch (error) {
-        const message = `cannot save a snapshot of state machine "${name}": ${messageOf(error)}`;
-        if (!stopped.aborted) process.emitWarning(message, "RaftSnapshotWarning");
+        if ((await store.readHead({ signal }).catch(ignoreRaftError))?.head) return false;
+        const isBusy = isRaftError(error, "LOCK_BUSY") || isRaftError(error, "BUSY");
+        if (!isBusy || clock.monotonicMs() >= deadlineMs) throw error;
+        await sleep(clock, FIRST_SAVE_RETRY_MS, signal);
       }
     }
   }
 
-  /** Saves a snapshot with every command that was committed before, and returns its index. */
-  save(): Promise<LogIndex> {
-    return this.#withLock(async (fence) => {
-      const { head } = await this.#deps.store.readHead({ signal: fence.signal });
-      return this.#write(head, fence);
-    }, MANUAL_WAIT_MS);
+  /** Saves whenever a snapshot is due, until the replica stops. Never rejects. */
+  async #run(): Promise<void> {
+    const { clock, stopped } = this.#deps;
+    while (!stopped.aborted) {
+      await sleep(clock, SAVE_INTERVAL_MS, this.#due.signal);
+      await this.#attempt(SAVE_INTERVAL_MS, stopped).catch((error: unknown) => this.#warn(error));
+    }
   }
 
-  async #withLock(
-    save: (fence: KvWriteOptions) => Promise<SnapshotHead>,
-    waitMs: number,
-  ): Promise<LogIndex> {
-    const { store, stopped } = this.#deps;
-    const head = await store.withLock(save, { waitMs, signal: stopped });
-    this.#known = head;
-    return head.index;
+  /** Makes one automatic save, unless another replica has just saved, and returns the head. */
+  #attempt(waitMs: number, signal: AbortSignal): Promise<SnapshotHead> {
+    this.#due = new AbortController();
+    this.#unsavedBytes = 0;
+    return this.#withLock(
+      (head, fence) => this.#saveIfNeeded(head, this.#known, fence),
+      waitMs,
+      signal,
+    );
   }
 
-  /** Does the least work after which the store has a recent snapshot, and returns its head. */
-  async #saveIfNeeded(fence: KvWriteOptions): Promise<SnapshotHead> {
+  #warn(error: unknown): void {
+    const { name, stopped } = this.#deps;
+    if (stopped.aborted) return;
+    const risk =
+      this.#known === null
+        ? "\nThe state is unprotected until a save succeeds: a trim or a retention policy can delete its commands."
+        : "";
+    const message = `cannot save a snapshot of state machine "${name}": ${messageOf(error)}${risk}`;
+    process.emitWarning(message, "RaftSnapshotWarning");
+  }
+
+  async #withLock(save: Save, waitMs: number, signal: AbortSignal): Promise<SnapshotHead> {
+    const { store } = this.#deps;
+    const saveLocked = async (fence: KvWriteOptions): Promise<SnapshotHead> => {
+      const { head } = await store.readHead({ signal: fence.signal });
+      if (head !== null) return save(head, fence);
+      this.#known = null;
+      return this.#confirmFirst(await save(null, fence), fence);
+    };
+    return (this.#known = await store.withLock(saveLocked, { waitMs, signal }));
+  }
+
+  /**
+   * Makes sure that the leader retains the entries after a head that has replaced no other.
+   *
+   * A trim that the leader has planned without that head can still be on its way, but it ends
+   * before the entry that wrote the head. A second head includes that entry, so it is safe from
+   * such a trim. It is safe from all later ones if the first head has held the log until then.
+   */
+  async #confirmFirst(first: SnapshotHead, fence: KvWriteOptions): Promise<SnapshotHead> {
+    const { name, store } = this.#deps;
+    for (let head = first, attempt = 0; attempt < MAX_CONFIRM_ATTEMPTS; attempt++) {
+      const next = await this.#saveIfNeeded(head, head, fence);
+      if (!(await store.isPassedByTrim(head, { signal: fence.signal }))) return next;
+      head = next;
+    }
+    throw snapshotPassedError(name);
+  }
+
+  /**
+   * Does the least work after which the store has a recent snapshot, and returns its head.
+   *
+   * @param head - The head in the store.
+   * @param outdated - The head that has made this save necessary. Any other one is recent.
+   */
+  async #saveIfNeeded(
+    head: SnapshotHead | null,
+    outdated: SnapshotHead | null,
+    fence: KvWriteOptions,
+  ): Promise<SnapshotHead> {
     const { store, read, appliedIndex } = this.#deps;
-    const { head } = await store.readHead({ signal: fence.signal });
     const [index, lastCommandIndex] = await read(
       () => [appliedIndex(), this.#lastCommandIndex] as const,
     );
-    // A head beyond `index` was imported from another continuation of the log, and the option
-    // `from` has given up one before `#minIndex`.
-    const isUsable = head !== null && head.index <= index && head.index >= this.#minIndex;
-    const isFromRecentSave = isUsable && head.index !== this.#known?.index;
-    if (isFromRecentSave) return head;
-    // Without new commands, only the index advances. It must do so even if there was no user entry,
-    // because a restored cluster does not know that its predecessor has trimmed only internal ones.
+    // A head beyond `index` was imported from another continuation of the log.
+    const isUsable = head !== null && head.index <= index;
+    if (isUsable && head.index !== outdated?.index) return head;
+    // Without new commands, only the index advances, which lets the leader trim the log.
     // The snapshot must be this replica's own, so that it never vouches for a different state.
     const isCurrent = isUsable && head.index >= lastCommandIndex && head.sha256 === this.#ownSha256;
     const advanced = isCurrent ? await store.advance(head, index, fence) : null;

@@ -10,12 +10,21 @@
  */
 
 import { createHash } from "node:crypto";
-import type { BootstrapRecord, ClusterId, LogIndex } from "../../base/types.ts";
-import { logIdOf } from "../../formats/cluster-id.ts";
-import { indexGaps } from "../../formats/successor.ts";
+import type { Clock } from "../../base/os/clock.ts";
+import type { BootstrapRecord, LogIndex } from "../../base/types.ts";
+import {
+  headKey,
+  isHeadOf,
+  type LogLineage,
+  parseHead,
+  type SnapshotHead,
+  snapshotPrefix,
+} from "../../formats/snapshot-head.ts";
 import { ignoreRaftError, isRaftError } from "../errors.ts";
 import type { KvCallOptions, KvClient, KvCondition, KvWriteOptions } from "../kv/types.ts";
 import type { LockCallback, WithLockOptions } from "../lock/with-lock.ts";
+import type { CallOptions } from "../options.ts";
+import type { RetentionInfo } from "../types.ts";
 import {
   noRoomError,
   saveFailedError,
@@ -39,22 +48,8 @@ const MAX_LOAD_ATTEMPTS = 5;
 export interface SnapshotClient {
   readonly kv: KvClient;
   readonly bootstrapRecord: BootstrapRecord | null;
+  retention(options: CallOptions): Promise<RetentionInfo>;
   withLock<T>(name: string, callback: LockCallback<T>, options: WithLockOptions): Promise<T>;
-}
-
-/** The description of a snapshot. The store has it as JSON, so its fields never change. */
-export interface SnapshotHead {
-  /** The ID of the cluster that first created the log. A restore or recovery keeps it. */
-  readonly logId: ClusterId;
-  /** The index of the last entry that the snapshot includes (`lastIncludedIndex` in Figure 13). */
-  readonly index: LogIndex;
-  readonly slot: 0 | 1;
-  /** The total size of the chunks. */
-  readonly bytes: number;
-  /** The SHA-256 hash of the chunks in hex, because any client can change their keys. */
-  readonly sha256: string;
-  /** Whether the snapshot is a string, which the chunks hold as UTF-8. */
-  readonly isText: boolean;
 }
 
 /** A snapshot that is about to be saved. It shares no memory with the state. */
@@ -81,34 +76,31 @@ interface HeadEntry {
 /** The keys of one state machine's snapshot. */
 export class SnapshotStore {
   readonly #name: string;
-  readonly #client: Pick<SnapshotClient, "kv" | "withLock">;
-  readonly #bootstrapRecord: BootstrapRecord;
+  readonly #client: SnapshotClient;
+  readonly #log: LogLineage;
+  readonly #clock: Pick<Clock, "wallMs">;
   readonly #headKey: string;
 
-  /** @param bootstrapRecord - The record of the client's cluster, which identifies its log. */
-  constructor(
-    name: string,
-    client: Pick<SnapshotClient, "kv" | "withLock">,
-    bootstrapRecord: BootstrapRecord,
-  ) {
+  /** @param log - The log of the client's cluster. */
+  constructor(name: string, client: SnapshotClient, log: LogLineage, clock: Pick<Clock, "wallMs">) {
     this.#name = name;
     this.#client = client;
-    this.#bootstrapRecord = bootstrapRecord;
-    this.#headKey = `snapshots/${name}/head`;
+    this.#log = log;
+    this.#clock = clock;
+    this.#headKey = headKey(name);
   }
 
   /**
-   * Returns the newest snapshot, or null if there is none with an index of at least `minIndex`.
+   * Returns the newest snapshot, or null if there is none.
    *
    * @throws {RaftError} `SNAPSHOT_UNUSABLE` if it is incomplete or from another log, or `BUSY`.
    */
-  async load(minIndex: LogIndex, options: KvCallOptions): Promise<LoadedSnapshot | null> {
+  async load(options: KvCallOptions): Promise<LoadedSnapshot | null> {
     for (let attempt = 0; attempt < MAX_LOAD_ATTEMPTS; attempt++) {
       const { head, keyRevision, revision } = await this.readHead(options);
       if (keyRevision === 0) return null;
       if (head === null)
         throw unusableSnapshotError(this.#name, "it is not from the log of this cluster");
-      if (head.index < minIndex) return null;
       try {
         return { head, snapshot: await this.#readChunks(head, { ...options, revision }) };
       } catch (error) {
@@ -144,16 +136,14 @@ export class SnapshotStore {
     const { results, revision } = await this.#client.kv.transaction(read, options);
     const entry = results[0]?.entries[0];
     if (entry === undefined) return { head: null, keyRevision: 0, revision };
-    const head = parseJson(entry.value) as SnapshotHead | null;
-    const isOwn = head !== null && this.#isFromThisLog(head);
+    const head = parseHead(entry.value);
+    const isOwn = head !== null && isHeadOf(this.#log, head);
     return { head: isOwn ? head : null, keyRevision: entry.revision, revision };
   }
 
-  /** An index that a restore has skipped belongs to another continuation of the same log. */
-  #isFromThisLog({ logId, index }: SnapshotHead): boolean {
-    const record = this.#bootstrapRecord;
-    const gaps = indexGaps(record.predecessor);
-    return logId === logIdOf(record) && !gaps.some(({ from, to }) => from <= index && index <= to);
+  /** Reports whether a trim has deleted the entry after `head`, and possibly later ones. */
+  async isPassedByTrim(head: SnapshotHead, options: CallOptions): Promise<boolean> {
+    return (await this.#client.retention(options)).firstIndex > head.index + 1;
   }
 
   /**
@@ -209,7 +199,7 @@ export class SnapshotStore {
       const chunk = data.subarray(number * CHUNK_BYTES, (number + 1) * CHUNK_BYTES);
       revisions.push((await kv.put(this.#chunkKey(slot, number), chunk, fence)).revision);
     }
-    const logId = logIdOf(this.#bootstrapRecord);
+    const { logId } = this.#log;
     const head = { logId, index, slot, bytes: data.length, sha256: sha256Of([data]), isText };
     // Any deletion of the slot during the save has deleted its first chunk.
     await this.#publish(head, [{ key: this.#chunkKey(slot, 0), revision: revisions[0]! }], fence);
@@ -244,7 +234,7 @@ export class SnapshotStore {
     fence: KvWriteOptions,
   ): Promise<void> {
     const success = [
-      { put: this.#headKey, value: JSON.stringify(head) },
+      { put: this.#headKey, value: JSON.stringify({ ...head, timeMs: this.#clock.wallMs() }) },
       { delete: this.#slot(spareSlotOf(head)) },
     ];
     const { succeeded } = await this.#client.kv.transaction({ conditions, success }, fence);
@@ -252,7 +242,7 @@ export class SnapshotStore {
   }
 
   #slot(slot: SnapshotHead["slot"]): { readonly prefix: string } {
-    return { prefix: `snapshots/${this.#name}/${slot}/` };
+    return { prefix: `${snapshotPrefix(this.#name)}${slot}/` };
   }
 
   #chunkKey(slot: SnapshotHead["slot"], number: number): string {
@@ -273,12 +263,4 @@ function sha256Of(chunks: readonly Uint8Array[]): string {
   const hash = createHash("sha256");
   for (const chunk of chunks) hash.update(chunk);
   return hash.digest("hex");
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
 }

@@ -1,7 +1,9 @@
 /** Checks the arguments of `RaftClient.replicate`, and starts a replica at the right index. */
 
 import { assert } from "../../base/assert.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import type { LogIndex } from "../../base/types.ts";
+import { lineageOf } from "../../formats/snapshot-head.ts";
 import { isRaftError } from "../errors.ts";
 import { CALL_OPTION_RULES } from "../options.ts";
 import type { SessionGroup } from "../session-group.ts";
@@ -14,7 +16,12 @@ import {
   RULES,
   type Rules,
 } from "../validation.ts";
-import { beyondLogError, restoreFailedError, unusableSnapshotError } from "./errors.ts";
+import {
+  beyondLogError,
+  restoreFailedError,
+  snapshotTrimmedError,
+  unusableSnapshotError,
+} from "./errors.ts";
 import { type ReadPages, ReplicaLog } from "./replica-log.ts";
 import { type StartingPoint, StateMachineReplica } from "./replica.ts";
 import { type LoadedSnapshot, type SnapshotClient, SnapshotStore } from "./snapshot-store.ts";
@@ -77,8 +84,8 @@ export async function startReplica<State extends object, Command, Result>(
     let commitIndex = await log.readIndex(log.timeLimit(options));
     if (from - 1 > commitIndex) throw beyondLogError(name, from, commitIndex);
     group.rpc.throwIfClosed();
-    if (hasSnapshots) store = openStore(name, client);
-    const loaded = store && (await store.load(from - 1, callOptions));
+    if (hasSnapshots) store = openStore(name, client, log.clock);
+    const loaded = store && (await store.load(callOptions));
     if (loaded !== null) {
       // The snapshot may have been saved after the first request.
       commitIndex = await log.readIndex(log.timeLimit(options));
@@ -89,8 +96,8 @@ export async function startReplica<State extends object, Command, Result>(
     const start = createStartingPoint(name, definition, loaded, from);
     replica = new StateMachineReplica(name, definition, start, log, store);
     await replica.catchUp(commitIndex, { ...log.timeLimit(options), deadlineMs: Infinity });
-    replica.startSaving();
-    return replica;
+    if (await replica.startSaving(callOptions)) return replica;
+    replica.close();
   } catch (error) {
     replica?.close();
     log.close(error as Error);
@@ -98,16 +105,18 @@ export async function startReplica<State extends object, Command, Result>(
     // Another replica may have saved a later snapshot, and a trim may have followed it, while this
     // one was starting.
     const { head } = await store.readHead(callOptions);
-    if (head === null || head.index < error.details.requestedIndex) throw error;
-    return startReplica(dependencies, name, definition, options);
+    if (head === null) throw error;
+    if (head.index < error.details.requestedIndex)
+      throw snapshotTrimmedError(name, head.index, error.details);
   }
+  return startReplica(dependencies, name, definition, options);
 }
 
 /** Returns the snapshots of a state machine. The client must just have received a response. */
-function openStore(name: string, client: SnapshotClient): SnapshotStore {
+function openStore(name: string, client: SnapshotClient, clock: Clock): SnapshotStore {
   const { bootstrapRecord } = client;
   assert(bootstrapRecord !== null, "a client has a read index, but no cluster");
-  return new SnapshotStore(name, client, bootstrapRecord);
+  return new SnapshotStore(name, client, lineageOf(bootstrapRecord), clock);
 }
 
 /** Restores the snapshot, or creates the initial state if there is none. */

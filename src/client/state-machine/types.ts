@@ -8,7 +8,7 @@ export type SnapshotData = string | Uint8Array;
 
 /**
  * The definition of a state machine (§2): an initial state, and a function that applies a command.
- * With `snapshot` and `restore` (§7), a replica starts quickly, and even after a trim of the log.
+ * With `snapshot` and `restore` (§7), a replica starts quickly, and no trim can destroy its state.
  *
  * @example
  * const counter: StateMachine<{ value: number }, number, number> = {
@@ -69,9 +69,8 @@ export interface ReplicaReadOptions extends CallOptions {
 export interface ReplicateOptions {
   /**
    * The index of the first entry that is applied to the initial state. Default: 1. A higher index
-   * gives up the earlier commands, so all replicas must use the same one. A snapshot that includes
-   * every entry before this index takes precedence. An older one is replaced immediately, for all
-   * replicas.
+   * gives up the earlier commands, so all replicas must use the same one. Any snapshot takes
+   * precedence. To give up a state that has one, delete the keys below `snapshots/NAME/`.
    */
   readonly from?: LogIndex;
   /**

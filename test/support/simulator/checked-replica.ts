@@ -196,7 +196,7 @@ export class CheckedReplica {
     const state = this.#state;
     if (!this.#hasThrown)
       this.#checkState("started with", state, Math.max(minIndex, state.lastIndex));
-    if (!isRestored && head !== undefined && head.index >= from - 1)
+    if (!isRestored && head !== undefined)
       this.#report(`ignored the snapshot at index ${head.index}`);
     if (!isRestored) count(from > 1 ? "new beginning after a trim" : "start");
     else if (firstRetainedIndex > state.from) count("start from a snapshot after a trim");
