@@ -212,13 +212,15 @@ export class RaftClient extends AdminClient {
    * `counter 5`, so a trim or a retention policy deletes them.
    *
    * If the definition has `snapshot` and `restore`, the replica starts from the newest snapshot,
-   * and saves later ones by itself (§7). Otherwise, it applies the whole log, which takes longer as
-   * the log grows, and fails after a trim.
+   * and saves later ones by itself (§7). The call saves the first snapshot, and any that is due.
+   * No trim then deletes a command after that snapshot. Without the two functions, the replica
+   * applies the whole log, which takes longer as the log grows, and fails after a trim.
    *
    * @param name - 1 to 32 letters, digits, ".", "_" or "-", starting with a letter or digit.
    * @throws {RaftError} `TRIMMED` if user entries after the starting point have been trimmed,
    *   `APPLY_FAILED` if `apply` throws, or `SNAPSHOT_UNUSABLE` if `restore` throws or the snapshot
-   *   is incomplete or from another log. With snapshots, also as `kv.get` does.
+   *   is incomplete or from another log. With snapshots, also as `kv.get` does, and for a new
+   *   state machine as `saveSnapshot` does.
    *
    * @example
    * const counter = await client.replicate("counter", {

@@ -11,7 +11,12 @@ import { formatLatency } from "../diagnostics/durations.ts";
 import { asParagraph, lines } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import { formatUnreachableSince } from "../diagnostics/messages/availability.ts";
-import { formatTrimBlocked, formatTrimmedRead } from "../diagnostics/request-failures.ts";
+import {
+  formatTrimBlocked,
+  formatTrimmedRead,
+  parseBlockingStateMachine,
+  SAVE_SNAPSHOT_ADVICE,
+} from "../diagnostics/request-failures.ts";
 import type { Request } from "../formats/requests.ts";
 import type { Rejection, RejectionCode } from "../formats/responses.ts";
 import { majorityOf } from "../raft/membership.ts";
@@ -579,13 +584,21 @@ function explainsFailure({ code }: Rejection): boolean {
 
 /**
  * Returns the error for a trim before the committed index `firstEntry` if the store needs an
- * entry that the trim would delete. Otherwise returns null.
+ * entry that the trim would delete, or if the leader has said that a state machine does. Otherwise
+ * returns null.
  */
 export function trimBlockedError(
   firstEntry: LogIndex,
   { store, cleanedBefore, lastIndex }: RetentionInfo,
+  rejectionText = "",
 ): RaftError | null {
   if (store === null || firstEntry > lastIndex) return null;
+  const stateMachine = parseBlockingStateMachine(rejectionText);
+  if (stateMachine !== null)
+    return new RaftError("TRIM_BLOCKED", `${rejectionText}\n${SAVE_SNAPSHOT_ADVICE}`, {
+      details: { store, stateMachine },
+      advice: RETRY_WILL_FAIL,
+    });
   if (firstEntry <= Math.max(store.firstIndex, cleanedBefore)) return null;
   const summary = formatTrimBlocked(firstEntry, store);
   return new RaftError("TRIM_BLOCKED", summary, {

@@ -10,7 +10,7 @@ import type { Diagnostic } from "./diagnostics.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
 import type { DiskFullDiagnostic } from "./messages/storage.ts";
-import type { StoreRetention } from "./request-failures.ts";
+import type { StateMachineRetention, StoreRetention } from "./request-failures.ts";
 
 /** The recent period over which the growth rate of the log is measured. */
 const GROWTH_WINDOW_MS = 7 * DAY_MS;
@@ -52,8 +52,13 @@ type PeerDiskUsage = DiskUsage & { readonly peer: PeerName };
 /**
  * Returns up to two diagnostics for the nodes whose disks are full. One lists the nodes for which
  * trimming the log would free enough space, and the other lists the remaining nodes.
+ *
+ * @param isRetentionBlocked - True if a missing snapshot stops the trims, so that no policy helps.
  */
-export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diagnostic[] {
+export function diagnoseFullDisks(
+  full: readonly PeerDiskUsage[],
+  isRetentionBlocked = false,
+): readonly Diagnostic[] {
   const canTrimmingHelp = (usage: DiskUsage): boolean => suggestSizeLimit(usage) !== null;
   const groups = [full.filter(canTrimmingHelp), full.filter((usage) => !canTrimmingHelp(usage))];
   return groups.flatMap((usages): Diagnostic | readonly Diagnostic[] => {
@@ -69,8 +74,19 @@ export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diag
       logBytes: first.logBytes,
       diskBytes: first.diskBytes,
       ...chooseRemedies(first, limits.length === 0 ? null : Math.min(...limits)),
+      ...(isRetentionBlocked && { suggestedLimitBytes: null }),
     };
   });
+}
+
+/** Reports whether a trim would free enough of a full disk, if a state machine did not stop it. */
+export function keepsDiskFull({ retainedBytes }: StateMachineRetention, usage: DiskUsage): boolean {
+  return canTrimMuch(usage) && retainedBytes > (suggestSizeLimit(usage) ?? Infinity);
+}
+
+/** Reports whether the store leaves so much of the log to a trim that it is worth the loss. */
+function canTrimMuch({ store, logBytes }: DiskUsage): boolean {
+  return (store?.retention.retainedBytes ?? 0) <= MAX_RETAINED_FRACTION * logBytes;
 }
 
 /**
@@ -79,15 +95,16 @@ export function diagnoseFullDisks(full: readonly PeerDiskUsage[]): readonly Diag
  * @param fittingBytes - A size limit that would free enough space, or null if there is none.
  */
 function chooseRemedies(
-  { store, logBytes }: DiskUsage,
+  usage: DiskUsage,
   fittingBytes: number | null,
 ): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "store"> {
+  const { store } = usage;
   if (store === undefined) return { suggestedLimitBytes: fittingBytes };
   const { headroomBytes, limitBytes, retention } = store;
   if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
   const targetBytes = Math.min(fittingBytes, limitBytes);
   // No limit deletes what the store retains. It would only cost the older user entries.
-  const canTrim = retention.retainedBytes <= MAX_RETAINED_FRACTION * logBytes;
+  const canTrim = canTrimMuch(usage);
   return {
     suggestedLimitBytes: canTrim && targetBytes < limitBytes ? fittingBytes : null,
     headroomBytes,
@@ -97,19 +114,25 @@ function chooseRemedies(
 
 /**
  * Returns a diagnostic for the disk that will be full first, if that will happen within 30 days.
+ *
+ * @param isRetentionBlocked - As for {@link diagnoseFullDisks}.
  */
-export function diagnoseFillingDisk(usages: readonly PeerDiskUsage[]): readonly Diagnostic[] {
+export function diagnoseFillingDisk(
+  usages: readonly PeerDiskUsage[],
+  isRetentionBlocked = false,
+): readonly Diagnostic[] {
   const [first] = usages.toSorted((a, b) => (a.fullInMs ?? Infinity) - (b.fullInMs ?? Infinity));
   const fullInMs = first?.fullInMs ?? Infinity;
   if (first === undefined || fullInMs > WARNING_HORIZON_MS) return [];
   const { peer, logBytes } = first;
+  const fittingBytes = isRetentionBlocked ? null : suggestSizeLimit(first);
   return [
     {
       type: "disk filling",
       peer,
       logBytes,
       fullInMs,
-      suggestedLimitBytes: chooseRemedies(first, suggestSizeLimit(first)).suggestedLimitBytes,
+      suggestedLimitBytes: chooseRemedies(first, fittingBytes).suggestedLimitBytes,
     },
   ];
 }

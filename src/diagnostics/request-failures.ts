@@ -6,6 +6,7 @@
  */
 
 import type { LogIndex, NodeId, WallMs } from "../base/types.ts";
+import { snapshotPrefix } from "../formats/snapshot-head.ts";
 import type { CommandSuggestions } from "./command-suggestions.ts";
 import {
   advice,
@@ -25,6 +26,16 @@ export interface StoreRetention {
   readonly retainedBytes: number;
   /** True if the log begins after `firstIndex`, so that no node can load the store. */
   readonly isIncomplete: boolean;
+}
+
+/** The part of the log that cannot be trimmed because a user's state machine needs it. */
+export interface StateMachineRetention {
+  /** The name that programs pass to `replicate`. */
+  readonly name: string;
+  /** The index of the first entry that its snapshot does not include. */
+  readonly firstIndex: LogIndex;
+  /** The size of the log files from that index on, in bytes. */
+  readonly retainedBytes: number;
 }
 
 /** Says why the store's hold on the log cannot end by itself. Returns false if it can. */
@@ -51,6 +62,31 @@ export function formatTrimBlocked(firstEntry: LogIndex, store: StoreRetention): 
   return lines(
     `cannot trim before index ${firstEntry} because the key-value store needs the entries from index ${store.firstIndex} on`,
     formatIncomplete(store) || "They can be trimmed once the store has a newer snapshot.",
+  );
+}
+
+/** Formats the leader's rejection of a trim that would pass a state machine's snapshot. */
+export function formatTrimBlockedByStateMachine(
+  firstEntry: LogIndex,
+  { name, firstIndex }: StateMachineRetention,
+): string {
+  return `cannot trim before index ${firstEntry} because state machine "${name}" needs the entries from index ${firstIndex} on`;
+}
+
+/** Returns the name in a text of {@link formatTrimBlockedByStateMachine}, or null for any other. */
+export function parseBlockingStateMachine(rejectionText: string): string | null {
+  return /because state machine "([\w.-]+)" needs/.exec(rejectionText)?.[1] ?? null;
+}
+
+/** The sentences that say how a state machine gets a newer snapshot. */
+export const SAVE_SNAPSHOT_ADVICE =
+  "To release them, run its program. A replica replaces a snapshot that is ten minutes old, and saveSnapshot() does so at once.";
+
+/** Suggests the command that ends a state machine's hold on the log, and destroys its state. */
+export function giveUpStateMachineAdvice(name: string, suggestions: CommandSuggestions): string {
+  return advice(
+    "If it is no longer needed, stop its replicas, and permanently delete its state:",
+    suggestions.command(`kv delete --prefix ${snapshotPrefix(name)}`),
   );
 }
 

@@ -18,6 +18,7 @@ import {
   FEED_ACK_BYTES,
   type NodeMessage,
   nodeMessages,
+  oldestHead,
   type ServiceMessage,
   serviceMessages,
 } from "../formats/kv/pipe-messages.ts";
@@ -32,6 +33,7 @@ import { StoreReplica } from "./replica/replica.ts";
 import type { RequestMeter } from "./request-meter.ts";
 import { RecentResults } from "./server/recent-results.ts";
 import { StoreServer } from "./server/server.ts";
+import { SnapshotHeads } from "./server/snapshot-heads.ts";
 
 /** The delay before the service loads again after a failure. It doubles with each failure. */
 const MIN_RETRY_DELAY_MS = 100;
@@ -78,7 +80,11 @@ interface Instance {
   readonly results: RecentResults;
   /** The index of the latest clear record when the replica was created, or 0. */
   readonly clearIndex: LogIndex;
-  servers: { readonly store: StoreServer; readonly etcd: EtcdServer } | null;
+  servers: {
+    readonly store: StoreServer;
+    readonly etcd: EtcdServer;
+    readonly heads: SnapshotHeads;
+  } | null;
 }
 
 /** Loads the store from the node's feed, serves it, and starts again if the node says so. */
@@ -144,6 +150,10 @@ export class StoreRunner {
         const server = this.#instance?.servers?.store;
         return this.#reply(message.id, server?.encodeResults(message.index, message.count) ?? null);
       }
+      case "findHead": {
+        const head = this.#instance?.servers?.heads.findOldest(message);
+        return this.#reply(message.id, head === undefined ? null : encode(oldestHead, { head }));
+      }
       case "response":
         return this.#link.handleResponse(message);
       case "exclusion":
@@ -194,6 +204,7 @@ export class StoreRunner {
         results.add(index, result);
         instance.servers?.store.handleChange(change);
         instance.servers?.etcd.handleChange(change);
+        instance.servers?.heads.handleChange(change);
       },
     });
     const clearIndex = store.clear?.index ?? 0;
@@ -247,7 +258,7 @@ export class StoreRunner {
       onLeaderLost,
     });
     const etcd = new EtcdServer({ server: store, clock, meter, identity, onProgress });
-    instance.servers = { store, etcd };
+    instance.servers = { store, etcd, heads: new SnapshotHeads(replica.store) };
     void etcd.started.then(() => {
       if (this.#instance === instance) onEvent({ type: "serving", etcd });
     });

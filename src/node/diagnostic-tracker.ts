@@ -138,7 +138,7 @@ export class DiagnosticTracker {
       const active = this.#active.get(key)!;
       active.diagnostic = diagnostic;
       const lastedMs = nowMs - active.sinceMs;
-      const delayMs = DELAYED_TYPES.has(type) ? LONG_REPORT_DELAY_MS : REPORT_DELAY_MS;
+      const delayMs = reportDelayMs(type);
       // The types after "no quorum" also occur in a working cluster, so they are no symptoms.
       if (hasCause && rankOf(type) <= rankOf("no quorum")) active.symptomMs = nowMs;
       // A problem counts as a cause as soon as its own report is near.
@@ -158,6 +158,12 @@ export class DiagnosticTracker {
     }
     return events;
   }
+}
+
+function reportDelayMs(type: Diagnostic["type"]): number {
+  // `raft status` sees a full disk immediately, and suggests a policy unless it has this warning.
+  if (type === "retention blocked") return 0;
+  return DELAYED_TYPES.has(type) ? LONG_REPORT_DELAY_MS : REPORT_DELAY_MS;
 }
 
 /** Returns the text that identifies a problem across checks. */

@@ -10,8 +10,9 @@ import {
   type DiskUsage,
   diagnoseFullDisks,
   estimateTimeUntilFull,
+  keepsDiskFull,
 } from "../diagnostics/disk-usage.ts";
-import { formatHost } from "../diagnostics/format.ts";
+import { formatHost, type PeerName } from "../diagnostics/format.ts";
 import { commandMessageContext } from "../diagnostics/message-context.ts";
 import { rankDiagnostics } from "../diagnostics/ranking.ts";
 import {
@@ -226,7 +227,7 @@ export class SelfDescription {
     const services = options.services?.reports();
     return [
       ...[options.keyFile?.().problem ?? []].flat(),
-      ...(this.#entrySpaceBytes() > 0 ? [] : diagnoseFullDisks([{ ...this.#diskUsage(), peer }])),
+      ...this.#diagnoseDisk(peer),
       ...diagnoseServices({ ...peer, services, leaderSinceMs: this.#leaderSinceMs() }),
       ...diagnoseServiceWarnings({ ...peer, services }),
       ...diagnoseCertificates([{ id: self.id, services }], this.#deps.clock.wallMs()),
@@ -235,6 +236,21 @@ export class SelfDescription {
       ]),
       ...diagnoseStoreSize(storeUsageOf([{ services }]), [this.#diskUsage()]),
       ...diagnoseStoreMemory([{ id: self.id, services }], storeUsageOf([{ services }])),
+    ];
+  }
+
+  /** Reports a full disk, and a state machine that keeps the disk full or the log too large. */
+  #diagnoseDisk(peer: PeerName): readonly Diagnostic[] {
+    const replica = this.#deps.replica();
+    const full = this.#entrySpaceBytes() > 0 ? [] : [{ ...this.#diskUsage(), peer }];
+    const oldest = replica?.oldestHead.retention ?? null;
+    const isCause = oldest !== null && full.some((usage) => keepsDiskFull(oldest, usage));
+    const stateMachine = isCause ? oldest : (replica?.retention.overdueStateMachine ?? null);
+    if (stateMachine === null) return diagnoseFullDisks(full);
+    const isDiskFull = replica!.isDiskFull;
+    return [
+      ...diagnoseFullDisks(full, true),
+      { type: "retention blocked", stateMachine, isDiskFull },
     ];
   }
 
@@ -289,8 +305,10 @@ export class SelfDescription {
     const retention = storeRetentionOf(log) ?? undefined;
     // No policy stops the growth of the log while the store writes no snapshots.
     const isBlocked = isSnapshotOverdue(log);
+    // The same is true of a state machine, but the log is then cleaned.
+    const isHeld = replica.retention.overdueStateMachine !== null;
     // In a log that is cleaned, only the user entries add up.
-    const isCleaned = !isBlocked && policy.bytes === null;
+    const isCleaned = !isBlocked && (isHeld || policy.bytes === null);
     const segments = log.closedSegments.map((segment) =>
       isCleaned ? { ...segment, recordBytes: segment.clientBytes } : segment,
     );
@@ -300,7 +318,7 @@ export class SelfDescription {
       fullInMs: estimateTimeUntilFull(
         this.#entrySpaceBytes(),
         log.recordBytes,
-        isBlocked ? NO_RETENTION_POLICY.policy : policy,
+        isBlocked || isHeld ? NO_RETENTION_POLICY.policy : policy,
         segments,
         clock.wallMs(),
       ),

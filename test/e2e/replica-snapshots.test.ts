@@ -3,8 +3,7 @@
  * Node.js and on Bun. With `RAFT_TEST_LARGE=1`, the replicas apply a million commands instead of
  * 24,000.
  *
- * Retention does not wait for snapshots. The test therefore works in rounds, each of which is large
- * enough to cause an automatic save, and waits for that save before it begins the next.
+ * The test works in rounds, each of which is large enough to cause an automatic save.
  */
 
 import { readFileSync } from "node:fs";

@@ -47,6 +47,20 @@ describe("a replica of a state machine", () => {
     expect([await valueOf(SAVING_COUNTER), await valueOf(COUNTER, { from })]).toEqual([27, 22]);
   });
 
+  it("keeps a trim from passing its snapshot, until the suggested command gives it up", async () => {
+    const fixture = await startCluster(1);
+    const client = await fixture.client(PATIENT);
+    const counter = await client.replicate("counter", SAVING_COUNTER);
+    await counter.propose(5);
+    counter.close();
+    const trim = ["trim", "--before", String((await client.send("last")).index), "--yes"];
+    await fixture.mustRun(["kv", "defrag"]);
+    const { code, stderr } = await fixture.run(trim);
+    expect([code, stderr]).toEqual([8, expect.stringMatching(/state\smachine\s"counter"/)]);
+    await fixture.mustRun(/kv delete .*/.exec(stderr)![0].split(" "));
+    await fixture.mustRun(trim);
+  });
+
   it("stops after a restore, and a new one starts from the snapshot in the backup", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");

@@ -2,17 +2,13 @@
 
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
-import { runToCompletion } from "../../src/base/steps.ts";
 import type { Disk } from "../../src/base/os/disk.ts";
 import { findUnfinishedRun } from "../../src/tools/recovery/completeness.ts";
 import { isRestorable } from "../../src/storage/offline/inspect.ts";
-import { readIndexGaps } from "../../src/storage/recovery/manifest.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
-import { restore } from "../../src/storage/recovery/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
 import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
-import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
-import { backUpTo } from "../support/simulator/recovery-commands.ts";
+import { backUpTo, restoreOn } from "../support/simulator/recovery-commands.ts";
 import { FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
 import { offlineEntries } from "../support/storage/offline-entries.ts";
 
@@ -36,21 +32,8 @@ async function setUp() {
  */
 async function restoreCluster(fixture: CleaningFixture, backup: Disk, lastIndex?: number) {
   const { scenario } = fixture;
-  for (const machine of scenario.cluster.machines.values()) machine.kill();
-  for (const client of scenario.cluster.clients) client.kill();
   const machine = scenario.machine(1);
-  for (const name of machine.disk.list()) machine.disk.remove(name);
-  machine.disk.capacityBytes = 1e9;
-  const member = {
-    cluster: scenario.cluster.key.cluster,
-    id: 1,
-    incarnation: "7".repeat(32),
-    nowMs: Math.floor(machine.wallClockOffsetMs + scenario.cluster.nowMs),
-    requiresKey: false,
-  };
-  const log = OfflineLog.open(backup, undefined, SMALL_LOG_LIMITS)!;
-  runToCompletion(restore(log, machine.disk, member, lastIndex, readIndexGaps(backup)));
-  machine.start();
+  restoreOn(scenario.cluster, machine, backup, lastIndex);
   const client = await scenario.connectClient(machine.host);
   const count = await fixture.readCount(client);
   const entries = await scenario.waitFor(

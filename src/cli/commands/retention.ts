@@ -8,13 +8,11 @@ import type { LogIndex, RetentionPolicy, WallMs } from "../../base/types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { ignoreRaftError } from "../../client/errors.ts";
 import type { RetentionInfo } from "../../client/types.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { DAY_MS, HOUR_MS } from "../../diagnostics/durations.ts";
-import { formatRetentionAge, labeled, formatSize } from "../../diagnostics/format.ts";
-import {
-  formatStoreRetention,
-  releaseStoreAdvice,
-  type StoreRetention,
-} from "../../diagnostics/request-failures.ts";
+import { formatRetentionAge, labeled, lines, formatSize } from "../../diagnostics/format.ts";
+import { formatStoreRetention, releaseStoreAdvice } from "../../diagnostics/request-failures.ts";
+import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
@@ -38,7 +36,7 @@ const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 export const retentionCommand: RaftCommand = {
   name: "retention",
   overview: [
-    "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
+    "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store or a state machine with snapshots needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
     "A policy applies to all members, and replaces both earlier limits. If it would delete entries immediately, the command asks for confirmation.",
     TRIMMED_ENTRIES_NOTE,
   ],
@@ -77,12 +75,7 @@ export const retentionCommand: RaftCommand = {
           context.clock.wallMs(),
         );
         if (postponed !== null)
-          context.terminal.printMessage(
-            labeled(
-              "note",
-              `the log cannot be trimmed to the new limits yet\n${formatStoreRetention(postponed.store)}\n${releaseStoreAdvice(postponed.store, suggestions)}`,
-            ),
-          );
+          context.terminal.printMessage(labeled("note", formatPostponed(postponed, suggestions)));
         const deletesMoreLater = postponed?.hasUserEntries ?? false;
         const mayProceed = await confirmTrim(
           { client, cluster },
@@ -126,25 +119,51 @@ async function readDefaultLimit(client: Pick<RaftClient, "retention">): Promise<
   return (await client.retention().catch(ignoreRaftError))?.defaultLimitBytes ?? null;
 }
 
-/**
- * Returns what the store retains if that keeps a new policy from trimming beyond `firstIndex` for
- * now, and whether those entries include user entries. Otherwise returns null.
- */
+/** The reasons why a new policy may delete more entries later than it does immediately. */
+interface Postponed {
+  readonly store: NonNullable<RetentionInfo["store"]>;
+  /** Whether a state machine may be in the way. The leader's response does not name the cause. */
+  readonly hasStateMachines: boolean;
+  /** Whether the retained entries include user entries. */
+  readonly hasUserEntries: boolean;
+}
+
+/** Returns null unless a snapshot may keep a new policy from trimming beyond `firstIndex` for
+ *  now. */
 async function findPostponed(
-  client: Pick<RaftClient, "log">,
-  { store }: RetentionInfo,
+  client: Pick<RaftClient, "log" | "kv">,
+  { store, bytes: logBytes }: RetentionInfo,
   { bytes, ageMs }: RetentionPolicy,
   firstIndex: LogIndex,
   wallMs: WallMs,
-): Promise<{
-  readonly store: StoreRetention;
-  readonly hasUserEntries: boolean;
-} | null> {
+): Promise<Postponed | null> {
   if (store === null) return null;
   const oldest = await readFirstEntryFrom(client, firstIndex);
   const isTooOld = oldest !== null && ageMs !== null && (oldest.timeMs ?? 0) + ageMs < wallMs;
-  const isTooLarge = bytes !== null && store.retainedBytes > bytes;
-  return isTooOld || isTooLarge ? { store, hasUserEntries: oldest !== null } : null;
+  const limitBytes = bytes ?? Infinity;
+  if (!isTooOld && logBytes <= limitBytes) return null;
+  const keys = store.isIncomplete
+    ? null
+    : await client.kv.list({ prefix: SNAPSHOTS_PREFIX }, { limit: 0 }).catch(ignoreRaftError);
+  const hasStateMachines = (keys?.count ?? 0) > 0;
+  const isPostponed = isTooOld || hasStateMachines || store.retainedBytes > limitBytes;
+  return isPostponed ? { store, hasStateMachines, hasUserEntries: oldest !== null } : null;
+}
+
+function formatPostponed(
+  { store, hasStateMachines }: Postponed,
+  suggestions: CommandSuggestions,
+): string {
+  if (hasStateMachines)
+    return lines(
+      "the log may exceed the new limits until your state machines and the key-value store have newer snapshots",
+      `If one of them keeps it far beyond the limits, '${suggestions.command("status")}' will name it within minutes.`,
+    );
+  return lines(
+    "the log cannot be trimmed to the new limits yet",
+    formatStoreRetention(store),
+    releaseStoreAdvice(store, suggestions),
+  );
 }
 
 /**

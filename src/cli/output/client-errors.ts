@@ -6,6 +6,7 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { lines } from "../../diagnostics/format.ts";
 import {
   releaseStoreAdvice,
+  giveUpStateMachineAdvice,
   memberExistsAdvice,
   trimmedReadAdvice,
   twoClustersAdvice,
@@ -36,6 +37,9 @@ function suggestedCommands(error: RaftError, suggestions: CommandSuggestions): s
   if (error.code === "TRIMMED") return trimmedReadAdvice(error.details.firstIndex, suggestions);
   if (error.code === "MEMBER_EXISTS") return memberExistsAdvice([error.details.id], suggestions);
   if (error.code === "AMBIGUOUS_CLUSTER") return twoClustersAdvice(suggestions);
-  if (error.code === "TRIM_BLOCKED") return releaseStoreAdvice(error.details.store, suggestions);
-  return null;
+  if (error.code !== "TRIM_BLOCKED") return null;
+  const { store, stateMachine } = error.details;
+  return stateMachine === undefined
+    ? releaseStoreAdvice(store, suggestions)
+    : giveUpStateMachineAdvice(stateMachine, suggestions);
 }

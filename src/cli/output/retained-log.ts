@@ -11,7 +11,7 @@ export const TRIMMED_ENTRIES_NOTE =
 
 /** The paragraph of the help of `raft trim` and `raft retention` about users' state machines. */
 export const TRIMMED_COMMANDS_NOTE =
-  "The commands of your own state machines are user entries. Once any user entry is trimmed, a replica can start only from a snapshot that was saved after that entry, or must begin again. Replicas save snapshots if their definition has the functions `snapshot` and `restore`. See `raft help state-machines snapshots`.";
+  "The commands of your own state machines are user entries. If a definition has the functions `snapshot` and `restore`, no trim passes its latest snapshot. Any other state machine loses its state once a user entry is trimmed. See `raft help state-machines snapshots`.";
 
 /** Returns the note that a retention limit requires snapshots of users' state machines. */
 export function formatSnapshotsNote(executable: string): string {

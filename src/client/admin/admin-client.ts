@@ -206,8 +206,8 @@ export class AdminClient {
    * Sets the retention policy. The cluster permanently deletes the oldest entries when the log
    * exceeds `policy.bytes`, or when they are older than `policy.ageMs`. If both are null, all
    * user entries are retained. A size limit deletes whole segments of up to 32 MB. Every policy
-   * stops at the oldest entry that the key-value store needs, and continues after the store's next
-   * snapshot.
+   * stops at the oldest entry that the key-value store or a state machine with snapshots needs, and
+   * continues after their next snapshots.
    *
    * @returns The first retained index, once the leader has deleted the entries before it. With
    *   `dryRun`, the call changes nothing and returns the index that the policy would retain.
@@ -237,8 +237,8 @@ export class AdminClient {
    *
    * @param firstEntry - The index of the first entry to retain. The entry must be committed.
    * @returns The first retained index.
-   * @throws {RaftError} `REJECTED` if the entry is not committed, `TRIM_BLOCKED` if the store needs
-   *   an earlier entry, `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
+   * @throws {RaftError} `REJECTED` if the entry is not committed, `TRIM_BLOCKED` if the store or a
+   *   state machine needs an earlier entry, `PERMISSION_DENIED`, or `OUTCOME_UNKNOWN`.
    *
    * @example
    * await client.trim(1_000);
@@ -252,9 +252,10 @@ export class AdminClient {
     try {
       return (await this.rpc.request({ type: "trim", firstEntry }, "leader", limit)).firstEntry;
     } catch (error) {
-      if (rejectionOf(error)?.code !== "bad request") throw error;
+      const rejection = rejectionOf(error);
+      if (rejection?.code !== "bad request") throw error;
       const retention = await this.retention(options).catch(ignoreRaftError);
-      throw (retention && trimBlockedError(firstEntry, retention)) ?? error;
+      throw (retention && trimBlockedError(firstEntry, retention, rejection.text)) ?? error;
     }
   }
 

@@ -216,13 +216,19 @@ function voteRemedy(
  * Reports the members whose disks are full. If no disk is full, reports the disk that will fill up
  * first, if any.
  */
-function diagnoseDisks({ nodes: rows }: ClusterStatus): readonly Diagnostic[] {
+function diagnoseDisks({ nodes: rows, reports }: ClusterStatus): readonly Diagnostic[] {
   const members = rows.filter(({ member }) => member !== "none");
   const usages = members.flatMap((row) => {
     return row.disk === null ? [] : { ...row.disk, peer: peerNameOfRow(row), isFull: row.diskFull };
   });
-  const full = diagnoseFullDisks(usages.filter(({ isFull }) => isFull));
-  return full.length > 0 ? full : diagnoseFillingDisk(usages);
+  const isBlocked = reports.some(({ warnings }) =>
+    warnings.some(({ type }) => type === "retention blocked"),
+  );
+  const full = diagnoseFullDisks(
+    usages.filter(({ isFull }) => isFull),
+    isBlocked,
+  );
+  return full.length > 0 ? full : diagnoseFillingDisk(usages, isBlocked);
 }
 
 /**

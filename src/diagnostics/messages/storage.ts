@@ -18,6 +18,9 @@ import { formatWipeClause, guide, onHosts, rebuildAdvice, wordsFor } from "../re
 import {
   releaseStoreAdvice,
   formatStoreRetention,
+  giveUpStateMachineAdvice,
+  SAVE_SNAPSHOT_ADVICE,
+  type StateMachineRetention,
   type StoreRetention,
 } from "../request-failures.ts";
 
@@ -48,11 +51,16 @@ export interface RetentionDelayedDiagnostic {
   readonly type: "retention delayed";
 }
 
-/** Reports a store that keeps the log above its limits because it gets no new snapshot. */
-export interface RetentionBlockedDiagnostic {
-  readonly type: "retention blocked";
-  readonly store: StoreRetention;
-}
+/** Reports that the store or a state machine keeps the log too large, for lack of a new
+ *  snapshot. */
+export type RetentionBlockedDiagnostic =
+  | { readonly type: "retention blocked"; readonly store: StoreRetention }
+  | {
+      readonly type: "retention blocked";
+      readonly stateMachine: StateMachineRetention;
+      /** True if the cluster has no space for a snapshot. */
+      readonly isDiskFull: boolean;
+    };
 
 /** Reports the corrupt or unreadable entries that the local node has found since it started. */
 export interface CorruptEntriesDiagnostic {
@@ -150,12 +158,23 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       "No action is needed.",
     ),
 
-  "retention blocked": ({ store }, { suggestions }) =>
-    lines(
-      `the key-value store keeps the log from being trimmed to its limits`,
-      formatStoreRetention(store),
-      releaseStoreAdvice(store, suggestions),
-    ),
+  "retention blocked": (diagnostic, { suggestions }) => {
+    if ("store" in diagnostic)
+      return lines(
+        `the key-value store keeps the log from being trimmed to its limits`,
+        formatStoreRetention(diagnostic.store),
+        releaseStoreAdvice(diagnostic.store, suggestions),
+      );
+    const { name, firstIndex, retainedBytes } = diagnostic.stateMachine;
+    return lines(
+      `state machine "${name}" keeps the log from being trimmed to its limits`,
+      `It needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log.`,
+      diagnostic.isDiskFull
+        ? "No replica can save a newer snapshot on a full disk. Free some disk space, and then run its program."
+        : SAVE_SNAPSHOT_ADVICE,
+      giveUpStateMachineAdvice(name, suggestions),
+    );
+  },
 
   "corrupt entries": ({ repaired, remaining, intactFrom }, { suggestions, machine }) => {
     if (remaining === 0)

@@ -10,6 +10,7 @@ import { MAX_MEMBERS } from "../../base/limits.ts";
 import {
   bool,
   bytes,
+  clusterName,
   id16,
   list,
   nodeId,
@@ -104,9 +105,30 @@ export const nodeMessages = variants({
   response: [6, { id: uint, response: responses }],
   /** Says why the node is not a member of its cluster, or with null, that it has become one. */
   exclusion: [7, { reason: nullable(messageText) }],
+  /**
+   * Asks for the oldest head of a user's state machine (formats/snapshot-head.ts) that belongs to
+   * this log, and whose index is at least `minIndex`. The service sends `replies` with
+   * `oldestHead`.
+   */
+  findHead: [
+    8,
+    {
+      id: uint,
+      logId: id16,
+      gaps: list(struct({ from: uint, to: uint }), Infinity),
+      minIndex: uint,
+    },
+  ],
 });
 /** A message of the given type from a node to its store service. */
 export type NodeMessage<Type = string> = Extract<ValueOf<typeof nodeMessages>, { type: Type }>;
+
+/** The schema of the reply to `findHead`. The head is null if none qualifies. */
+export const oldestHead = struct({ head: nullable(struct({ name: clusterName, index: uint })) });
+/** The name of a state machine, and the index of the last entry that its snapshot includes. */
+export type NamedHead = NonNullable<ValueOf<typeof oldestHead>["head"]>;
+/** The conditions of `findHead`. */
+export type HeadQuery = Omit<NodeMessage<"findHead">, "type" | "id">;
 
 /** The schema of the messages that a store service sends to its node, which validates them. */
 export const serviceMessages = variants({
@@ -120,7 +142,7 @@ export const serviceMessages = variants({
   status: [1, { isReady: bool, leasesServedAtMs: uint, appliedIndex: uint }],
   /** Reports that the service has processed this many further bytes of `records`. */
   ack: [2, { bytes: uint }],
-  /** The body of a `store` response, or null if the client must ask another node. */
+  /** The body of a `store` response or an `oldestHead`, or null if the service cannot reply now. */
   replies: [3, { id: uint, body: nullable(bytes(MAX_STORE_BODY_BYTES)) }],
   /**
    * A request that the node serves if it leads, and otherwise forwards to the leader. If `term` is

@@ -8,6 +8,7 @@ import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
   KeyRange,
+  KeyValue,
   LeaseId,
   PutRequest,
   PutResponse,
@@ -254,6 +255,11 @@ export class Store {
     if (request.revision > this.revision) return "futureRevision";
     if (request.revision > 0 && request.revision < this.compactRevision) return "compacted";
     return this.#range(request);
+  }
+
+  /** Iterates over the current keys of a range. They are borrowed until the next command. */
+  scan(range: KeyRange): Iterable<KeyValue> {
+    return this.#keys.scan(range);
   }
 
   /** Estimates the number of keys that `range` examines for a request. */

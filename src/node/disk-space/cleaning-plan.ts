@@ -1,7 +1,8 @@
 /**
  * Decides which part of the log a cleaning should cover. Unless the retention policy has a size
  * limit, the default size limit applies. It deletes no user entry, so it leads to a cleaning
- * (log-cleaner.ts) instead of a trim.
+ * (log-cleaner.ts) instead of a trim. So does the policy's size limit while a state machine keeps
+ * the log from being trimmed.
  */
 
 import type { LogIndex } from "../../base/types.ts";
@@ -19,7 +20,7 @@ type Dependencies = Pick<LogCleanerDependencies, "core" | "log" | "diskQuorum">;
 
 /** A cleaning that is worth its cost. */
 export interface CleaningPlan {
-  /** The index after the segments that exceed the default size limit. */
+  /** The index after the segments that exceed the size limit. */
   readonly before: LogIndex;
   /** The estimated size of the user entries before that index. */
   readonly copyBytes: number;
@@ -31,24 +32,28 @@ export function cleaningLimitBytes({ log, diskQuorum }: Dependencies): number | 
   return defaultLimitBytes(log, diskQuorum.availableBytes());
 }
 
-/** Returns the size of the user entries in the closed segments and in the copies. */
-export function userBytesOf({ closedSegments, copiedBytes }: DiskLog): number {
-  return closedSegments.reduce((sum, { clientBytes }) => sum + clientBytes, copiedBytes);
+/** Returns the size of the user entries in the copies, and in the closed segments from `from`
+ *  on. */
+export function userBytesOf({ closedSegments, copiedBytes }: DiskLog, from: LogIndex = 1): number {
+  return closedSegments
+    .filter(({ lastIndex }) => lastIndex >= from)
+    .reduce((sum, { clientBytes }) => sum + clientBytes, copiedBytes);
 }
 
 /**
- * Returns null if no segment exceeds the default size limit, or if a cleaning would gain little.
+ * Returns null if no segment exceeds the size limit, or if a cleaning would gain little.
  *
+ * @param limitBytes - The size above which the log is cleaned, or null if it is trimmed instead.
  * @param limit - The highest index at which the cleaned range may end.
  * @param isEarly - True in a simulation that ignores the size limit and the gain.
  */
 export function planCleaning(
   deps: Dependencies,
+  limitBytes: number | null,
   limit: LogIndex,
   isEarly: boolean,
 ): CleaningPlan | null {
   const { core, log, diskQuorum } = deps;
-  const limitBytes = cleaningLimitBytes(deps);
   if (limitBytes === null && !isEarly) return null;
   const spareBytes = diskQuorum.availableBytes() - snapshotHeadroomBytes(log);
   // On a disk that user entries are filling, the newest commands must make room too.

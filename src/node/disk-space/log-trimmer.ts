@@ -9,10 +9,10 @@
  * segments once that entry is committed and durable (storage/log/writer.ts).
  *
  * Once a second, the leader takes three steps, none of which deletes an entry that the key-value
- * store needs:
+ * store needs, or a command that a state machine's snapshot lacks (oldest-head.ts):
  *
  * 1. It trims the entries that the policy no longer retains (trim-points.ts).
- * 2. It starts a cleaning if the log exceeds the default size limit (cleaning-plan.ts).
+ * 2. It starts a cleaning if no trim keeps the log within its size limit (cleaning-plan.ts).
  * 3. It asks for a snapshot if the store has stood in the way of either (snapshot-demand.ts).
  */
 
@@ -20,7 +20,11 @@ import { assert } from "../../base/assert.ts";
 import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs, RetentionPolicy, WallMs } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
-import { formatTrimBlocked } from "../../diagnostics/request-failures.ts";
+import {
+  formatTrimBlocked,
+  formatTrimBlockedByStateMachine,
+  type StateMachineRetention,
+} from "../../diagnostics/request-failures.ts";
 import { encodeRetention, encodeTrim } from "../../formats/control-command.ts";
 import { RECORD_KIND } from "../../formats/record.ts";
 import type { RetentionRequest } from "../../formats/requests.ts";
@@ -29,22 +33,30 @@ import { cleaningLimitBytes, planCleaning, userBytesOf } from "./cleaning-plan.t
 import type { ClusterClock } from "../replica/cluster-clock.ts";
 import { immediateRejection, type PendingResponse } from "../replica/internal-entries.ts";
 import { LogCleaner, type LogCleanerDependencies } from "./log-cleaner.ts";
+import type { OldestHead } from "./oldest-head.ts";
 import { SnapshotDemand } from "./snapshot-demand.ts";
-import { MIN_CLEANING_FACTOR, storeRetentionOf } from "./store-space.ts";
+import { MIN_CLEANING_FACTOR, snapshotTimeoutMs, storeRetentionOf } from "./store-space.ts";
 import {
   endOfExpiredSegments,
   firstNeededByStore,
   firstRetainedBySize,
+  stopAt,
   stopAtStore,
 } from "./trim-points.ts";
 import { lastClientIndexNear, UserEntrySearches } from "./user-entry-search.ts";
 
 /** The interval between two steps of a search or a cleaning. */
 const STEP_INTERVAL_MS = 2;
+/** The factor by which a state machine may make the log exceed its policy without a warning. */
+const TOLERATED_EXCESS_FACTOR = 1.5;
+
+const HEADS_UNKNOWN =
+  "the leader cannot tell which entries state machines need, because its store service is not ready";
 
 /** The dependencies of `LogTrimmer`. */
 export interface LogTrimmerDependencies extends LogCleanerDependencies {
   readonly clusterClock: Pick<ClusterClock, "agreedTimeMs" | "steadyTimeMs">;
+  readonly oldestHead: Pick<OldestHead, "retention">;
 }
 
 /** Appends trim entries on request or as the retention policy requires. Only the leader uses it. */
@@ -57,6 +69,10 @@ export class LogTrimmer {
   #nextStepMs: MonotonicMs = 0;
   /** Whether the trimming of expired entries is delayed because the clock was set recently. */
   #isDelayed = false;
+  /** The first index that a head retains well beyond the policy, and the time since it does so. */
+  #excess: { readonly firstIndex: LogIndex; readonly sinceMs: MonotonicMs } | null = null;
+  /** Whether `#excess` has lasted for longer than a save takes. */
+  #isSaveOverdue = false;
 
   constructor(deps: LogTrimmerDependencies) {
     this.#deps = deps;
@@ -69,20 +85,26 @@ export class LogTrimmer {
   /**
    * Handles a request to set the retention policy or to trim the log. A retry gets the same
    * response as the original request, and appends nothing new.
+   *
+   * @param maxFirstEntry - The highest trim point that state machines allow, or null if unknown.
    */
-  handleRequest(request: RetentionRequest): PendingResponse {
+  handleRequest(request: RetentionRequest, maxFirstEntry: LogIndex | null): PendingResponse {
     if (!this.#hasCommittedInTerm())
       return immediateRejection(
         "busy",
         "the new leader has not yet committed an entry in its term",
       );
     return request.type === "trim"
-      ? this.#handleTrimRequest(request.firstEntry)
-      : this.#handlePolicyRequest(request.policy, request.replacesIndex);
+      ? this.#handleTrimRequest(request.firstEntry, maxFirstEntry)
+      : this.#handlePolicyRequest(request.policy, request.replacesIndex, maxFirstEntry);
   }
 
-  /** Takes the three steps at the top of this file. Call once a second. */
-  applyRetentionPolicy(nowMs: MonotonicMs): void {
+  /**
+   * Takes the three steps at the top of this file. Call once a second.
+   *
+   * @param maxFirstEntry - As for `handleRequest`.
+   */
+  applyRetentionPolicy(nowMs: MonotonicMs, maxFirstEntry: LogIndex | null): void {
     const { core, log, clusterClock } = this.#deps;
     const { index, policy } = log.state.summary.retention;
     this.#isDelayed = false;
@@ -92,11 +114,17 @@ export class LogTrimmer {
     const firstIfSteady = this.#firstRetained(policy, clusterClock.agreedTimeMs());
     const firstByPolicy = steadyMs === null ? this.#firstRetained(policy, null) : firstIfSteady;
     if (firstByPolicy === null) return;
-    const firstEntry = stopAtStore(firstByPolicy, log);
-    this.#isDelayed = firstIfSteady !== null && stopAtStore(firstIfSteady, log) > firstEntry;
+    const firstEntry = this.#stopAtSnapshots(firstByPolicy, maxFirstEntry);
+    this.#isDelayed =
+      firstIfSteady !== null && this.#stopAtSnapshots(firstIfSteady, maxFirstEntry) > firstEntry;
     this.#trimBefore(firstEntry);
-    const firstByDefault = this.#maybeClean();
-    this.#snapshotDemand.update(Math.max(firstByPolicy, firstByDefault), steadyMs, nowMs);
+    const firstByHead = this.#deps.oldestHead.retention?.firstIndex ?? Infinity;
+    // A state machine needs only user entries, so it must not also retain the store's commands.
+    const heldLimitBytes = firstByPolicy > firstByHead ? policy.bytes : null;
+    const firstByCleaning = this.#maybeClean(this.defaultLimitBytes ?? heldLimitBytes);
+    const firstByLimits = Math.max(Math.min(firstByPolicy, firstByHead), firstByCleaning);
+    this.#snapshotDemand.update(firstByLimits, steadyMs, nowMs);
+    this.#updateExcess(policy, firstIfSteady, nowMs);
   }
 
   /** Returns the time at which `tick` is next due, or Infinity if no work is in progress. */
@@ -140,6 +168,12 @@ export class LogTrimmer {
     return ageMs !== null && clusterClock.agreedTimeMs() === null;
   }
 
+  /** The state machine that has kept the log well beyond its policy for a while, or null. */
+  get overdueStateMachine(): StateMachineRetention | null {
+    const { core, oldestHead } = this.#deps;
+    return core.role === "leader" && this.#isSaveOverdue ? oldestHead.retention : null;
+  }
+
   /** The diagnostics that explain why this leader is not trimming the log. */
   get diagnostics(): readonly Diagnostic[] {
     const { diagnostics } = this.#snapshotDemand;
@@ -148,7 +182,11 @@ export class LogTrimmer {
   }
 
   /** @param replacesIndex - The index of the policy to replace, or null for a dry run. */
-  #handlePolicyRequest(policy: RetentionPolicy, replacesIndex: LogIndex | null): PendingResponse {
+  #handlePolicyRequest(
+    policy: RetentionPolicy,
+    replacesIndex: LogIndex | null,
+    maxFirstEntry: LogIndex | null,
+  ): PendingResponse {
     const { log, clusterClock, append } = this.#deps;
     const firstByPolicy = this.#firstRetained(policy, clusterClock.agreedTimeMs());
     if (firstByPolicy === null)
@@ -156,7 +194,9 @@ export class LogTrimmer {
         "busy",
         "the leader is still searching the log for expired entries",
       );
-    const firstEntry = stopAtStore(firstByPolicy, log);
+    if (maxFirstEntry === null && stopAtStore(firstByPolicy, log) > this.#trimmedTo)
+      return immediateRejection("busy", HEADS_UNKNOWN);
+    const firstEntry = this.#stopAtSnapshots(firstByPolicy, maxFirstEntry);
     if (replacesIndex === null) return { index: 0, response: { type: "retained", firstEntry } };
     const current = log.state.summary.retention;
     const isRepeated =
@@ -175,8 +215,8 @@ export class LogTrimmer {
     return { index: Math.max(index, trim.index), response: trim.response };
   }
 
-  #handleTrimRequest(firstEntry: LogIndex): PendingResponse {
-    const { core, log } = this.#deps;
+  #handleTrimRequest(firstEntry: LogIndex, maxFirstEntry: LogIndex | null): PendingResponse {
+    const { core, log, oldestHead } = this.#deps;
     if (firstEntry > core.commitIndex) {
       // Reject the index instead of lowering it to the commit index, because each retry of the
       // request would then trim more entries.
@@ -186,6 +226,12 @@ export class LogTrimmer {
     if (firstEntry > firstNeededByStore(log)) {
       const text = formatTrimBlocked(firstEntry, storeRetentionOf(log)!);
       return immediateRejection("bad request", text.replaceAll("\n", ". "));
+    }
+    if (firstEntry > Math.max(maxFirstEntry ?? 0, this.#trimmedTo)) {
+      const { retention } = oldestHead;
+      return retention?.firstIndex === maxFirstEntry
+        ? immediateRejection("bad request", formatTrimBlockedByStateMachine(firstEntry, retention))
+        : immediateRejection("busy", HEADS_UNKNOWN);
     }
     const lastClientIndex = this.#userEntrySearches.findLastBefore(firstEntry);
     return lastClientIndex === null
@@ -208,6 +254,52 @@ export class LogTrimmer {
     return byAge === null ? null : Math.max(bySize, byAge);
   }
 
+  /** Moves a trim point back so that it retains what the store and the state machines need. */
+  #stopAtSnapshots(firstEntry: LogIndex, maxFirstEntry: LogIndex | null): LogIndex {
+    const { log } = this.#deps;
+    const firstNeeded = Math.min(firstNeededByStore(log), maxFirstEntry ?? 0);
+    return Math.max(stopAt(firstNeeded, firstEntry, log), this.#trimmedTo);
+  }
+
+  /** The index before which the log is trimmed, or will be once its last trim entry commits. */
+  get #trimmedTo(): LogIndex {
+    const { log } = this.#deps;
+    // A log that was restored from a backup may start later than its last trim entry specifies.
+    return Math.max(log.state.summary.trim.firstEntry, log.firstRetainedIndex);
+  }
+
+  /** Measures for how long the oldest head has retained much more than the policy would. */
+  #updateExcess(policy: RetentionPolicy, firstByPolicy: LogIndex | null, nowMs: MonotonicMs): void {
+    const { log, oldestHead } = this.#deps;
+    const held = oldestHead.retention;
+    if (this.#excess?.firstIndex !== held?.firstIndex) this.#excess = null;
+    if (held !== null) {
+      const isExcessive = this.#isExcessive(held, policy, firstByPolicy);
+      if (isExcessive === true) this.#excess ??= { firstIndex: held.firstIndex, sinceMs: nowMs };
+      if (isExcessive === false) this.#excess = null;
+    }
+    const lastedMs = nowMs - (this.#excess?.sinceMs ?? nowMs);
+    this.#isSaveOverdue = lastedMs >= snapshotTimeoutMs(log.recordBytes);
+  }
+
+  /** Returns null while a search for expired entries is in progress. */
+  #isExcessive(
+    { firstIndex, retainedBytes }: StateMachineRetention,
+    { bytes, ageMs }: RetentionPolicy,
+    firstByPolicy: LogIndex | null,
+  ): boolean | null {
+    const { log, clusterClock } = this.#deps;
+    const limitBytes = bytes ?? Infinity;
+    // With few user entries, the cleaning limits the log, so any excess is due to the store.
+    const isCause = MIN_CLEANING_FACTOR * userBytesOf(log, firstIndex) > limitBytes;
+    if (isCause && retainedBytes > TOLERATED_EXCESS_FACTOR * limitBytes) return true;
+    if (firstByPolicy === null) return null;
+    if (ageMs === null || firstByPolicy <= firstIndex) return false;
+    const tolerated = { bytes: null, ageMs: TOLERATED_EXCESS_FACTOR * ageMs };
+    const firstTolerated = this.#firstRetained(tolerated, clusterClock.agreedTimeMs());
+    return firstTolerated === null ? null : firstTolerated > Math.max(firstIndex, this.#trimmedTo);
+  }
+
   /**
    * Appends a trim entry that deletes the entries before `firstEntry`, unless they are already
    * trimmed.
@@ -220,8 +312,7 @@ export class LogTrimmer {
   ): PendingResponse {
     const { log, append } = this.#deps;
     const { trim } = log.state.summary;
-    // A log that was restored from a backup may start later than its last trim entry specifies.
-    const trimmedTo = Math.max(trim.firstEntry, log.firstRetainedIndex);
+    const trimmedTo = this.#trimmedTo;
     const response = { type: "retained", firstEntry: Math.max(firstEntry, trimmedTo) } as const;
     if (firstEntry <= trimmedTo) return { index: trim.index, response };
     assert(
@@ -235,13 +326,15 @@ export class LogTrimmer {
   /**
    * Starts a cleaning of as much of the excess log as the store allows.
    *
+   * @param limitBytes - The size above which the log is cleaned, or null if it is trimmed instead.
    * @returns The index before which the log would be cleaned without the store, or 0.
    */
-  #maybeClean(): LogIndex {
+  #maybeClean(limitBytes: number | null): LogIndex {
     const isEarly = buggify("early cleaning");
-    const wanted = planCleaning(this.#deps, Infinity, isEarly);
+    const wanted = planCleaning(this.#deps, limitBytes, Infinity, isEarly);
     if (wanted === null) return 0;
-    const plan = planCleaning(this.#deps, stopAtStore(wanted.before, this.#deps.log), isEarly);
+    const allowed = stopAtStore(wanted.before, this.#deps.log);
+    const plan = planCleaning(this.#deps, limitBytes, allowed, isEarly);
     if (plan !== null) this.#cleaner.maybeStart(plan.before, plan.copyBytes);
     return wanted.before;
   }

@@ -13,6 +13,7 @@
  * On a large disk, the headroom and the default size limit stop at fixed sizes.
  */
 
+import type { LogIndex } from "../../base/types.ts";
 import type { StoreRetention } from "../../diagnostics/request-failures.ts";
 import { incompleteReasonOf, isStoreUsed, lastIncludedIndexOf } from "../../formats/store-log.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
@@ -53,14 +54,19 @@ export function storeRetentionOf(
   const { store } = log.state.summary;
   if (!isStoreUsed(store)) return null;
   const index = lastIncludedIndexOf(store);
-  const neededBytes = log.closedSegments
-    .filter(({ lastIndex }) => lastIndex <= index)
-    .reduce((bytes, { recordBytes }) => bytes - recordBytes, log.recordBytes);
+  const neededBytes = bytesFrom(index + 1, log);
   return {
     firstIndex: index + 1,
     retainedBytes: Math.max(0, neededBytes - copiedBytesAfterSnapshot(log)),
     isIncomplete: incompleteReasonOf(store, log.firstReadableIndex) !== null,
   };
+}
+
+/** Returns the size of the records that stay on disk after a trim before `firstEntry`. */
+export function bytesFrom(firstEntry: LogIndex, log: Log): number {
+  return log.closedSegments
+    .filter(({ lastIndex }) => lastIndex < firstEntry)
+    .reduce((bytes, { recordBytes }) => bytes - recordBytes, log.recordBytes);
 }
 
 /**

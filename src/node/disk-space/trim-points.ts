@@ -100,11 +100,16 @@ export function firstNeededByStore(log: Pick<DiskLog, "state" | "firstReadableIn
 
 /** Moves a trim point back so that the store loses no entry that it needs. */
 export function stopAtStore(firstEntry: LogIndex, log: DiskLog): LogIndex {
-  const firstNeeded = firstNeededByStore(log);
+  return stopAt(firstNeededByStore(log), firstEntry, log);
+}
+
+/** Moves a trim point back so that it retains the entries from `firstNeeded` on. */
+export function stopAt(firstNeeded: LogIndex, firstEntry: LogIndex, log: DiskLog): LogIndex {
   if (firstEntry <= firstNeeded) return firstEntry;
   if (lastClientIndexNear(firstNeeded, log) < firstNeeded) return firstNeeded;
   // Stop at the end of a segment, where the log knows whether a backup misses anything. This costs
   // no disk space, because only whole segments are deleted.
   const last = log.closedSegments.findLast(({ lastIndex }) => lastIndex < firstNeeded);
-  return Math.max((last?.lastIndex ?? 0) + 1, log.firstReadableIndex);
+  // The needed entries may begin within the cleaned range.
+  return Math.min(firstNeeded, Math.max((last?.lastIndex ?? 0) + 1, log.firstReadableIndex));
 }

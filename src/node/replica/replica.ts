@@ -63,6 +63,7 @@ import { ReadQueue } from "./read-queue.ts";
 import { Replication } from "./replication.ts";
 import { proposeRevocationChange } from "./revocations.ts";
 import { LogTrimmer } from "../disk-space/log-trimmer.ts";
+import { type HeadSource, OldestHead } from "../disk-space/oldest-head.ts";
 import { Scrubber } from "./scrubber.ts";
 import { StallWatch } from "./stall-watch.ts";
 import { snapshotRoomBytes } from "../disk-space/store-space.ts";
@@ -105,7 +106,7 @@ export interface ReplicaDependencies {
   readonly directory: Pick<DataDirectory, "identity" | "availableBytes">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
   /** The state of this node's store service. See `StoreLink`. */
-  readonly storeLink: {
+  readonly storeLink: HeadSource & {
     readonly leaseAvailability: LeaseAvailability;
     isResponsive(nowMs: MonotonicMs): boolean;
     isUnavailable(nowMs: MonotonicMs): boolean;
@@ -136,6 +137,7 @@ export class Replica {
   readonly #storage: OpenedStorage;
   readonly #diskQuorum: DiskQuorum;
   readonly clusterClock: ClusterClock;
+  readonly oldestHead: OldestHead;
   readonly #trimmer: LogTrimmer;
   readonly #formatUpgrade: FormatUpgrade;
   /**
@@ -210,8 +212,17 @@ export class Replica {
       scheduler,
       recorder,
     });
-    const trimmer = new LogTrimmer({ core, log, clusterClock, diskQuorum, append, emit });
-    this.#trimmer = trimmer;
+    const oldestHead = new OldestHead({ core, log, directory, storeLink: deps.storeLink });
+    this.oldestHead = oldestHead;
+    this.#trimmer = new LogTrimmer({
+      core,
+      log,
+      clusterClock,
+      diskQuorum,
+      oldestHead,
+      append,
+      emit,
+    });
     this.#formatUpgrade = new FormatUpgrade({ self, core, log, peers, append });
     this.#corruptionTracker = new CorruptionTracker({ core, storage, peers, endpoint, directory });
     this.scrubber = new Scrubber(log, clock);
@@ -288,13 +299,16 @@ export class Replica {
 
   /**
    * Handles a request to set the retention policy or to trim the log. Responds when the change has
-   * taken effect, or immediately if the request is rejected or is a dry run.
+   * taken effect, unless the request is rejected or is a dry run.
    */
   handleRetentionRequest(request: RetentionRequest, respond: Respond): void {
-    const pending = this.#trimmer.handleRequest(request);
-    const isDryRun = request.type === "retention" && request.replacesIndex === null;
-    if (isDryRun) respond(pending.response);
-    else this.#respondWhenEffective(pending, respond);
+    this.oldestHead.refresh((maxFirstEntry) => {
+      if (this.core.role !== "leader") return respond(rejection("busy"));
+      const pending = this.#trimmer.handleRequest(request, maxFirstEntry);
+      const isDryRun = request.type === "retention" && request.replacesIndex === null;
+      if (isDryRun) respond(pending.response);
+      else this.#respondWhenEffective(pending, respond);
+    });
   }
 
   /** Responds with the committed state of the store, once a quorum has confirmed this leader. */
@@ -495,9 +509,10 @@ export class Replica {
     this.#storage.hardStateFile.scrub();
     this.#broadcastResourceReport();
     this.#stallWatch.sample(nowMs);
+    // A follower needs the head too, for its advice on a full disk.
+    this.oldestHead.refresh((maxFirstEntry) => this.#applyRetention(maxFirstEntry));
     if (this.core.role !== "leader") return;
     this.#formatUpgrade.maybeRaise(nowMs);
-    this.#applyRetention(nowMs);
     for (const { to, frame } of this.#divergenceCheck.framesToSend())
       this.#send(this.#connectionTo(to), frame);
   }
@@ -537,9 +552,10 @@ export class Replica {
    * Trims the log if the retention policy requires it, and emits a "trimmed" event once the trim
    * has taken effect.
    */
-  #applyRetention(nowMs: MonotonicMs): void {
+  #applyRetention(maxFirstEntry: LogIndex | null): void {
+    if (this.core.role !== "leader") return;
     const previousTrimIndex = this.log.state.summary.trim.index;
-    this.#trimmer.applyRetentionPolicy(nowMs);
+    this.#trimmer.applyRetentionPolicy(this.#deps.clock.monotonicMs(), maxFirstEntry);
     const { index, firstEntry } = this.log.state.summary.trim;
     if (index === previousTrimIndex) return;
     this.#respondWhenEffective(
@@ -563,8 +579,11 @@ export class Replica {
     return [...diagnostics, ...this.#corruptionTracker.diagnostics];
   }
 
-  /** The size limits in effect, and the snapshot for which the leader waits. */
-  get retention(): Pick<LogTrimmer, "defaultLimitBytes" | "sizeLimitBytes" | "isSnapshotNeeded"> {
+  /** The size limits in effect, and the snapshots for which the leader waits. */
+  get retention(): Pick<
+    LogTrimmer,
+    "defaultLimitBytes" | "sizeLimitBytes" | "isSnapshotNeeded" | "overdueStateMachine"
+  > {
     return this.#trimmer;
   }
 

@@ -10,8 +10,11 @@ import { decode, encode } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import {
+  type HeadQuery,
+  type NamedHead,
   type NodeMessage,
   nodeMessages,
+  oldestHead,
   type ServiceMessage,
   serviceMessages,
 } from "../../formats/kv/pipe-messages.ts";
@@ -71,6 +74,9 @@ export interface StoreLinkDependencies {
   /** Called when the committed log shows for the first time that the store is used. */
   readonly onStoreUsed: () => void;
 }
+
+/** A message to which the service responds with `replies`. */
+type CallMessage = NodeMessage<"queries" | "results" | "findHead">;
 
 /** A relayed request without a reply. */
 interface PendingCall {
@@ -217,12 +223,23 @@ export class StoreLink {
 
   /** Fetches the results of `count` committed commands from `index` on. Calls `onReply` once. */
   fetchResults(index: LogIndex, count: number, onReply: ReplyHandler): void {
+    this.#callAfterCommitted({ type: "results", id: this.#nextCallId++, index, count }, onReply);
+  }
+
+  /**
+   * Finds the oldest head of users' state machines, in a store that includes every command that is
+   * committed now. Calls `onReply` once, with null if there is no such head.
+   */
+  findOldestHead(query: HeadQuery, onReply: (head: NamedHead | null | "unknown") => void): void {
+    this.#callAfterCommitted({ type: "findHead", id: this.#nextCallId++, ...query }, (body) => {
+      const reply = body === null ? "unknown" : decode(oldestHead, body);
+      onReply(typeof reply === "string" ? "unknown" : reply.head);
+    });
+  }
+
+  #callAfterCommitted(message: CallMessage, onReply: ReplyHandler): void {
     if (!this.isReady) return onReply(null);
-    this.afterCommitted((isFed) =>
-      isFed
-        ? this.#call({ type: "results", id: this.#nextCallId++, index, count }, onReply)
-        : onReply(null),
-    );
+    this.afterCommitted((isFed) => (isFed ? this.#call(message, onReply) : onReply(null)));
   }
 
   #handleApplied(index: LogIndex): void {
@@ -230,7 +247,7 @@ export class StoreLink {
     replica()?.appends.handleStoreApplied(index, clock.monotonicMs());
   }
 
-  #call(message: NodeMessage<"queries" | "results">, onReply: ReplyHandler): void {
+  #call(message: CallMessage, onReply: ReplyHandler): void {
     const service = this.#service;
     const bytes = message.type === "queries" ? message.body.length : 0;
     if (service === null || !this.isReady) return onReply(null);
@@ -238,7 +255,8 @@ export class StoreLink {
     const isFull =
       service.calls.size >= factor * MAX_PENDING_CALLS ||
       service.pendingBytes + bytes > factor * MAX_PENDING_BYTES;
-    if (isFull) return onReply(null);
+    // Clients must not be able to stop the trimming of the log by using up the limits.
+    if (isFull && message.type !== "findHead") return onReply(null);
     const appliedIndex = message.type === "results" ? message.index + message.count - 1 : null;
     service.calls.set(message.id, { bytes, appliedIndex, onReply });
     service.pendingBytes += bytes;

@@ -172,6 +172,7 @@ export class ReplicaFixture {
       directory: { identity: { bootstrapRecord: BOOTSTRAP_RECORD }, availableBytes: Infinity },
       scheduler: { schedule: ignore },
       storeLink: {
+        findOldestHead: (_, onReply) => onReply(null),
         leaseAvailability: new LeaseAvailability({ wallMs: () => 0 }),
         isResponsive: () => false,
         isUnavailable: () => false,

@@ -198,6 +198,7 @@ export class CheckedReplica {
       this.#checkState("started with", state, Math.max(minIndex, state.lastIndex));
     if (!isRestored && head !== undefined)
       this.#report(`ignored the snapshot at index ${head.index}`);
+    if (hasSnapshots) snapshots().expectProtection(name);
     if (!isRestored) count(from > 1 ? "new beginning after a trim" : "start");
     else if (firstRetainedIndex > state.from) count("start from a snapshot after a trim");
     else count("start from a snapshot");

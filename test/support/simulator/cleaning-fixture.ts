@@ -24,10 +24,13 @@ export class CleaningFixture {
   readonly client: RaftClient;
   /** The number of calls of `put` that have succeeded. The key "count" has the same value. */
   count = 0;
+  /** The latest store service of each machine. */
+  readonly services: ReturnType<typeof runStoreServices>;
 
   private constructor(scenario: ScenarioFixture, client: RaftClient) {
     this.scenario = scenario;
     this.client = client;
+    this.services = runStoreServices(scenario.cluster, { snapshotLimits: LIMITS });
   }
 
   /** @param invariants - As for `ScenarioFixture`. */
@@ -40,7 +43,6 @@ export class CleaningFixture {
     for (const { disk } of scenario.cluster.machines.values()) disk.capacityBytes = diskBytes;
     const client = await scenario.connectClient(scenario.machine(1).host);
     const fixture = new CleaningFixture(scenario, client);
-    runStoreServices(scenario.cluster, { snapshotLimits: LIMITS });
     await fixture.put(0);
     // Let the nodes notice the size of their disks.
     await fixture.runSeconds(3);

@@ -1,6 +1,7 @@
-/** Runs the production code of `raft recover` and `raft backup` in a simulated cluster. */
+/** Runs the production code of `raft recover`, `backup` and `restore` in a simulated cluster. */
 
 import type { Disk } from "../../../src/base/os/disk.ts";
+import { runToCompletion } from "../../../src/base/steps.ts";
 import { backUp, type BackupOptions } from "../../../src/tools/recovery/backup.ts";
 import { runRecovery } from "../../../src/tools/recovery/recover.ts";
 import type {
@@ -10,6 +11,9 @@ import type {
 } from "../../../src/tools/recovery/types.ts";
 import { entropyOf } from "../../../src/teaching/simulator/random-streams.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
+import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
+import { readIndexGaps } from "../../../src/storage/recovery/manifest.ts";
+import { restore } from "../../../src/storage/recovery/restore.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 
@@ -48,6 +52,29 @@ export async function recoverOn(
   } finally {
     program.kill();
   }
+}
+
+/** Kills all nodes and clients, runs `raft restore` on the emptied `machine`, and starts it. */
+export function restoreOn(
+  cluster: FaultyCluster,
+  machine: FaultyMachine,
+  backup: Disk,
+  lastIndex?: number,
+): void {
+  for (const each of cluster.machines.values()) each.kill();
+  for (const client of cluster.clients) client.kill();
+  for (const name of machine.disk.list()) machine.disk.remove(name);
+  machine.disk.capacityBytes = 1e9;
+  const member = {
+    cluster: cluster.key.cluster,
+    id: machine.id,
+    incarnation: "7".repeat(32),
+    nowMs: Math.floor(machine.wallClockOffsetMs + cluster.nowMs),
+    requiresKey: false,
+  };
+  const log = OfflineLog.open(backup, undefined, cluster.plan.limits)!;
+  runToCompletion(restore(log, machine.disk, member, lastIndex, readIndexGaps(backup)));
+  machine.start();
 }
 
 /** Runs `raft backup` on a machine of its own, with `disk` as the backup's directory. */

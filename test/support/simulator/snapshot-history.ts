@@ -37,6 +37,8 @@ export class SnapshotHistory {
   readonly #report: (violation: string) => void;
   /** The value of each key that exists. */
   readonly #values = new Map<string, string>();
+  /** The state machines whose heads no trim may pass. */
+  readonly #protectedNames = new Set<string>();
   #checkedChanges = 0;
 
   constructor(model: StateMachineModel, report: (violation: string) => void) {
@@ -49,7 +51,18 @@ export class SnapshotHistory {
     this.#model.advanceTo(tip);
     const { changes } = this.log.advanceTo(tip);
     while (this.#checkedChanges < changes.length) this.#check(changes[this.#checkedChanges++]!);
+    for (const name of this.#protectedNames)
+      if (this.#isPassed(name)) this.#report(`a trim has passed the snapshot of "${name}"`);
     return this;
+  }
+
+  /** Notes that a replica has started. Until then, a trim may pass the first head. */
+  expectProtection(name: string): void {
+    if (this.heads.has(name) && !this.#isPassed(name)) this.#protectedNames.add(name);
+  }
+
+  #isPassed(name: string): boolean {
+    return this.#model.firstRetainedIndex > this.heads.get(name)!.index + 1;
   }
 
   #check({ key, value, version }: KeyVersion): void {

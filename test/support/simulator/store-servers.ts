@@ -192,6 +192,8 @@ export class StoreServers {
       ?.node?.replica;
     if (!replica || cluster.nowMs >= cluster.plan.faultPhaseMs) return;
     const limit = trimLimitOf(replica);
+    // This trim would ignore the snapshots of state machines, whose workload has its own operator.
+    if (cluster.plan.stateMachines) return;
     if (limit > replica.log.firstReadableIndex) appendTrim(replica, limit);
   }
 

@@ -174,6 +174,16 @@ const EXAMPLES: readonly Diagnostic[] = [
     type: "retention blocked",
     store: { firstIndex: 8, retainedBytes: 9e8, isIncomplete: true },
   },
+  {
+    type: "retention blocked",
+    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8 },
+    isDiskFull: false,
+  },
+  {
+    type: "retention blocked",
+    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8 },
+    isDiskFull: true,
+  },
   { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
   { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
   { type: "disk full", ...diskWithSmallLog, peers: [LAB_NODES[3]] },

@@ -92,6 +92,8 @@ export const trim: Nemesis = {
     const { commitIndex } = replica.core;
     const { firstReadableIndex: firstEntry } = replica.log;
     if (commitIndex <= firstEntry) return;
+    // This trim would ignore the snapshots of state machines, whose workload has its own operator.
+    if (cluster.plan.stateMachines && cluster.plan.store) return;
     const drawn = random() < 0.2 ? commitIndex : between(random, firstEntry, commitIndex);
     const to = Math.min(drawn, trimLimitOf(replica));
     if (appendTrim(replica, to))

@@ -32,6 +32,7 @@ const FROM_NODE: Samples<NodeMessage> = {
   results: { id: 1, index: 2, count: 3 },
   response: { id: 1, response: { type: "readIndex", index: 2, term: 3 } },
   exclusion: { reason: "removed" },
+  findHead: { id: 1, logId: hex16(0xcc), gaps: [{ from: 2, to: 3 }], minIndex: 4 },
 };
 
 const FROM_SERVICE: Samples<ServiceMessage> = {

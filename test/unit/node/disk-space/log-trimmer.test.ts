@@ -160,7 +160,14 @@ function createLeader(log = logOf([4, 4, 4], 2)) {
     32 + appended.push({ kind, payload });
   const diskQuorum = { availableBytes: () => Infinity };
   const trimmer = new LogTrimmer(
-    stub<LogTrimmerDependencies>({ core, log, clusterClock, diskQuorum, append }),
+    stub<LogTrimmerDependencies>({
+      oldestHead: { retention: null },
+      core,
+      log,
+      clusterClock,
+      diskQuorum,
+      append,
+    }),
   );
   return { core, log, appended, trimmer, time };
 }
@@ -172,36 +179,36 @@ describe("LogTrimmer", () => {
   it("previews the effect of a retention policy without changing the log (dry run)", () => {
     const { trimmer, appended } = createLeader();
     const pending = { index: 0, response: { type: "retained", firstEntry: 11 } };
-    expect(trimmer.handleRequest({ ...request, replacesIndex: null })).toEqual(pending);
+    expect(trimmer.handleRequest({ ...request, replacesIndex: null }, Infinity)).toEqual(pending);
     expect(appended).toEqual([]);
   });
 
   it("does not let a retried request for an old retention policy overwrite a newer policy", () => {
     const { trimmer, appended, log } = createLeader();
     const pending = { index: 34, response: { type: "retained", firstEntry: 11 } };
-    expect(trimmer.handleRequest(request)).toEqual(pending);
+    expect(trimmer.handleRequest(request, Infinity)).toEqual(pending);
     log.state.summary.retention = { index: 33, policy };
     log.state.summary.trim = { index: 34, firstEntry: 11 };
-    expect(trimmer.handleRequest(request)).toEqual(pending);
+    expect(trimmer.handleRequest(request, Infinity)).toEqual(pending);
     expect(appended).toEqual([
       { kind: RECORD_KIND.retention, payload: encodeRetention(policy) },
       { kind: RECORD_KIND.trim, payload: encodeTrim(11, 10) },
     ]);
     log.state.summary.retention = { index: 40, policy: RETAIN_ALL };
-    expect(trimmer.handleRequest(request).response).toMatchObject({ code: "outdated" });
+    expect(trimmer.handleRequest(request, Infinity).response).toMatchObject({ code: "outdated" });
     expect(appended).toHaveLength(2);
   });
 
   it("trims the log once for a new retention policy, and only after the policy is committed", () => {
     const { trimmer, appended, log } = createLeader();
     log.state.summary.retention = { index: 33, policy };
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect(appended).toEqual([]);
     log.state.summary.retention = { index: 32, policy };
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect(appended).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(11, 10) }]);
     log.state.summary.trim = { index: 33, firstEntry: 11 };
-    trimmer.applyRetentionPolicy(1_000);
+    trimmer.applyRetentionPolicy(1_000, Infinity);
     expect(appended).toHaveLength(1);
   });
 
@@ -209,8 +216,8 @@ describe("LogTrimmer", () => {
     const { trimmer, appended, log, core } = createLeader();
     log.state.summary.retention = { index: 5, policy };
     core.commitIndex = 31;
-    trimmer.applyRetentionPolicy(0);
-    expect(trimmer.handleRequest(request).response).toMatchObject({ code: "busy" });
+    trimmer.applyRetentionPolicy(0, Infinity);
+    expect(trimmer.handleRequest(request, Infinity).response).toMatchObject({ code: "busy" });
     expect(appended).toEqual([]);
   });
 
@@ -218,16 +225,18 @@ describe("LogTrimmer", () => {
     const { trimmer, appended, log } = createLeader();
     const request = { type: "trim", firstEntry: 15 } as const;
     const pending = { index: 33, response: { type: "retained", firstEntry: 15 } };
-    expect(trimmer.handleRequest(request)).toEqual(pending);
+    expect(trimmer.handleRequest(request, Infinity)).toEqual(pending);
     log.state.summary.trim = { index: 33, firstEntry: 15 };
-    expect(trimmer.handleRequest(request)).toEqual(pending);
-    expect(trimmer.handleRequest({ ...request, firstEntry: 2 })).toEqual(pending);
+    expect(trimmer.handleRequest(request, Infinity)).toEqual(pending);
+    expect(trimmer.handleRequest({ ...request, firstEntry: 2 }, Infinity)).toEqual(pending);
     expect(appended).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(15) }]);
   });
 
   it("rejects a trim request for an index after the commit index", () => {
     const { trimmer, appended } = createLeader();
-    expect(trimmer.handleRequest({ type: "trim", firstEntry: 33 }).response).toMatchObject({
+    expect(
+      trimmer.handleRequest({ type: "trim", firstEntry: 33 }, Infinity).response,
+    ).toMatchObject({
       code: "bad request",
       text: "cannot trim before index 33 because the last committed index is 32",
     });
@@ -238,10 +247,10 @@ describe("LogTrimmer", () => {
     const { trimmer, log, appended, time } = createLeader();
     expect(trimmer.lacksAgreedTime).toBe(false);
     log.state.summary.retention = { index: 5, policy: { bytes: null, ageMs: 5 } };
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect([trimmer.lacksAgreedTime, appended.length]).toEqual([false, 0]);
     time.steady = 8;
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect(appended).toEqual([{ kind: RECORD_KIND.trim, payload: encodeTrim(21) }]);
     time.agreed = null;
     expect(trimmer.lacksAgreedTime).toBe(true);

@@ -58,6 +58,7 @@ function createLeader(segments: number, store: StoreState, limitBytes?: number) 
   const disk = { availableBytes: Infinity };
   const appended: Uint8Array[] = [];
   const deps = stub<LogTrimmerDependencies>({
+    oldestHead: { retention: null },
     core,
     log,
     clusterClock: { agreedTimeMs: () => 0, steadyTimeMs: () => 0 },
@@ -83,7 +84,7 @@ describe("LogTrimmer without a size limit", () => {
   /** Returns the end and the size of the copies of each cleaning that one check starts. */
   function plannedCleanings({ trimmer }: ReturnType<typeof createLeader>): unknown[] {
     const start = vi.spyOn(LogCleaner.prototype, "maybeStart").mockImplementation(() => {});
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     const { calls } = start.mock;
     start.mockRestore();
     return calls;
@@ -129,24 +130,24 @@ describe("isWorthCleaning", () => {
 describe("LogTrimmer with a store that keeps the log above its policy", () => {
   it("waits for the regular snapshot, unless the disks are nearly full", () => {
     const { trimmer, disk } = createLeader(9, storeAt(10, 20e6), 1e6);
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect(trimmer.isSnapshotNeeded).toBe(false);
     disk.availableBytes = 150e6;
-    trimmer.applyRetentionPolicy(1_000);
+    trimmer.applyRetentionPolicy(1_000, Infinity);
     expect(trimmer.isSnapshotNeeded).toBe(true);
   });
 
   it("asks for no snapshot on full disks if the log holds only the latest snapshot", () => {
     const { trimmer, disk } = createLeader(9, storeAt(10, 80e6), 1e6);
     disk.availableBytes = 50e6;
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect(trimmer.isSnapshotNeeded).toBe(false);
   });
 
   it("asks for a snapshot, and warns only if none arrives in time", () => {
     const { trimmer, summary } = createLeader(50, storeAt(10), 1e6);
     const check = (nowMs: number) => {
-      trimmer.applyRetentionPolicy(nowMs);
+      trimmer.applyRetentionPolicy(nowMs, Infinity);
       return [trimmer.isSnapshotNeeded, trimmer.diagnostics.map(({ type }) => type)];
     };
     expect(check(0)).toEqual([true, []]);
@@ -160,13 +161,15 @@ describe("LogTrimmer with a store that keeps the log above its policy", () => {
   it("trims nothing and warns immediately if the store is incomplete", () => {
     const { trimmer, log, appended } = createLeader(3, storeAt(2), 1e6);
     log.firstReadableIndex = 5;
-    trimmer.applyRetentionPolicy(0);
+    trimmer.applyRetentionPolicy(0, Infinity);
     expect(trimmer.diagnostics).toMatchObject([
       { type: "retention blocked", store: { isIncomplete: true } },
     ]);
-    expect(trimmer.handleRequest({ type: "trim", firstEntry: 6 }).response).toMatchObject({
-      text: expect.stringContaining("lacks a part of the store"),
-    });
+    expect(trimmer.handleRequest({ type: "trim", firstEntry: 6 }, Infinity).response).toMatchObject(
+      {
+        text: expect.stringContaining("lacks a part of the store"),
+      },
+    );
     expect(appended).toEqual([]);
   });
 });
