@@ -53,7 +53,8 @@ export function releaseStoreAdvice(
 ): string {
   if (!isIncomplete)
     return suggestions.adminAdvice("To release them with a newer snapshot:", "kv defrag");
-  const text = "If the store is no longer needed, permanently delete all its keys and leases:";
+  const text =
+    "If the store is no longer needed, permanently delete all its keys and leases, which also destroys your state machines:";
   return suggestions.adminAdvice(text, "kv clear");
 }
 
@@ -77,6 +78,10 @@ export function formatTrimBlockedByStateMachine(
 export function parseBlockingStateMachine(rejectionText: string): string | null {
   return /because state machine "([\w.-]+)" needs/.exec(rejectionText)?.[1] ?? null;
 }
+
+/** The warning that accompanies every command and advice that deletes all keys of the store. */
+export const STATE_MACHINES_WARNING =
+  "That destroys your state machines, unless the log still has all their commands, because their snapshots are keys.";
 
 /** The sentences that say how a state machine gets a newer snapshot. */
 export const SAVE_SNAPSHOT_ADVICE =

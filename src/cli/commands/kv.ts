@@ -3,6 +3,7 @@
 import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
+import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
 import { inheritedFence } from "../cluster/inherited-cluster.ts";
 import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
@@ -42,7 +43,7 @@ export const kvCommand: RaftCommand = {
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
-    "`kv clear` permanently deletes all keys, leases and history, after confirmation. Revisions continue at a higher number. It needs the cluster key, and works even if the store has stopped or the disks are full.",
+    `\`kv clear\` permanently deletes all keys, leases and history, after confirmation. ${STATE_MACHINES_WARNING} Revisions continue at a higher number. The command needs the cluster key, and works even if the store has stopped or the disks are full.`,
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {

@@ -2,6 +2,7 @@
 
 import { printableJson } from "../../base/text.ts";
 import { lines } from "../../diagnostics/format.ts";
+import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
@@ -19,7 +20,8 @@ export async function clearStore(
     terminal.printMessage(
       lines(
         `This will permanently delete all keys, leases and history in the key-value store of cluster "${cluster}".`,
-        "Its watches will end with an error, its locks will be lost, and its quota will be the default again.",
+        STATE_MACHINES_WARNING,
+        "The store's watches will end with an error, its locks will be lost, and its quota will be the default again.",
       ),
     );
     if (!(await confirmAction("Continue?", "Nothing was changed.", cluster, context)))

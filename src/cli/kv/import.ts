@@ -14,6 +14,7 @@ import type { DiskFile } from "../../base/os/disk.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { isDirectory, isRegularFile, realPath, checkAccess } from "../../base/os/file-system.ts";
 import { openInputFile } from "../../base/os/real-disk.ts";
+import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { requiredQuotaBytes, type RevisionRange } from "../../formats/kv/import.ts";
 import { MAX_QUOTA_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -181,7 +182,7 @@ function formatRemedy(
       return formatQuotaAdvice(summary!, suggestions);
     case "STORE_NOT_EMPTY":
       return advice(
-        "To list the keys, and to delete all of them:",
+        `The second command below deletes all keys. ${STATE_MACHINES_WARNING} List the keys first:`,
         suggestions.command("kv list --keys-only"),
         `${suggestions.command("kv delete")} --prefix ""`,
       );

@@ -4,6 +4,7 @@ import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock/keys.ts";
 import { formatCount } from "../../diagnostics/format.ts";
+import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
@@ -96,6 +97,7 @@ export async function deleteKeys(
     context.terminal.printMessage(
       `This will permanently delete every key ${scope} (${formatCount(count, "key")}).`,
     );
+    if (key === "") context.terminal.printMessage(STATE_MACHINES_WARNING);
     if (!(await confirmAction("Continue?", "Nothing was changed.", cluster, context)))
       return EXIT.notApplied;
   }

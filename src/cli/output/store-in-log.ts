@@ -4,6 +4,7 @@
  */
 
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { incompleteReasonOf, isStoreUsed } from "../../formats/store-log.ts";
 import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 
@@ -34,7 +35,7 @@ export function formatIncompleteSummary({ store, firstIndex }: StoreInLog, place
 
 /** Returns `sentence`, followed by a pointer to the steps that empty the store. */
 export function withClearAdvice(sentence: string, { executable }: CommandSuggestions): string {
-  return `${sentence} To give up the keys and leases, see '${executable} help etcd empty-the-store'.`;
+  return `${sentence} To give up the keys and leases, see '${executable} help etcd empty-the-store'. ${STATE_MACHINES_WARNING}`;
 }
 
 /** Explains what to do if the running cluster lacks the same parts as a backup or a node's log. */
