@@ -29,7 +29,10 @@ export interface SnapshotHead {
   readonly sha256: string;
   /** Whether the snapshot is a string, which the chunks hold as UTF-8. */
   readonly isText: boolean;
-  /** The time of the save by the saver's clock. Release 2.2.0 neither writes nor reads it. */
+  /**
+   * The time of the save by the saver's clock. It is absent if a trim may pass the head unnoticed:
+   * in a head that has replaced no other, and in one from release 2.2.0. A save is then due.
+   */
   readonly timeMs?: WallMs;
 }
 

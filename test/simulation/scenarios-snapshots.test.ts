@@ -320,6 +320,21 @@ describe("the save at a start", () => {
     expect(await fixture.lines(replicas[0])).toEqual(await fixture.lines(replicas[1]));
   });
 
+  it("completes the work of a saver that has crashed after its first head", async () => {
+    const { client, simClient } = await fixture.connect();
+    const transaction = client.kv.transaction.bind(client.kv);
+    client.kv.transaction = async (request, options) => {
+      const result = await transaction(request, options);
+      if (JSON.stringify(request).includes(`"put":"${HEAD}"`)) simClient.kill();
+      return result;
+    };
+    void client.replicate("journal", savingJournal());
+    await fixture.runFor(20_000);
+    const { index } = (await readHead())!;
+    await linesOfNewReplica();
+    expect((await readHead())!.index).toBeGreaterThan(index);
+  });
+
   it("saves again for as long as trims pass the first head", async () => {
     const { client } = await fixture.connect();
     const transaction = client.kv.transaction.bind(client.kv);

@@ -138,6 +138,7 @@ export class SnapshotSaver {
     const { store, clock } = this.#deps;
     for (const deadlineMs = clock.monotonicMs() + waitMs; ;) {
       try {
+        // The attempt returns the head of another replica if that was faster.
         return (await this.#attempt(0, signal)).sha256 === this.#ownSha256;
       } catch (error) {
         if ((await store.readHead({ signal }).catch(ignoreRaftError))?.head) return false;
@@ -183,15 +184,16 @@ export class SnapshotSaver {
     const { store } = this.#deps;
     const saveLocked = async (fence: KvWriteOptions): Promise<SnapshotHead> => {
       const { head } = await store.readHead({ signal: fence.signal });
-      if (head !== null) return save(head, fence);
-      this.#known = null;
-      return this.#confirmFirst(await save(null, fence), fence);
+      if (head === null) this.#known = null;
+      const saved = await save(head, fence);
+      const needsCheck = head?.timeMs === undefined && saved !== head;
+      return needsCheck ? this.#confirmFirst(saved, fence) : saved;
     };
     return (this.#known = await store.withLock(saveLocked, { waitMs, signal }));
   }
 
   /**
-   * Makes sure that the leader retains the entries after a head that has replaced no other.
+   * Makes sure that the leader retains the entries after a head that has replaced no confirmed one.
    *
    * A trim that the leader has planned without that head can still be on its way, but it ends
    * before the entry that wrote the head. A second head includes that entry, so it is safe from

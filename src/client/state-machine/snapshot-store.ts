@@ -200,7 +200,15 @@ export class SnapshotStore {
       revisions.push((await kv.put(this.#chunkKey(slot, number), chunk, fence)).revision);
     }
     const { logId } = this.#log;
-    const head = { logId, index, slot, bytes: data.length, sha256: sha256Of([data]), isText };
+    const head = {
+      logId,
+      index,
+      slot,
+      bytes: data.length,
+      sha256: sha256Of([data]),
+      isText,
+      ...(old !== null && { timeMs: this.#clock.wallMs() }),
+    };
     // Any deletion of the slot during the save has deleted its first chunk.
     await this.#publish(head, [{ key: this.#chunkKey(slot, 0), revision: revisions[0]! }], fence);
     return head;
@@ -221,7 +229,7 @@ export class SnapshotStore {
     // A save puts each chunk once, into an empty slot.
     const isChanged = entries.some(({ version }) => version !== 1);
     if (isChanged || entries.length !== chunkCountOf(old.bytes)) return null;
-    const head = { ...old, index };
+    const head = { ...old, index, timeMs: this.#clock.wallMs() };
     const exists = { key: this.#chunkKey(old.slot, 0), operator: ">", version: 0 } as const;
     await this.#publish(head, [exists], fence);
     return head;
@@ -234,7 +242,7 @@ export class SnapshotStore {
     fence: KvWriteOptions,
   ): Promise<void> {
     const success = [
-      { put: this.#headKey, value: JSON.stringify({ ...head, timeMs: this.#clock.wallMs() }) },
+      { put: this.#headKey, value: JSON.stringify(head) },
       { delete: this.#slot(spareSlotOf(head)) },
     ];
     const { succeeded } = await this.#client.kv.transaction({ conditions, success }, fence);
