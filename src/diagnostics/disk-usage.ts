@@ -53,11 +53,11 @@ type PeerDiskUsage = DiskUsage & { readonly peer: PeerName };
  * Returns up to two diagnostics for the nodes whose disks are full. One lists the nodes for which
  * trimming the log would free enough space, and the other lists the remaining nodes.
  *
- * @param isRetentionBlocked - True if a missing snapshot stops the trims, so that no policy helps.
+ * @param stateMachine - The name of a state machine that stops the trims, so that no policy helps.
  */
 export function diagnoseFullDisks(
   full: readonly PeerDiskUsage[],
-  isRetentionBlocked = false,
+  stateMachine?: string,
 ): readonly Diagnostic[] {
   const canTrimmingHelp = (usage: DiskUsage): boolean => suggestSizeLimit(usage) !== null;
   const groups = [full.filter(canTrimmingHelp), full.filter((usage) => !canTrimmingHelp(usage))];
@@ -74,19 +74,20 @@ export function diagnoseFullDisks(
       logBytes: first.logBytes,
       diskBytes: first.diskBytes,
       ...chooseRemedies(first, limits.length === 0 ? null : Math.min(...limits)),
-      ...(isRetentionBlocked && { suggestedLimitBytes: null }),
+      ...(stateMachine !== undefined &&
+        limits.length > 0 && { suggestedLimitBytes: null, stateMachine }),
     };
   });
 }
 
 /** Reports whether a trim would free enough of a full disk, if a state machine did not stop it. */
-export function keepsDiskFull({ retainedBytes }: StateMachineRetention, usage: DiskUsage): boolean {
-  return canTrimMuch(usage) && retainedBytes > (suggestSizeLimit(usage) ?? Infinity);
-}
-
-/** Reports whether the store leaves so much of the log to a trim that it is worth the loss. */
-function canTrimMuch({ store, logBytes }: DiskUsage): boolean {
-  return (store?.retention.retainedBytes ?? 0) <= MAX_RETAINED_FRACTION * logBytes;
+export function keepsDiskFull(
+  { retainedBytes, userBytes }: StateMachineRetention,
+  usage: DiskUsage,
+): boolean {
+  // A size limit still trims up to the snapshot, and cleans the rest if that has few user entries.
+  const retainsMost = retainedBytes > MAX_RETAINED_FRACTION * usage.logBytes;
+  return retainsMost && 2 * userBytes > (suggestSizeLimit(usage) ?? Infinity);
 }
 
 /**
@@ -95,16 +96,15 @@ function canTrimMuch({ store, logBytes }: DiskUsage): boolean {
  * @param fittingBytes - A size limit that would free enough space, or null if there is none.
  */
 function chooseRemedies(
-  usage: DiskUsage,
+  { store, logBytes }: DiskUsage,
   fittingBytes: number | null,
 ): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "store"> {
-  const { store } = usage;
   if (store === undefined) return { suggestedLimitBytes: fittingBytes };
   const { headroomBytes, limitBytes, retention } = store;
   if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
   const targetBytes = Math.min(fittingBytes, limitBytes);
   // No limit deletes what the store retains. It would only cost the older user entries.
-  const canTrim = canTrimMuch(usage);
+  const canTrim = retention.retainedBytes <= MAX_RETAINED_FRACTION * logBytes;
   return {
     suggestedLimitBytes: canTrim && targetBytes < limitBytes ? fittingBytes : null,
     headroomBytes,
@@ -115,17 +115,17 @@ function chooseRemedies(
 /**
  * Returns a diagnostic for the disk that will be full first, if that will happen within 30 days.
  *
- * @param isRetentionBlocked - As for {@link diagnoseFullDisks}.
+ * @param stateMachine - As for {@link diagnoseFullDisks}.
  */
 export function diagnoseFillingDisk(
   usages: readonly PeerDiskUsage[],
-  isRetentionBlocked = false,
+  stateMachine?: string,
 ): readonly Diagnostic[] {
   const [first] = usages.toSorted((a, b) => (a.fullInMs ?? Infinity) - (b.fullInMs ?? Infinity));
   const fullInMs = first?.fullInMs ?? Infinity;
   if (first === undefined || fullInMs > WARNING_HORIZON_MS) return [];
   const { peer, logBytes } = first;
-  const fittingBytes = isRetentionBlocked ? null : suggestSizeLimit(first);
+  const fittingBytes = stateMachine === undefined ? suggestSizeLimit(first) : null;
   return [
     {
       type: "disk filling",

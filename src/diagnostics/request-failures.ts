@@ -36,6 +36,8 @@ export interface StateMachineRetention {
   readonly firstIndex: LogIndex;
   /** The size of the log files from that index on, in bytes. */
   readonly retainedBytes: number;
+  /** The estimated size of the user entries in those files. A cleaning can delete the rest. */
+  readonly userBytes: number;
 }
 
 /** Says why the store's hold on the log cannot end by itself. Returns false if it can. */
@@ -74,9 +76,10 @@ export function formatTrimBlockedByStateMachine(
   return `cannot trim before index ${firstEntry} because state machine "${name}" needs the entries from index ${firstIndex} on`;
 }
 
-/** Returns the name in a text of {@link formatTrimBlockedByStateMachine}, or null for any other. */
-export function parseBlockingStateMachine(rejectionText: string): string | null {
-  return /because state machine "([\w.-]+)" needs/.exec(rejectionText)?.[1] ?? null;
+/** Returns the state machine that a rejected trim or a "retention blocked" warning names, if
+ *  any. */
+export function parseBlockingStateMachine(text: string): string | null {
+  return /state machine "([\w.-]+)"/.exec(text)?.[1] ?? null;
 }
 
 /** The warning that accompanies every command and advice that deletes all keys of the store. */
@@ -88,11 +91,12 @@ export const SAVE_SNAPSHOT_ADVICE =
   "To release them, run its program. A replica replaces a snapshot that is ten minutes old, and saveSnapshot() does so at once.";
 
 /** Suggests the command that ends a state machine's hold on the log, and destroys its state. */
-export function giveUpStateMachineAdvice(name: string, suggestions: CommandSuggestions): string {
-  return advice(
-    "If it is no longer needed, stop its replicas, and permanently delete its state:",
-    suggestions.command(`kv delete --prefix ${snapshotPrefix(name)}`),
-  );
+export function giveUpStateMachineAdvice(
+  name: string,
+  suggestions: CommandSuggestions,
+  sentence = "If it is no longer needed, stop its replicas, and permanently delete its state:",
+): string {
+  return advice(sentence, suggestions.command(`kv delete --prefix ${snapshotPrefix(name)}`));
 }
 
 /** Says how much log the store retains. */

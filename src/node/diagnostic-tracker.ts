@@ -58,6 +58,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "diskBytes",
   "headroomBytes",
   "retainedBytes",
+  "userBytes",
   "firstIndex",
   "dataBytes",
   "diskLimitBytes",

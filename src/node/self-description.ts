@@ -249,7 +249,7 @@ export class SelfDescription {
     if (stateMachine === null) return diagnoseFullDisks(full);
     const isDiskFull = replica!.isDiskFull;
     return [
-      ...diagnoseFullDisks(full, true),
+      ...diagnoseFullDisks(full, stateMachine.name),
       { type: "retention blocked", stateMachine, isDiskFull },
     ];
   }

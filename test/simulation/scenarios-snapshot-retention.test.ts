@@ -52,6 +52,10 @@ async function sendEntries(count: number): Promise<void> {
   for (let sent = 0; sent < count; sent++) await wait(admin.send("x".repeat(8_000)));
 }
 
+async function diskFull() {
+  return diagnoseCluster(await wait(admin.status())).find((each) => each.type === "disk full");
+}
+
 async function warnings(): Promise<string> {
   const { reports } = await wait(admin.status());
   return reports.flatMap((report) => report.warnings.map(({ text }) => text)).join("\n");
@@ -131,15 +135,23 @@ describe("a retention policy", () => {
   it("is not suggested for a full disk while a head would stop it", async () => {
     await startCluster(DISK_BYTES + 12e6);
     (await runProgram()).program.kill();
-    const suggestedLimit = async () =>
-      diagnoseCluster(await wait(admin.status())).find((each) => each.type === "disk full")!
-        .suggestedLimitBytes;
     await expect(sendEntries(2_000)).rejects.toMatchObject({ code: "DISK_FULL" });
-    expect(await suggestedLimit()).toBeNull();
+    expect(await diskFull()).toMatchObject({ suggestedLimitBytes: null, stateMachine: "journal" });
     expect(await warnings()).toMatch(/"journal" keeps[^]*Free some disk space[^]*kv delete/);
     await wait(admin.kv.delete({ prefix: "snapshots/journal/" }));
+    await wait(admin.kv.defragment());
     await fixture.runSeconds(3);
-    expect(await suggestedLimit()).not.toBeNull();
+    expect(await diskFull()).toMatchObject({ suggestedLimitBytes: expect.any(Number) });
+  });
+
+  it("is suggested for a full disk if the entries before the head are enough", async () => {
+    await startCluster(DISK_BYTES + 12e6);
+    await sendEntries(300);
+    (await runProgram()).program.kill();
+    await expect(sendEntries(2_000)).rejects.toMatchObject({ code: "DISK_FULL" });
+    await wait(admin.kv.defragment());
+    await wait(admin.setRetention({ bytes: (await diskFull())!.suggestedLimitBytes, ageMs: null }));
+    await runProgram();
   });
 });
 

@@ -20,7 +20,7 @@ import {
  * and asks for confirmation, unless `isConfirmed` is set.
  *
  * @param deletesMoreLater - Whether a policy will delete user entries from `firstIndex` on as soon
- *   as a snapshot releases them. That also needs confirmation.
+ *   as the store or a state machine releases them. That also needs confirmation.
  * @returns False if the user has declined.
  */
 export async function confirmTrim(
@@ -39,7 +39,7 @@ export async function confirmTrim(
   if (deletesNow) await announceDeletion(client, oldest, firstIndex, context);
   if (deletesMoreLater)
     context.terminal.printMessage(
-      "The entries that exceed the new limits but are still needed will be permanently deleted as soon as a snapshot releases them, which can be within seconds.",
+      "The entries that exceed the new limits but are needed by the key-value store or a state machine will be permanently deleted as soon as it has a newer snapshot, which can be within seconds.",
     );
   context.terminal.printMessage(
     "An existing state machine will then fail to start, unless it has snapshots.",

@@ -11,6 +11,7 @@ import { analyzeQuorumLoss } from "../../diagnostics/discovery-problems.ts";
 import { diagnoseFillingDisk, diagnoseFullDisks } from "../../diagnostics/disk-usage.ts";
 import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { mergeDiagnostics } from "../../diagnostics/merge.ts";
+import { parseBlockingStateMachine } from "../../diagnostics/request-failures.ts";
 import { FIRST_FORMAT, supportsFormat } from "../../formats/format.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../../raft/membership.ts";
@@ -221,14 +222,14 @@ function diagnoseDisks({ nodes: rows, reports }: ClusterStatus): readonly Diagno
   const usages = members.flatMap((row) => {
     return row.disk === null ? [] : { ...row.disk, peer: peerNameOfRow(row), isFull: row.diskFull };
   });
-  const isBlocked = reports.some(({ warnings }) =>
-    warnings.some(({ type }) => type === "retention blocked"),
-  );
+  const [stateMachine] = reports
+    .flatMap(({ warnings }) => warnings.filter(({ type }) => type === "retention blocked"))
+    .flatMap(({ text }) => parseBlockingStateMachine(text) ?? []);
   const full = diagnoseFullDisks(
     usages.filter(({ isFull }) => isFull),
-    isBlocked,
+    stateMachine,
   );
-  return full.length > 0 ? full : diagnoseFillingDisk(usages, isBlocked);
+  return full.length > 0 ? full : diagnoseFillingDisk(usages, stateMachine);
 }
 
 /**

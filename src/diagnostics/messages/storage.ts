@@ -99,6 +99,8 @@ export interface DiskFullDiagnostic {
   readonly headroomBytes?: number;
   /** What the store needs, if that keeps the log from being trimmed far enough. */
   readonly store?: StoreRetention;
+  /** The name of a state machine that keeps the log from being trimmed far enough. */
+  readonly stateMachine?: string;
 }
 
 /** Reports a disk that will soon be full if the log keeps growing at its current rate. */
@@ -167,7 +169,7 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       );
     const { name, firstIndex, retainedBytes } = diagnostic.stateMachine;
     return lines(
-      `state machine "${name}" keeps the log from being trimmed to its limits`,
+      `state machine "${name}" keeps the log from being trimmed`,
       `It needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log.`,
       diagnostic.isDiskFull
         ? "No replica can save a newer snapshot on a full disk. Free some disk space, and then run its program."
@@ -266,10 +268,16 @@ function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
 
 /** Says how to let the log shrink on a full disk. Returns false if that would not help. */
 function diskFullAdvice(
-  { suggestedLimitBytes, store }: DiskFullDiagnostic,
+  { suggestedLimitBytes, store, stateMachine }: DiskFullDiagnostic,
   suggestions: CommandSuggestions,
 ): string | false {
   if (suggestedLimitBytes !== null) return retentionAdvice(suggestedLimitBytes, suggestions);
+  if (stateMachine !== undefined)
+    return giveUpStateMachineAdvice(
+      stateMachine,
+      suggestions,
+      `State machine "${stateMachine}" blocks all trims until it has space to save. If it is no longer needed, permanently delete its state:`,
+    );
   if (store === undefined) return false;
   return `If you cannot, see ${guide(suggestions, "if-a-disk-is-full", "operations")}.`;
 }

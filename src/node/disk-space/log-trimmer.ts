@@ -51,7 +51,7 @@ const STEP_INTERVAL_MS = 2;
 const TOLERATED_EXCESS_FACTOR = 1.5;
 
 const HEADS_UNKNOWN =
-  "the leader cannot tell which entries state machines need, because its store service is not ready";
+  "the leader cannot tell which entries state machines need, because its store service is not ready; if this lasts, 'raft status' shows why";
 
 /** The dependencies of `LogTrimmer`. */
 export interface LogTrimmerDependencies extends LogCleanerDependencies {
@@ -229,6 +229,7 @@ export class LogTrimmer {
     }
     if (firstEntry > Math.max(maxFirstEntry ?? 0, this.#trimmedTo)) {
       const { retention } = oldestHead;
+      // If the head is not the limit, the report is missing or too old, and a retry gets a new one.
       return retention?.firstIndex === maxFirstEntry
         ? immediateRejection("bad request", formatTrimBlockedByStateMachine(firstEntry, retention))
         : immediateRejection("busy", HEADS_UNKNOWN);
@@ -284,14 +285,14 @@ export class LogTrimmer {
 
   /** Returns null while a search for expired entries is in progress. */
   #isExcessive(
-    { firstIndex, retainedBytes }: StateMachineRetention,
+    { firstIndex, retainedBytes, userBytes }: StateMachineRetention,
     { bytes, ageMs }: RetentionPolicy,
     firstByPolicy: LogIndex | null,
   ): boolean | null {
-    const { log, clusterClock } = this.#deps;
+    const { clusterClock } = this.#deps;
     const limitBytes = bytes ?? Infinity;
     // With few user entries, the cleaning limits the log, so any excess is due to the store.
-    const isCause = MIN_CLEANING_FACTOR * userBytesOf(log, firstIndex) > limitBytes;
+    const isCause = MIN_CLEANING_FACTOR * userBytes > limitBytes;
     if (isCause && retainedBytes > TOLERATED_EXCESS_FACTOR * limitBytes) return true;
     if (firstByPolicy === null) return null;
     if (ageMs === null || firstByPolicy <= firstIndex) return false;

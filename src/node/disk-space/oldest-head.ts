@@ -13,6 +13,7 @@ import { isStoreUsed } from "../../formats/store-log.ts";
 import type { Core } from "../../raft/core.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { DataDirectory } from "../data-directory.ts";
+import { userBytesOf } from "./cleaning-plan.ts";
 import { bytesFrom } from "./store-space.ts";
 
 /** The part of `StoreLink` that finds heads. */
@@ -41,7 +42,14 @@ export class OldestHead {
   get retention(): StateMachineRetention | null {
     if (this.#head === null) return null;
     const { name, index } = this.#head;
-    return { name, firstIndex: index + 1, retainedBytes: bytesFrom(index + 1, this.#deps.log) };
+    const { log } = this.#deps;
+    const firstIndex = index + 1;
+    return {
+      name,
+      firstIndex,
+      retainedBytes: bytesFrom(firstIndex, log),
+      userBytes: userBytesOf(log, firstIndex),
+    };
   }
 
   /**

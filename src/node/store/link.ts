@@ -255,7 +255,7 @@ export class StoreLink {
     const isFull =
       service.calls.size >= factor * MAX_PENDING_CALLS ||
       service.pendingBytes + bytes > factor * MAX_PENDING_BYTES;
-    // Clients must not be able to stop the trimming of the log by using up the limits.
+    // Watches can use up the limits for a long time, which must not stop the trimming of the log.
     if (isFull && message.type !== "findHead") return onReply(null);
     const appliedIndex = message.type === "results" ? message.index + message.count - 1 : null;
     service.calls.set(message.id, { bytes, appliedIndex, onReply });

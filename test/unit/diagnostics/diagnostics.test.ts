@@ -176,17 +176,18 @@ const EXAMPLES: readonly Diagnostic[] = [
   },
   {
     type: "retention blocked",
-    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8 },
+    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8, userBytes: 8e8 },
     isDiskFull: false,
   },
   {
     type: "retention blocked",
-    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8 },
+    stateMachine: { name: "bank", firstIndex: 8, retainedBytes: 9e8, userBytes: 8e8 },
     isDiskFull: true,
   },
   { type: "corrupt entries", repaired: 3, remaining: 0, intactFrom: null },
   { type: "corrupt entries", repaired: 3, remaining: 1, intactFrom: 5_000 },
   { type: "disk full", ...diskWithSmallLog, peers: [LAB_NODES[3]] },
+  { type: "disk full", ...diskWithSmallLog, peers: [LAB_NODES[3]], stateMachine: "bank" },
   {
     type: "disk full",
     ...diskWithSmallLog,
