@@ -348,10 +348,17 @@ function diagnoseForeignRecords(
     const fresh = hellos.filter((hello) => hello.bootstrapRecord === null).map(({ id }) => id);
     const withData = sameCluster.map(({ id }) => id);
     const quorumLoss = analyzeQuorumLoss(voters, withData, [id, ...fresh]);
-    if (isAbandoned(quorumLoss, observed) && (phase === "waiting" || voters.includes(id)))
+    const peers = sameCluster.map(nameOf);
+    const isDisconnected = !state.hellos.some(hasLog);
+    if (phase === "waiting" && isDisconnected) {
+      // Only the memory of those members prevents the bootstrap, whichever IDs their cluster had.
+      const emptyIds = [...new Set([id, ...fresh])].toSorted((a, b) => a - b);
+      const loss = { emptyIds, awaitedIds: [] };
+      diagnostics.push({ ...olderClusterDiagnostic(peers, loss), isDisconnected });
+    } else if (isAbandoned(quorumLoss, observed) && (phase === "waiting" || voters.includes(id)))
       diagnostics.push({
-        ...olderClusterDiagnostic(sameCluster.map(nameOf), quorumLoss),
-        ...(!state.hellos.some(hasLog) && { isDisconnected: true }),
+        ...olderClusterDiagnostic(peers, quorumLoss),
+        ...(isDisconnected && { isDisconnected }),
       });
     else if (ids.includes(id)) diagnostics.push({ type: "data mismatch", ids: [id], createdAtMs });
     else diagnostics.push({ type: "non-member", ids: [id], members: ids });

@@ -164,6 +164,17 @@ describe("an empty node that is connected to a member with a higher ID", () => {
     expect(node1.record).toEqual(RECORD);
   });
 
+  it("says why it still waits after a cluster with other IDs has disappeared", () => {
+    const members = [4, 5, 6].map((id) => ({ id, incarnation: `${id}a` }));
+    const bootstrapRecord = createBootstrapRecord(CLUSTER, members);
+    const node1 = nodeOf(1);
+    node1.update(members.map(({ id }) => helloOf({ id, bootstrapRecord, hasJoined: true })));
+    node1.update(emptyPeers);
+    expect(diagnosePeers(node1)).toMatchObject([
+      { type: "older cluster", emptyIds: [1, 2, 3], awaitedIds: [], isDisconnected: true },
+    ]);
+  });
+
   it("does not suspect old data on the machines of peers that decline for the same reason", () => {
     const declining = helloOf({ id: 2, incarnation: "2b" });
     const diagnostics = diagnoseAfter(nodeOf(1), [declining, oldMemberHello(4)]);
