@@ -42,6 +42,7 @@ const RANKING = [
   "initial members mismatch",
   "unusable peer",
   "version mismatch",
+  "join only",
   "key mismatch",
   "cluster name mismatch",
   "peer blocked",

@@ -184,3 +184,11 @@ export function isSameHello(a: NodeHello, b: NodeHello): boolean {
     JSON.stringify({ ...a, ...volatileFields }) === JSON.stringify({ ...b, ...volatileFields })
   );
 }
+
+/**
+ * Reports whether an empty node was started with `--join-only`, and so never bootstraps a cluster.
+ * The hello and the status report of such a node list no initial voters.
+ */
+export function isJoinOnly(node: Pick<NodeHello, "initialVoters">): boolean {
+  return node.initialVoters.length === 0;
+}

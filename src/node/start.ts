@@ -3,6 +3,7 @@
 import { type Address, formatAddress, defaultPort, isLoopback, isWildcard } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { CallbackRunner } from "../base/types.ts";
+import { isJoinOnly } from "../formats/hello.ts";
 import { advice } from "../diagnostics/format.ts";
 import { Discovery, type DiscoveryOptions } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
@@ -203,7 +204,7 @@ function warnIfInitialVotersDiffer(
   emit: Emit,
 ): void {
   const bootstrapVoters = directory.identity.bootstrapRecord?.initialMembers.map(({ id }) => id);
-  if (!options.hasExplicitVoters || bootstrapVoters === undefined) return;
+  if (!options.hasExplicitVoters || isJoinOnly(options) || bootstrapVoters === undefined) return;
   if (bootstrapVoters.join() === options.initialVoters.join()) return;
   const text = advice(
     `ignoring --size and --voters because cluster "${options.key.cluster}" was already bootstrapped with ${formatNodes(bootstrapVoters)}\n` +

@@ -20,6 +20,7 @@ export interface NodeOptions {
   readonly id: NodeId;
   /**
    * The sorted IDs of the nodes that bootstrap the cluster together. Ignored after the bootstrap.
+   * If the list is empty (`--join-only`), the node never bootstraps.
    */
   readonly initialVoters: readonly NodeId[];
   /**

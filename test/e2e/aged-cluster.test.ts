@@ -65,7 +65,7 @@ async function createAgedCluster(): Promise<ProcessFixture> {
   for (const id of [4, 5, 6]) await fixture.node(id).stop();
   await run("restore first-backup --id 4 --save-old old-node-4");
   await fixture.up(4).ready();
-  for (const id of [5, 6]) await wipeAndStart(fixture, id, "--voters", "4");
+  for (const id of [5, 6]) await wipeAndStart(fixture, id, "--join-only");
   await run("members add 5 6");
   await fixture.waitUntilHealthy();
   return fixture;

@@ -31,7 +31,7 @@ describe.skipIf(noLanReason !== null)("a restore onto three machines with old da
     expect(stop!.slice(0, 4)).toEqual(["stop", "1", "2", "3"]);
     await first.mustRun(stop!);
     const restored = await first.mustRun(restore);
-    expect(restored).not.toContain("--voters");
+    expect(restored).toContain("--join-only");
     expect(suggestedCommands(restored)).toEqual([["help", "operations", "add-the-other-nodes"]]);
     const guide = sectionOf(readDocument("src/docs/operations.md"), "Add the other nodes");
     const rest = [["up", ...restored.match(/--id .*/)![0].split(" ")], ...commandsOf(guide)];
@@ -112,9 +112,9 @@ describe.skipIf(noLanReason !== null)("a recovery from node 4", () => {
     await survivor.mustRun(["stop", "1", "4"]);
     await others[0]!.mustRun(["wipe", "1", "--yes"]);
     const steps = await survivor.mustRun(["recover", "--yes"]);
-    const option = /other nodes, give them (--voters \d+)/.exec(steps)![1]!.split(" ");
+    const option = /start every node with (--[\w-]+)/.exec(steps)![1]!;
 
-    for (const machine of others) machine.up(machine.id, ...option);
+    for (const machine of others) machine.up(machine.id, option);
     for (const machine of others) {
       const [event] = await machine.node(machine.id).waitForLine(/bootstrap\.\w+/);
       expect(event).toBe("bootstrap.not_initial_member");

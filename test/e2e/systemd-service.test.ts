@@ -138,8 +138,8 @@ describe.skipIf(noSystemdReason !== null)("the operations guide", () => {
     const texts = [...codeBlocks.map(({ lines }) => lines.join("\n")), ...codeSpans];
     return texts.find((text) => text.startsWith(start)) ?? expect.fail(`no ${start} in ${title}`);
   };
-  const installService = async (host: SystemdFixture, id: number): Promise<void> => {
-    const print = commandOf("Run as a service", "(umask").replace("--id 1", `--id ${id}`);
+  const installService = async (host: SystemdFixture, id: number, flags = ""): Promise<void> => {
+    const print = commandOf("Run as a service", "(umask").replace("--id 1", `--id ${id} ${flags}`);
     const output = await host.mustRun(commandsIn(await host.mustRun(`${print} >/dev/null`)));
     expect(output).not.toMatch(/error|To install/);
   };
@@ -169,14 +169,16 @@ describe.skipIf(noSystemdReason !== null)("the operations guide", () => {
       "The data is in /var/lib/raft/raft/1.",
     );
     await first.mustRun(commandOf("Restore a backup", "sudo systemctl enable"));
-    await installService(second, 2);
-    await installService(third, 3);
+    await installService(second, 2, "--join-only");
+    await installService(third, 3, "--join-only");
     const add = `sudo ${commandOf("Add the other nodes", "raft members add")} --timeout 30s`;
     expect(await first.mustRun(add)).toContain(
       "Added node 2 as a voter.\nAdded node 3 as a voter.",
     );
 
     await first.mustRun("sudo raft backup /srv/new-backup");
+    await installService(first, 1, "--join-only");
+    expect(await first.mustRun("sudo systemctl cat raft-raft-1")).toContain("--join-only");
     for (const [index, machine] of machines.entries()) {
       await until(
         "all is healthy",

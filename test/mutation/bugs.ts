@@ -201,7 +201,7 @@ export const BUGS: readonly Bug[] = [
     name: "bootstrap-beside-later-member",
     description: "Empty nodes 1 to 3 bootstrap a cluster although they are connected to member 4.",
     file: "src/node/bootstrap/bootstrap-state.ts",
-    find: "(hasStoppedMember || this.isBesideLaterMember())",
+    find: "hasStoppedMember || this.isBesideLaterMember()",
     replace: "hasStoppedMember",
     detectedBy: ["test/simulation/bootstrap-search.test.ts"],
   },

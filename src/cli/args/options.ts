@@ -147,6 +147,9 @@ export const FLAGS = {
     "IDs of the voters in a new cluster, such as 1,2,5. Used only at bootstrap",
     "the IDs 1 to N, where N is --size; without --size, this node and its --peers, if each has an ID and they are at least three nodes",
   ),
+  "join-only": booleanFlag(
+    "Never bootstrap a cluster: without data, wait to be added to the existing one. Set it on every node once the cluster has formed. Overrides --size and --voters, and has no effect on a node with data or with --local",
+  ),
   listen: valueFlag(
     "HOST",
     "IP address or host name to listen on. '::' or an IPv6 address makes the node use IPv6 instead of IPv4",

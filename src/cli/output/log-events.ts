@@ -238,6 +238,7 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "shared id": ["peer.duplicate_id", "diagnostic.cleared"],
   "duplicate id": ["peer.duplicate_id", null],
   "id in use": ["node.id_in_use", null],
+  "join only": ["bootstrap.not_initial_member", null],
   "not initial member": ["bootstrap.not_initial_member", null],
   "non-member": ["member.not_member", null],
   "data mismatch": ["member.data_mismatch", null],

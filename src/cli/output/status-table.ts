@@ -28,6 +28,7 @@ import { formatStoreSize } from "../../diagnostics/messages/services.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
+import { isJoinOnly } from "../../formats/hello.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
@@ -203,7 +204,10 @@ export function formatSummary(status: ClusterStatus): readonly string[] {
   const auth = `Authentication: ${status.auth === "key" ? "cluster key" : "none"}.`;
   if (health === "not bootstrapped") {
     const label = styleText("yellow", "not bootstrapped:");
-    return [`${label} ${cluster} is waiting for its initial members`, auth];
+    const state = status.reports.some(isJoinOnly)
+      ? "has no reachable member"
+      : "is waiting for its initial members";
+    return [`${label} ${cluster} ${state}`, auth];
   }
   if (health === "no leader") {
     const label = styleText("red", status.leader === null ? "no leader:" : "no quorum:");

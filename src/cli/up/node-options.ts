@@ -55,6 +55,7 @@ import type { ServiceSettings } from "./services.ts";
 /** The command-line options of `raft up`, in the order of its help. */
 export const UP_FLAGS = {
   ...pickFlags("id", "local", "size", "voters"),
+  "join-only": switchWithOff("join-only"),
   cluster: customFlag(
     "cluster",
     "Name of the cluster to create or join. If you omit it, raft uses the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
@@ -388,6 +389,7 @@ function readVoterFlags(
     reader.problems.push("--size cannot be used with --voters");
   const size = reader.readInteger("size", "a number of voters", 1, MAX_MEMBERS);
   const specified = reader.read("voters", parseVoters, size === null ? null : firstIds(size));
+  if (reader.isEnabled("join-only")) return [];
   if (specified !== null) return specified;
   const implied = defaultVoters(id, peers);
   if (implied.ok) return implied.value;

@@ -26,7 +26,8 @@ export const OFF = "off";
  * `--timeout`. The list is here because the library does not load the commands.
  */
 export const OPTIONS_WITH_VARIABLES: readonly string[] = [
-  ...["id", "local", "size", "voters", "cluster", "peers", "data-dir", "key-file", "listen"],
+  ...["id", "local", "size", "voters", "join-only"],
+  ...["cluster", "peers", "data-dir", "key-file", "listen"],
   ...["port", "http", "http-token-file", "http-tls", "etcd", "etcd-advertise", "etcd-insecure"],
   ...["tls-cert", "tls-key", "tls-ca", "ui", "ui-port", "proxy-origin", "detach"],
   ...["print-systemd-unit", "verbose", "mtu", "heartbeat-interval", "election-timeout"],

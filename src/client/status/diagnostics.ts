@@ -13,6 +13,7 @@ import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts
 import { mergeDiagnostics } from "../../diagnostics/merge.ts";
 import { parseBlockingStateMachine } from "../../diagnostics/request-failures.ts";
 import { FIRST_FORMAT, supportsFormat } from "../../formats/format.ts";
+import { isJoinOnly } from "../../formats/hello.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import { majorityOf, memberOf, votersOf } from "../../raft/membership.ts";
 import { countEntriesBetween } from "../../formats/successor.ts";
@@ -82,6 +83,10 @@ function diagnoseMembers(
   const { bootstrapped: isBootstrapped, nodes: rows, disagreement, waitingFor } = status;
   const rotation = [diagnoseKeyRotation(status) ?? [], diagnoseLaggingPorts(status)].flat();
   if (!isBootstrapped) {
+    // The option says that the cluster exists, so advice on how to bootstrap one would be harmful.
+    const joinOnlyIds = [...new Set(status.reports.filter(isJoinOnly).map(({ id }) => id))];
+    if (joinOnlyIds.length > 0)
+      return [{ type: "join only", ids: joinOnlyIds }, ...rotation, ...nodeWarnings(status)];
     const nonMemberIds = rows.filter(({ role }) => role === "non-member").map(({ id }) => id);
     const initialVoters = rows.map(({ id }) => id).filter((id) => !nonMemberIds.includes(id));
     // Report only the disagreement, because it is not yet clear which nodes are the initial

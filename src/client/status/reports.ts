@@ -2,6 +2,7 @@
  *  leader. Performs no I/O. */
 
 import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import { isJoinOnly } from "../../formats/hello.ts";
 import type { NodeReport, PeerReport } from "../../formats/status-report.ts";
 
 /** A node's status report, with what the client knows from its own connection to that node. */
@@ -144,9 +145,11 @@ export function indirectNonMembers(
 
 /**
  * Returns the reports from which to read the list of initial members. Prefers the reports of the
- * initial members themselves, and otherwise uses those of non-members.
+ * initial members themselves, and otherwise uses those of non-members. A node with `--join-only`
+ * has no such list.
  */
-export function bootstrapReports(reports: readonly NodeReport[]): readonly NodeReport[] {
+export function bootstrapReports(all: readonly NodeReport[]): readonly NodeReport[] {
+  const reports = all.filter((report) => !isJoinOnly(report));
   const waiting = reports.filter(({ state }) => state === "waiting");
   // A node that others wait for counts too, even if its own list leaves it out.
   const isAwaited = ({ id }: NodeReport): boolean =>

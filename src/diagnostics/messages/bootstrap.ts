@@ -1,7 +1,6 @@
 /** Diagnostics for a cluster that cannot be bootstrapped from its initial members. */
 
 import { formatNodes } from "../../base/lists.ts";
-import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { initialVotersFlag } from "../command-suggestions.ts";
@@ -15,6 +14,7 @@ export type BootstrapDiagnostic =
   | SharedIdDiagnostic
   | InitialMembersMismatchDiagnostic
   | NotInitialMemberDiagnostic
+  | JoinOnlyDiagnostic
   | BootstrapDeclinedDiagnostic
   | OlderClusterDiagnostic
   | BootstrapConflictDiagnostic;
@@ -47,6 +47,12 @@ export interface NotInitialMemberDiagnostic {
   readonly type: "not initial member";
   readonly ids: readonly NodeId[];
   readonly initialVoters: readonly NodeId[];
+}
+
+/** Reports empty nodes that were started with `--join-only`, and have found no cluster to join. */
+export interface JoinOnlyDiagnostic {
+  readonly type: "join only";
+  readonly ids: readonly NodeId[];
 }
 
 /** Reports empty peers that bootstrap no cluster, because their machines have stopped members. */
@@ -117,20 +123,7 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
       "If both are yours, give each its own --id. Otherwise, a wrong --peers has probably connected two groups. Correct it, stop all nodes of your group, and only then start them again.",
     ),
 
-  "initial members mismatch": ({ groups }, { suggestions }) => {
-    // After a recovery as node 4, the others have --voters 4. If node 4 is empty, no list is right.
-    const waiting = groups.find(
-      ({ initialVoters: [id = 0, ...others], nodeIds }) =>
-        others.length === 0 && id > DEFAULT_VOTER_COUNT && !nodeIds.includes(id),
-    );
-    const awaitedId = waiting?.initialVoters[0] ?? 0;
-    if (waiting !== undefined && groups.some(({ nodeIds }) => nodeIds.includes(awaitedId))) {
-      const { nodes, is } = wordsFor(waiting.nodeIds);
-      return lines(
-        `${nodes} ${is} waiting to be added to the cluster of node ${awaitedId}, but node ${awaitedId} has no data`,
-        `Do not give it --voters ${awaitedId}, because it would bootstrap an empty cluster. To get the data back, see ${guide(suggestions, "loss-of-quorum", "operations")}.`,
-      );
-    }
+  "initial members mismatch": ({ groups }) => {
     // Every node must recommend the same list, although each sees other groups. A longer list is
     // the more likely intent, because the usual mistake is to omit --size on one machine.
     const longest = groups.toSorted(
@@ -158,6 +151,15 @@ export const BOOTSTRAP_MESSAGES: MessageTable<BootstrapDiagnostic> = {
         suggestions.command(`members add ${ids.join(" ")}`),
       ),
       `If the cluster is already running, restart ${nodes} with --peers and the address of one member. The members need no restart.`,
+    );
+  },
+
+  "join only": ({ ids }, { suggestions }) => {
+    const { nodes, them, has } = wordsFor(ids);
+    return lines(
+      `${nodes} ${has} no data, and --join-only keeps ${them} from bootstrapping a cluster`,
+      `Start a member that has its data. If one is running, give ${nodes} the same cluster name and key, and its address in --peers.`,
+      `If none is left, see ${guide(suggestions, "loss-of-quorum", "operations")}. Remove the option only to create a new, empty cluster.`,
     );
   },
 

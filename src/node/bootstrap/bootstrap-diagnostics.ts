@@ -18,7 +18,7 @@ import type { OlderClusterDiagnostic } from "../../diagnostics/messages/bootstra
 import type { PeerName } from "../../diagnostics/format.ts";
 import type { DiscoveredNode } from "../../network/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../network/discovery/discovery.ts";
-import type { NodeHello } from "../../formats/hello.ts";
+import { isJoinOnly, type NodeHello } from "../../formats/hello.ts";
 import type { Member } from "../../raft/types.ts";
 import { whichIsSuccessor } from "../../formats/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../network/transport/key.ts";
@@ -109,15 +109,16 @@ export function diagnoseBootstrap(
       isKeyOrVersionMismatch(diagnostic) || (!isIsolated && diagnostic.type === "key mismatch"),
   );
   const fromPeers = diagnosePeers(state, cluster).filter((diagnostic) => {
-    if (diagnostic.type === "not initial member" && isClusterDiscovered(discovery, key))
-      return false;
+    const lacksCluster = ["not initial member", "join only"].includes(diagnostic.type);
+    if (lacksCluster && isClusterDiscovered(discovery, key)) return false;
     return mismatches.length === 0 || !SUGGESTS_NEW_CLUSTER.has(diagnostic.type);
   });
   const host = discovery.otherFamilyPeer;
   // A node without a network in its family has already given the same advice.
   const unusable =
     host === null || localHost === null ? [] : [{ type: "unusable peer", host } as const];
-  if (phase === "member" || waitingFor.length === 0)
+  const isSearching = waitingFor.length > 0 || fromPeers.some(({ type }) => type === "join only");
+  if (phase === "member" || !isSearching)
     return [...(isIsolated && hellos.length === 0 ? unusable : []), ...mismatches, ...fromPeers];
   const diagnostics = [
     ...unusable,
@@ -148,8 +149,10 @@ export function diagnoseWrongId(
   const stopped = localMembers.filter((local) => !local.isLocked && !state.isConnected(local));
   if (stopped[0] === undefined) return null;
   const withLog = hellos.filter(hasLog);
-  if (withLog.length === 0)
-    return phase === "waiting" ? { type: "wrong id", id, stored: stopped[0] } : null;
+  if (withLog.length === 0) {
+    const mayBeWrong = phase === "waiting" || isJoinOnly(state);
+    return mayBeWrong ? { type: "wrong id", id, stored: stopped[0] } : null;
+  }
   // The node has found a cluster, which it may be meant to join. On a machine that runs several of
   // its members, a stopped one says nothing about the ID that the user meant.
   const members =
@@ -274,11 +277,12 @@ function diagnoseInitialVoters(
   const fresh = hellos.filter(
     (hello) => hello.bootstrapRecord === null && others.includes(hello.id),
   );
-  const proposals = fresh.map(({ id, initialVoters }) => ({ id, initialVoters }));
-  const voterGroups = groupByInitialVoters([
-    { id: state.id, initialVoters: state.initialVoters },
-    ...proposals,
-  ]);
+  const joinOnlyIds = others.filter((id) =>
+    fresh.some((peer) => peer.id === id && isJoinOnly(peer)),
+  );
+  if (joinOnlyIds.length > 0 && !hellos.some(hasLog))
+    diagnostics.push({ type: "join only", ids: joinOnlyIds });
+  const voterGroups = groupByInitialVoters([state, ...fresh.filter((peer) => !isJoinOnly(peer))]);
   if (voterGroups.length > 1)
     diagnostics.push({ type: "initial members mismatch", groups: voterGroups });
   // Peers also decline beside a running member, which is no sign of old data on their machines.
@@ -362,6 +366,8 @@ function diagnoseForeignRecords(
       });
     else if (ids.includes(id)) diagnostics.push({ type: "data mismatch", ids: [id], createdAtMs });
     else diagnostics.push({ type: "non-member", ids: [id], members: ids });
+  } else if (isJoinOnly(state)) {
+    diagnostics.push({ type: "join only", ids: [id] });
   } else if (phase === "non-member") {
     const initialVoters =
       accepted[0]?.bootstrapRecord?.initialMembers.map(({ id }) => id) ?? state.initialVoters;

@@ -21,7 +21,7 @@
 
 import { assert } from "../../base/assert.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
-import type { NodeHello } from "../../formats/hello.ts";
+import { isJoinOnly, type NodeHello } from "../../formats/hello.ts";
 import {
   createBootstrapRecord,
   incarnationIn,
@@ -36,7 +36,7 @@ export interface BootstrapStateOptions {
   readonly incarnation: Incarnation;
   /**
    * The IDs of the nodes that are to bootstrap the cluster. Ignored once there is a bootstrap
-   * record.
+   * record. The list is empty for `--join-only`.
    */
   readonly initialVoters: readonly NodeId[];
   /** The bootstrap record in the data directory, or null if none has been accepted. */
@@ -86,8 +86,8 @@ export class BootstrapState {
   readonly acceptedBy = new Set<NodeId>();
   /**
    * Whether this node takes no part in a bootstrap, because its machine has a stopped member of a
-   * cluster with this name, or because of `isBesideLaterMember`. It may still join an existing
-   * cluster.
+   * cluster with this name, or because of `isJoinOnly` or `isBesideLaterMember`. It may still join
+   * an existing cluster.
    */
   isDeclining = false;
   /**
@@ -125,7 +125,8 @@ export class BootstrapState {
     for (const hello of hellos.filter(hasLog))
       if (!this.initialVoters.includes(hello.id)) this.#laterMembers.set(hello.id, hello);
     const hasStoppedMember = localMembers.some((each) => !this.isConnected(each));
-    this.isDeclining = this.record === null && (hasStoppedMember || this.isBesideLaterMember());
+    this.isDeclining =
+      this.record === null && (isJoinOnly(this) || hasStoppedMember || this.isBesideLaterMember());
     if (this.hasJoined || this.isDeclining) return;
     this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
     if (this.record === null || this.phase === "copy") return;
@@ -222,7 +223,7 @@ export class BootstrapState {
   /** The last hellos of the members that keep this node from bootstrapping, but have
    *  disconnected. */
   get disconnectedMembers(): readonly NodeHello[] {
-    if (!this.isDeclining) return [];
+    if (!this.isDeclining || isJoinOnly(this)) return [];
     return [...this.#laterMembers.values()].filter(({ id }) => this.hellosFrom(id).length === 0);
   }
 

@@ -40,6 +40,9 @@ export interface StartOptions {
    *  IDs. The option has no effect after the bootstrap. Default: this node and its `peers`, if
    *  each has an ID and they are at least three nodes, and otherwise `[1, 2, 3]`. */
   readonly initialVoters?: readonly NodeId[];
+  /** If true, a node without data never bootstraps a cluster, and waits to be added to the existing
+   *  one. Set it once the cluster has formed. It overrides `initialVoters`. Default: false. */
+  readonly joinOnly?: boolean;
   /** Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
    *  or ID=HOST:PORT. */
   readonly peers?: readonly string[];
@@ -94,7 +97,7 @@ function withDefaults(options: StartOptions): ProgramSettings {
     // During the rotation to a first key, the node has that key although `auth` is still "none".
     keyText: key.auth === "none" && key.previous === null ? null : formatKeyFile(key),
     dataDir: resolve(options.dataDir),
-    initialVoters: initialVotersOf(options),
+    initialVoters: options.joinOnly === true ? [] : initialVotersOf(options),
     peers: options.peers ?? [],
     listen: parseIp(options.listen ?? ""),
     port: options.port ?? null,
@@ -142,6 +145,7 @@ const START_OPTION_RULES: Rules<StartOptions> = {
   key: required(NODE_KEY),
   dataDir: required(stringWhere("a path", (text) => text !== "")),
   initialVoters: VOTER_IDS,
+  joinOnly: RULES.boolean,
   peers: RULES.peers,
   listen: orValue(
     stringWhere(

@@ -350,13 +350,8 @@ const EXAMPLES: readonly Diagnostic[] = [
     hasOtherLog: true,
     replacement: null,
   },
-  {
-    type: "initial members mismatch",
-    groups: [
-      { initialVoters: [4], nodeIds: [5, 6] },
-      { initialVoters: [1, 2, 3], nodeIds: [4] },
-    ],
-  },
+  { type: "join only", ids: [3] },
+  { type: "join only", ids: [1, 2, 3] },
   { type: "not initial member", ids: [4], initialVoters: [1, 2, 3] },
   { type: "not initial member", ids: [4, 5], initialVoters: [1, 2, 3] },
   { type: "non-member", ids: [4], members: [1, 2, 3] },

@@ -32,6 +32,7 @@ describe("rankDiagnostics", () => {
     ["older cluster", "not bootstrapped", "the old data prevents the bootstrap"],
     ["shared id", "initial members mismatch", "the nodes may belong to two groups"],
     ["version mismatch", "unreachable", "the node is already running"],
+    ["join only", "key mismatch", "the other key may be that of a neighbor"],
     ["key mismatch", "undiscovered", "the node is already running"],
     ["cluster name mismatch", "not bootstrapped", "the missing node runs under another name"],
     ["local node stopped", "cluster not found", "the user already has a cluster"],

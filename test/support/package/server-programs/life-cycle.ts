@@ -18,6 +18,10 @@ Object.assign(process.env, { RAFT_KEY_FILE: "missing.key", BUN_BE_BUN: "1" });
 // The error comes from one package, and its class from the other.
 await assert.rejects(startNode({ ...options, id: 0 }), RaftError);
 
+const joiner = await startNode({ ...options, joinOnly: true });
+assert.equal((await joiner.report()).state, "non-member");
+await joiner.stop();
+
 const events: NodeEvent["type"][] = [];
 const client = await RaftClient.connect({ ...network, timeoutMs: 60_000 });
 const node = await startNode({

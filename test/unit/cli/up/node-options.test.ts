@@ -175,6 +175,16 @@ describe("withVariables", () => {
     expect((await machine.resolve("--local 3", environment)).settings.nodes).toHaveLength(3);
   });
 
+  it.each([
+    ["--id 1 --size 1", []],
+    ["--id 1 --voters 1,2", []],
+    ["--id 1 --join-only off", [1, 2, 3]],
+    ["--local 2", [1, 2]],
+  ])("with RAFT_JOIN_ONLY=1, gives '%s' the initial voters %j", async (flags, voters) => {
+    const { node } = await new Machine().resolve(flags, { RAFT_JOIN_ONLY: "1" });
+    expect(node.initialVoters).toEqual(voters);
+  });
+
   it("takes RAFT_ETCD=on as --etcd, and does not take RAFT_ETCD=1 as port 1", async () => {
     const machine = new Machine();
     const { settings } = await machine.resolve("--id 1", { RAFT_ETCD: "on" });

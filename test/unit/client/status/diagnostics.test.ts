@@ -191,7 +191,8 @@ describe("diagnoseCluster", () => {
       { type: "initial members mismatch", groups },
     ]);
     const warnings = ["shared id", "peer blocked"].map((type) => ({ type, text: type }));
-    const reports = [{ id: 1, address, warnings }] as unknown as ClusterStatus["reports"];
+    const report = { id: 1, address, warnings, initialVoters: [1] };
+    const reports = [report] as unknown as ClusterStatus["reports"];
     expect(diagnose({ disagreement: groups, reports })).toMatchObject([
       { type: "node warning", reportedType: "shared id" },
       { type: "initial members mismatch" },

@@ -141,6 +141,32 @@ describe("BootstrapState", () => {
   });
 });
 
+describe("a node with --join-only", () => {
+  const options = { cluster: CLUSTER, id: 1, incarnation: "1a", hasJoined: false };
+  const joinOnlyNode = (record: BootstrapRecord | null = null): BootstrapState =>
+    new BootstrapState({ ...options, initialVoters: [], record });
+
+  it("neither creates a record, nor accepts one from before it had the option", () => {
+    const node1 = joinOnlyNode();
+    node1.update([2, 3].map((id) => helloConnectedToNode1({ id })));
+    node1.update([2, 3].map((id) => helloOf({ id, bootstrapRecord: RECORD })));
+    expect([node1.record, node1.canJoin(RECORD)]).toEqual([null, true]);
+  });
+
+  it("completes a bootstrap whose record it has already stored", () => {
+    const node1 = joinOnlyNode(RECORD);
+    node1.update([memberHello(2)]);
+    expect(node1.phase).toBe("member");
+  });
+
+  it("advises no restart after the members have disconnected", () => {
+    const node1 = joinOnlyNode();
+    node1.update([{ ...memberHello(2), bootstrapRecord: recordOf("1old", "2a", "3a") }]);
+    node1.update([]);
+    expect(diagnosePeers(node1)).toEqual([{ type: "join only", ids: [1] }]);
+  });
+});
+
 describe("an empty node that is connected to a member with a higher ID", () => {
   const emptyPeers = [2, 3].map((id) => helloConnectedToNode1({ id }));
   const oldRecord = recordOf("1old", "2old", "3old");
