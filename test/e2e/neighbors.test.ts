@@ -74,7 +74,8 @@ describe.skipIf(noLanReason !== null)("a machine whose node is down", () => {
     await mine.mustRun(["backup", backup]);
     await mine.node(1).stop();
     await partner.mustRun(["restore", backup, "--id", "2"]);
-    await Promise.all([partner.up(2).ready(), neighbor.up(3, "--voters", "3").ready()]);
+    await neighbor.up(3, "--voters", "3").ready();
+    await partner.up(2).ready();
     await mine.mustRun(["send", "ours"]);
     expect(await partner.mustRun(["log", "--raw"])).toBe("ours\n");
     expect(await neighbor.mustRun(["log", "--raw"])).toBe("");

@@ -102,6 +102,20 @@ describe.skipIf(noLanReason !== null)("a cluster whose majority has lost its dis
   });
 });
 
+describe.skipIf(noLanReason !== null)("a cluster that has grown from --size 1", () => {
+  it("is not split when its first node restarts without data", async () => {
+    const [first, ...others] = createLan(3) as [LanHost, LanHost, LanHost];
+    await first.up(1, "--size", "1").ready();
+    for (const machine of others) machine.up(machine.id);
+    await first.mustRun(["members", "add", "2", "3", "--timeout", "30s"]);
+    await first.node(1).stop();
+    rmSync(first.dataDirOf(1), { recursive: true });
+    const outcome = /members replace 1|bootstrap\.completed/;
+    const [line] = await first.up(1, "--size", "1").waitForLine(outcome);
+    expect(line).toBe("members replace 1");
+  });
+});
+
 describe.skipIf(noLanReason !== null)("a recovery from node 4", () => {
   it("prints an option with which nodes 1, 2 and 3 wait, even if they cannot reach it", async () => {
     const machines = createLan(4);

@@ -108,17 +108,20 @@ export class BootstrapState {
 
   /**
    * Advances the state machine. Call this method at startup and whenever the hellos change. A node
-   * that is the only initial voter becomes a member immediately.
+   * that is the only initial voter becomes a member immediately, unless `isListening`.
    *
    * @param hellos - The latest hello of each connected process. Each must come from a completed
    *   handshake with this process, which proves that messages travel in both directions.
    * @param localMembers - The members of any cluster with this name whose data is on this machine.
    *   Each counts as stopped until it is connected, because only its hello keeps the peers from
    *   bootstrapping.
+   * @param isListening - True while this node must create no record, because running members may
+   *   not have had the time to respond.
    */
   update(
     hellos: readonly NodeHello[],
     localMembers: readonly { readonly incarnation: Incarnation }[] = [],
+    isListening = false,
   ): void {
     this.hellos = hellos;
     for (const hello of hellos) if (!hasLog(hello)) this.#laterMembers.delete(hello.id);
@@ -128,7 +131,7 @@ export class BootstrapState {
     this.isDeclining =
       this.record === null && (isJoinOnly(this) || hasStoppedMember || this.isBesideLaterMember());
     if (this.hasJoined || this.isDeclining) return;
-    this.record ??= this.#findPeerRecord() ?? this.#maybeCreateRecord();
+    this.record ??= this.#findPeerRecord() ?? (isListening ? null : this.#maybeCreateRecord());
     if (this.record === null || this.phase === "copy") return;
     this.hasJoined = this.#isAcceptedByAll(this.record);
   }

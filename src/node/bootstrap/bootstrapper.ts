@@ -59,6 +59,12 @@ const SUCCESSOR_WAIT_MS = 1_000;
  */
 const BOOTSTRAP_PEER_TIMEOUT_MS = 3_000;
 
+/**
+ * The time for which a sole initial voter listens for members before it bootstraps. Its cluster may
+ * have grown before this node lost its data. The time covers a broadcast query and a handshake.
+ */
+const SOLE_VOTER_LISTEN_MS = 300;
+
 /** The time after startup before a node reports which initial members it is waiting for. */
 const WAITING_REPORT_DELAY_MS = 500;
 
@@ -123,6 +129,11 @@ export class Bootstrapper {
   #activeClusterId: ClusterId | null = null;
   /** The time until which this node withholds its vote while it listens for a successor cluster. */
   #abstainUntilMs: MonotonicMs = -Infinity;
+  /**
+   * The time of the first periodic check, or null before it. Only from then on does the node query
+   * the network, so a slow start does not count as listening.
+   */
+  #firstCheckMs: MonotonicMs | null = null;
 
   constructor(deps: BootstrapperDependencies) {
     this.#deps = deps;
@@ -130,7 +141,7 @@ export class Bootstrapper {
   }
 
   /**
-   * Starts listening for a successor cluster, and bootstraps a single-node cluster immediately.
+   * Starts listening for a successor cluster, and bootstraps a single-node cluster on loopback.
    * Call this method once, after the replica of an existing member has been started.
    */
   start(): BootstrapRecord | null {
@@ -350,6 +361,7 @@ export class Bootstrapper {
    */
   diagnose(discovery: DiscoveryReport, nowMs: MonotonicMs): readonly Diagnostic[] {
     const { options, bootstrapState, peers, directory } = this.#deps;
+    this.#firstCheckMs ??= nowMs;
     this.#updateAbstention(nowMs);
     const successor = this.#awaitedSuccessor;
     if (successor !== undefined) return this.#deps.superseded.diagnostics(successor);
@@ -478,11 +490,19 @@ export class Bootstrapper {
     bootstrapState.update(
       connections.map(({ remote }) => ({ ...remote.hello, addresses: [peers.addressOf(remote)] })),
       this.#localMembers(),
+      this.#isListening(nowMs),
     );
     const record = this.#persist(null);
     if (record !== null) this.#reportBootstrapped(record);
     if (bootstrapState.hellos.length < before) endpoint.helloChanged(clock.monotonicMs());
     return record;
+  }
+
+  /** Reports whether this node is a sole initial voter that still listens for running members. */
+  #isListening(nowMs: MonotonicMs): boolean {
+    const { options, bootstrapState } = this.#deps;
+    if (options.loopbackOnly || bootstrapState.initialVoters.length !== 1) return false;
+    return this.#firstCheckMs === null || nowMs < this.#firstCheckMs + SOLE_VOTER_LISTEN_MS;
   }
 
   /**

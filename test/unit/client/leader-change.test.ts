@@ -162,6 +162,9 @@ describe("RaftClient that discovers a second cluster with the same name", () => 
       await cluster.runFor(20);
       const other = cluster.addOutsider(4, "10.0.0.4", cluster.key);
       Object.assign(other.overrides, { initialVoters: [4] });
+      // Node 4 bootstraps only if it reaches no member at first.
+      for (const id of [1, 2, 3]) cluster.network.cut(cluster.machine(id).host, other.host);
+      cluster.after(500, () => cluster.network.healAll());
       other.start();
       // The client must not use the terms and indexes of the second cluster.
       cluster.alter("leader", (_, node) =>

@@ -34,13 +34,14 @@ function setUp(
   id: number,
   localConfiguration: Configuration | null = null,
   incarnation = `${id}a`,
+  { initialVoters = [1, 2, 3], loopbackOnly = false } = {},
 ) {
   /** The types of the emitted events, with "hello" for each change of the node's own hello. */
   const events: string[] = [];
   /** The latest hello of each connected peer. */
   const connected: NodeHello[] = [];
   const hasJoined = localConfiguration !== null;
-  const self = { cluster: CLUSTER, id, incarnation, initialVoters: [1, 2, 3] };
+  const self = { cluster: CLUSTER, id, incarnation, initialVoters };
   const bootstrapState = new BootstrapState({
     ...self,
     record: hasJoined ? RECORD : null,
@@ -56,7 +57,7 @@ function setUp(
   /** The clock, and the start of the current iteration. Every peer last responded at time 0. */
   const time = { nowMs: 0, iterationMs: 0 };
   const deps = stub<BootstrapperDependencies>({
-    options: { key: KEY, timings: DEFAULT_TIMINGS },
+    options: { key: KEY, timings: DEFAULT_TIMINGS, loopbackOnly },
     self,
     clock: { monotonicMs: () => time.nowMs, wallMs: () => 5_000 },
     bootstrapState,
@@ -136,6 +137,25 @@ function setUp(
 }
 
 describe("Bootstrapper", () => {
+  it("lets a sole voter listen for 300 ms, however long its start has taken", () => {
+    const { bootstrapper, time, diagnose } = setUp(1, null, "1a", { initialVoters: [1] });
+    expect(bootstrapper.start()).toBeNull();
+    time.nowMs = time.iterationMs = 1_000;
+    diagnose();
+    time.nowMs = 1_299;
+    expect(bootstrapper.advance()).toBeNull();
+    time.nowMs = 1_300;
+    expect(bootstrapper.advance()).not.toBeNull();
+  });
+
+  it("delays neither a sole voter on loopback nor one of several voters", () => {
+    const sole = setUp(1, null, "1a", { initialVoters: [1], loopbackOnly: true });
+    expect(sole.bootstrapper.start()).not.toBeNull();
+    const { bootstrapState, receiveHello } = setUp(1);
+    for (const id of [2, 3]) receiveHello(helloOf({ id, connectedMembers: INITIAL_MEMBERS }));
+    expect(bootstrapState.record).toEqual(RECORD);
+  });
+
   it("tells the other nodes immediately when this node loses its connection to a peer", () => {
     const { bootstrapper, bootstrapState, events, connected, receiveHello } = setUp(1);
     const peers = [2, 3].map((id) => helloOf({ id }));
