@@ -6,7 +6,7 @@
 import { ipBytes, isLoopback } from "../base/hosts.ts";
 import { MAX_MEMBERS } from "../base/limits.ts";
 import { formatList } from "../base/lists.ts";
-import type { NodeId } from "../base/types.ts";
+import type { ClusterId, NodeId } from "../base/types.ts";
 import { relativeVersion } from "../network/discovery/beacon.ts";
 import type { DiscoveryReport } from "../network/discovery/discovery.ts";
 import { NO_KEY_FINGERPRINT } from "../formats/status-report.ts";
@@ -87,6 +87,19 @@ export function groupByInitialVoters(
     group.nodeIds.push(id);
   }
   return [...groups.values()].sort((a, b) => b.nodeIds.length - a.nodeIds.length);
+}
+
+/**
+ * Reports whether a node with our cluster's name but another key is known to belong to a neighbor.
+ * Its key is then no problem, and the advice to copy a key file would be harmful.
+ *
+ * @param ownIds - The cluster IDs of the local nodes. Without one, any cluster may be ours.
+ */
+export function isNeighbor(
+  { clusterId }: { readonly clusterId: ClusterId | null },
+  ownIds: readonly ClusterId[],
+): boolean {
+  return clusterId !== null && ownIds.length > 0 && !ownIds.includes(clusterId);
 }
 
 /** The voters whose data a cluster without a quorum lacks. */

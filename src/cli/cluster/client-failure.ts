@@ -15,6 +15,8 @@ import { RaftError, isClusterReplaced, statusOfError } from "../../client/errors
 import { failureJson } from "../../client/json.ts";
 import type { UnreachableDetails } from "../../client/types.ts";
 import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
+import { isNeighbor } from "../../diagnostics/discovery-problems.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
 import { asSentences, lines, shellQuote } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
@@ -33,6 +35,7 @@ import {
   tryInspect,
   type LocalNode,
   findLocalNodes,
+  readLocalIdentity,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
@@ -60,7 +63,8 @@ export function explainClientError(
   let cause: Diagnosis | null = null;
   if (error.code === "UNREACHABLE") {
     const local = diagnoseSilentNodes(nodes, error.details, suggestions.executable);
-    cause = diagnoseUnreachable(error.details, commandMessageContext(cluster, suggestions), local);
+    const details = withoutNeighborKeys(error.details, nodes);
+    cause = diagnoseUnreachable(details, commandMessageContext(cluster, suggestions), local);
   } else if (status !== null) {
     cause = causeOfFailure(diagnoseFromThisMachine(status, commandClient, machine));
   } else if (error.isRetryable) {
@@ -78,6 +82,21 @@ export function explainClientError(
       "This command inherited the old cluster ID from an enclosing 'raft lock', through RAFT_CLUSTER_ID. Restart that outer command.",
   );
   return new CommandError(message, exitCodeOf(error), failureJson(error));
+}
+
+/** Removes the complaints about the keys of clusters to which none of the local `nodes` belongs. */
+function withoutNeighborKeys(
+  details: UnreachableDetails,
+  nodes: readonly LocalNode[],
+): UnreachableDetails {
+  const ownIds = nodes
+    .flatMap(({ directory }) => readLocalIdentity(directory)?.bootstrapRecord ?? [])
+    .map(clusterIdOf);
+  const diagnostics = details.diagnostics.filter(
+    (each) =>
+      each.type !== "key mismatch" || !each.nodes?.every((node) => isNeighbor(node, ownIds)),
+  );
+  return { ...details, diagnostics };
 }
 
 /** Returns the facts about this machine that may explain why a search has found no cluster. */

@@ -169,6 +169,7 @@ function createHost(
     clock,
     entropy: systemEntropy,
     limits: LOG_LIMITS,
+    hasKey: commandClient.keyPath !== null,
     findSurvivors: (status) => findSurvivors(cluster, dataDir, status, context),
     network: () => ({
       localAddresses: interfaceAddresses("both").map(({ address }) => address),
@@ -292,7 +293,10 @@ function refusalError(
   switch (refusal.type) {
     case "has leader": {
       const text = `there is nothing to recover: cluster "${cluster}" has a leader, node ${refusal.leaderId}`;
-      return new CommandError(text, 8);
+      const remedy = refusal.keyDiffers
+        ? "This command cannot connect to that cluster. Give this machine the key file and the release that your cluster uses. To list the clusters:"
+        : "If empty nodes have formed a second cluster, stop them first. To check:";
+      return new CommandError(`${text}\n${advice(remedy, suggestions.command("clusters"))}`, 8);
     }
     case "no log": {
       const lines = [

@@ -33,6 +33,7 @@ import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
 import { startsSuccessorCluster } from "../../formats/record.ts";
+import { mayBeOwnCluster } from "../../tools/recovery/checks.ts";
 import { checkCompleteness, findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
@@ -57,6 +58,7 @@ import {
   checkNoRemoteHolder,
   tryInspect,
   defaultDataDirectory,
+  findLocalNodes,
   readLocalIdentity,
   lockDataDirectory,
 } from "../host/local-nodes.ts";
@@ -160,15 +162,18 @@ async function restoreCluster(
   const { machine, clock, terminal } = context;
   const [from = ""] = args.positionals;
   const dataDir = args.text("data-dir");
-  const discovered = await client.clusters();
-  const sameNameClusters = discovered.filter((other) => other.cluster === cluster);
+  const directory =
+    dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
+  const sameNameClusters = withoutNeighbors(
+    (await client.clusters()).filter((other) => other.cluster === cluster),
+    { source: absolutePath(machine, from), directory, keyPath },
+    machine,
+  );
   if (sameNameClusters.length > 0) {
     if (to !== null) checkBackupReaches(from, to, context);
     throw nameInUseError(cluster, sameNameClusters, suggestions);
   }
   if (!args.loopbackOnly()) warnIfOffline(cluster, expectedFamily(), context);
-  const directory =
-    dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
   if (isDefault) checkNoPackagedService(machine, cluster, id, directory);
   const node = { id, cluster, dataDir: isDefault ? null : directory };
@@ -224,6 +229,19 @@ async function restoreCluster(
   if (keyPath === null && identity.requiresKey)
     terminal.printMessage(labeled("warning", formatMissingKey(cluster, context.executable)));
   return 0;
+}
+
+/** Returns the running clusters with which a restore from `source` into `directory` conflicts. */
+function withoutNeighbors(
+  sameNameClusters: readonly DiscoveredCluster[],
+  { source, directory, keyPath }: { source: string; directory: string; keyPath: string | null },
+  machine: HostEnvironment,
+): readonly DiscoveredCluster[] {
+  const directories = [source, directory, ...findLocalNodes(machine).map((node) => node.directory)];
+  const localNodes = directories.flatMap((each) => readLocalIdentity(each) ?? []);
+  const isKeyMissing =
+    keyPath === null && orNull(() => requiresKey(openOfflineDisk(source))) === true;
+  return sameNameClusters.filter((other) => mayBeOwnCluster(other, localNodes, isKeyMissing));
 }
 
 /** Warns if this machine has no network on which to look for the original cluster. */
@@ -481,8 +499,11 @@ function nameInUseError(
   const reason = sameNameClusters.some(({ clusterId }) => clusterId !== null)
     ? "There would be two clusters with the same name, and both could accept writes."
     : "That cluster has not been bootstrapped and has no entries, but if it were bootstrapped, there would be two clusters with the same name.";
+  const remedy = sameNameClusters.some(({ keyDiffers }) => keyDiffers)
+    ? `This command cannot connect to ${them}. Give this machine the key file and the release that your cluster uses, and try again.`
+    : `Stop ${them}, or give the restored cluster a different name with --cluster NAME.\n${advice(`To stop ${them}:`, suggestions.command(`stop ${ids.join(" ")}`))}`;
   return new CommandError(
-    `cannot restore: ${listed} ${verb} already running under the cluster name "${cluster}"\n${reason} Stop ${them}, or give the restored cluster a different name with --cluster NAME.\n${advice(`To stop ${them}:`, suggestions.command(`stop ${ids.join(" ")}`))}`,
+    `cannot restore: ${listed} ${verb} already running under the cluster name "${cluster}"\n${reason} ${remedy}`,
     8,
   );
 }

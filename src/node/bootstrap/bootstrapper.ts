@@ -15,6 +15,7 @@ import type {
   NodeIdentity,
 } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import { isNeighbor } from "../../diagnostics/discovery-problems.ts";
 import type { Beacon } from "../../network/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../network/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../network/discovery/discovery.ts";
@@ -368,17 +369,20 @@ export class Bootstrapper {
     this.#maybeReportWaiting();
     const timings = diagnoseTimings({ ...options, id: this.#deps.self.id }, bootstrapState.hellos);
     const hosts = peers.reachableHosts();
+    const cluster = this.#observedCluster(discovery);
+    const ownIds = [cluster?.clusterId ?? []].flat();
     // A node in a key rotation announces its previous key, which this node may have dropped. The
     // connection proves that they still share a key.
     const discovered = discovery.discovered.filter(
-      (node) => hasKeyTag(options.key, node.beacon.keyTag) || !this.#wasConnected(node),
+      (node) =>
+        hasKeyTag(options.key, node.beacon.keyTag) ||
+        !(this.#wasConnected(node) || isNeighbor(node.beacon, ownIds)),
     );
     // A member of an IPv6 cluster that is restarted without `--listen` may have no `--peers`.
     const saved = directory
       .rememberedAddresses()
       .find(({ host }) => !isLoopback(host) && familyOf(host) !== familyOf(hosts[0] ?? ""));
     const otherFamilyPeer = discovery.otherFamilyPeer ?? saved?.host ?? null;
-    const cluster = this.#observedCluster(discovery);
     const problems = diagnoseBootstrap(bootstrapState, {
       discovery: { ...discovery, discovered, otherFamilyPeer },
       key: options.key,

@@ -9,11 +9,11 @@ import {
   parseAddress,
 } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
-import type { ClusterStatus } from "../../client/types.ts";
+import type { ClusterStatus, DiscoveredCluster } from "../../client/types.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import { logIdOf } from "../../formats/cluster-id.ts";
+import { clusterIdOf, logIdOf } from "../../formats/cluster-id.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import type { Inspection } from "../../storage/offline/inspect.ts";
 import { verifyDisk } from "../../storage/offline/verify.ts";
@@ -25,6 +25,26 @@ import type {
   RemainingNodes,
   Survivor,
 } from "./types.ts";
+
+/**
+ * Reports whether a running cluster with our name may be the one that a recovery or a restore is
+ * about to replace. A cluster with another key is a neighbor, unless a local node has its ID.
+ *
+ * @param localNodes - The identities of the nodes on this machine.
+ * @param isKeyMissing - True if the data requires a cluster key, but the command has found none.
+ *   Any key may then be the right one.
+ */
+export function mayBeOwnCluster(
+  { keyDiffers, version, clusterId }: DiscoveredCluster,
+  localNodes: readonly Identity[],
+  isKeyMissing: boolean,
+): boolean {
+  // The keys of different protocol versions cannot be compared.
+  if (!keyDiffers || version !== "same" || isKeyMissing) return true;
+  return localNodes.some(
+    ({ bootstrapRecord }) => bootstrapRecord !== null && clusterIdOf(bootstrapRecord) === clusterId,
+  );
+}
 
 /** Reports whether a node has already been recovered, and has not run since. */
 export function isJustRecovered({ identity, data }: Survivor): boolean {

@@ -13,6 +13,7 @@ import {
   compareLogs,
   findCorruption,
   isJustRecovered,
+  mayBeOwnCluster,
 } from "./checks.ts";
 import { findClockProblem } from "./successor-clock.ts";
 import type { RecoveryHost, RecoveryOptions, RecoveryOutcome, RemainingNodes } from "./types.ts";
@@ -36,7 +37,7 @@ export async function runRecovery<Node>(
     (ignoresNetwork ? null : checkNetwork(remaining, host.network())) ??
     checkRecoveryIsNeeded(remaining);
 
-  const before = await observeCluster(client, cluster);
+  const before = await observeCluster(client, cluster, host);
   if (before.type === "has leader") return before;
   const survivors = (await host.findSurvivors(before.status))
     .filter(({ data }) => (data.lastIndex ?? 0) > 0)
@@ -62,7 +63,7 @@ export async function runRecovery<Node>(
     return { type: "declined" };
 
   // Repeat the checks, because the user may have taken minutes to confirm.
-  const after = await observeCluster(client, cluster);
+  const after = await observeCluster(client, cluster, host);
   if (after.type === "has leader") return after;
   const lateRefusal = checkOtherNodes({ ...remaining, status: after.status });
   if (lateRefusal !== null) return lateRefusal;
@@ -76,19 +77,28 @@ export async function runRecovery<Node>(
 }
 
 type Observation =
-  | { readonly type: "has leader"; readonly leaderId: NodeId }
+  | { readonly type: "has leader"; readonly leaderId: NodeId; readonly keyDiffers: boolean }
   | { readonly type: "no leader"; readonly status: ClusterStatus | null };
 
 /**
- * Looks for a leader of any cluster with this name. That includes a new cluster that another user
- * has just recovered. If there is none, returns the status, which is null if no node responds.
+ * Looks for a leader of any cluster with this name, except a neighbor with another key. That
+ * includes a new cluster that another user has just recovered. If there is none, returns the
+ * status, which is null if no node responds.
  */
-async function observeCluster(client: RaftClient, cluster: string): Promise<Observation> {
-  const discovered = await client.clusters();
-  const [leader] = discovered.flatMap((candidate) =>
-    candidate.cluster === cluster ? (candidate.leader ?? []) : [],
-  );
-  if (leader !== undefined) return { type: "has leader", leaderId: leader.id };
+async function observeCluster<Node>(
+  client: RaftClient,
+  cluster: string,
+  host: RecoveryHost<Node>,
+): Promise<Observation> {
+  for (const other of await client.clusters()) {
+    const { leader, keyDiffers } = other;
+    if (other.cluster !== cluster || leader === null) continue;
+    const survivors = keyDiffers ? await host.findSurvivors(null) : [];
+    const localNodes = survivors.map(({ identity }) => identity);
+    const isKeyMissing = localNodes.some(({ requiresKey }) => requiresKey) && !host.hasKey;
+    if (mayBeOwnCluster(other, localNodes, isKeyMissing))
+      return { type: "has leader", leaderId: leader.id, keyDiffers };
+  }
   const status = await client.status().catch((error: unknown) => {
     if (error instanceof RaftError) return null;
     throw error;

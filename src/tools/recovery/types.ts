@@ -22,6 +22,8 @@ export interface RecoveryOptions {
 
 /** The machine on which a recovery runs, and its user. An exception from it ends the recovery. */
 export interface RecoveryHost<Node> {
+  /** Whether the command has found a cluster key. */
+  readonly hasKey: boolean;
   readonly clock: Pick<Clock, "wallMs">;
   readonly entropy: Entropy;
   /** The limits with which the nodes wrote their logs. */
@@ -102,7 +104,8 @@ export type RecoveryOutcome<Node> =
 
 /** The reason why a recovery is unnecessary, unsafe or impossible. No cluster was created. */
 export type RecoveryRefusal<Node> =
-  | { readonly type: "has leader"; readonly leaderId: NodeId }
+  /** `keyDiffers` is true if the cluster with that leader does not accept the local key. */
+  | { readonly type: "has leader"; readonly leaderId: NodeId; readonly keyDiffers: boolean }
   | { readonly type: "no log" }
   /** None of this machine's `addresses` is in a subnet with one of the other members' `hosts`. */
   | {

@@ -29,6 +29,7 @@ export async function recoverOn(
 ): Promise<RecoveryOutcome<FaultyMachine>> {
   const { disk, host: address } = machine;
   const host: RecoveryHost<FaultyMachine> = {
+    hasKey: cluster.key.auth === "key",
     clock: { wallMs: () => Math.floor(machine.wallClockOffsetMs + cluster.nowMs) },
     entropy: entropyOf(cluster.randomStream(`recovery ${cluster.clients.length}`)),
     limits: cluster.plan.limits,
