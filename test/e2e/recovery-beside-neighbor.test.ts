@@ -61,8 +61,11 @@ describe.skipIf(noLanReason !== null)("a cluster beside a neighbor with the same
     await Promise.all([mine.node(1).kill(), partner.node(2).kill()]);
 
     await expectFailure(mine, ["status"], 3, "is on this machine, but not running");
-    await mine.mustRun(["recover", "--yes"]);
-    await partner.mustRun(["restore", backup, "--id", "2", "--save-old", "old"]);
+    const warned = { code: 0, stderr: expect.stringContaining("ignoring the running cluster") };
+    expect(await mine.run(["recover", "--yes"])).toMatchObject(warned);
+    expect(await partner.run(["restore", backup, "--id", "2", "--save-old", "old"])).toMatchObject(
+      warned,
+    );
   });
 
   it("does not take its own members for neighbors if the key is wrong or missing", async () => {

@@ -65,6 +65,7 @@ import {
 import { withCorruptionReport } from "../host/offline-log.ts";
 import { wrongClockError } from "../recovery/successor-clock.ts";
 import { formatSuccessorSteps } from "../recovery/successor-steps.ts";
+import { formatIgnoredNeighbor } from "../recovery/neighbors.ts";
 import { formatLostCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../output/status-table.ts";
@@ -171,6 +172,7 @@ function createHost(
     limits: LOG_LIMITS,
     hasKey: commandClient.keyPath !== null,
     findSurvivors: (status) => findSurvivors(cluster, dataDir, status, context),
+    onNeighbor: (neighbor) => context.terminal.printMessage(formatIgnoredNeighbor(neighbor)),
     network: () => ({
       localAddresses: interfaceAddresses("both").map(({ address }) => address),
       connected: connectedInterfaces("both"),

@@ -72,6 +72,7 @@ import { saveOldData } from "../recovery/old-data.ts";
 import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
 import { checkSuccessorClock } from "../recovery/successor-clock.ts";
 import { formatSuccessorSteps } from "../recovery/successor-steps.ts";
+import { formatIgnoredNeighbor } from "../recovery/neighbors.ts";
 import {
   formatLostCopies,
   formatRestoreDefect,
@@ -164,8 +165,9 @@ async function restoreCluster(
   const dataDir = args.text("data-dir");
   const directory =
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
+  const running = (await client.clusters()).filter((other) => other.cluster === cluster);
   const sameNameClusters = withoutNeighbors(
-    (await client.clusters()).filter((other) => other.cluster === cluster),
+    running,
     { source: absolutePath(machine, from), directory, keyPath },
     machine,
   );
@@ -173,6 +175,7 @@ async function restoreCluster(
     if (to !== null) checkBackupReaches(from, to, context);
     throw nameInUseError(cluster, sameNameClusters, suggestions);
   }
+  for (const neighbor of running) terminal.printMessage(formatIgnoredNeighbor(neighbor));
   if (!args.loopbackOnly()) warnIfOffline(cluster, expectedFamily(), context);
   const isDefault = dataDir === null && isUserDataDirectory(machine, directory, cluster, id);
   if (isDefault) checkNoPackagedService(machine, cluster, id, directory);

@@ -37,7 +37,7 @@ export async function runRecovery<Node>(
     (ignoresNetwork ? null : checkNetwork(remaining, host.network())) ??
     checkRecoveryIsNeeded(remaining);
 
-  const before = await observeCluster(client, cluster, host);
+  const before = await observeCluster(client, cluster, host, host.onNeighbor);
   if (before.type === "has leader") return before;
   const survivors = (await host.findSurvivors(before.status))
     .filter(({ data }) => (data.lastIndex ?? 0) > 0)
@@ -89,6 +89,7 @@ async function observeCluster<Node>(
   client: RaftClient,
   cluster: string,
   host: RecoveryHost<Node>,
+  onNeighbor?: RecoveryHost<Node>["onNeighbor"],
 ): Promise<Observation> {
   for (const other of await client.clusters()) {
     const { leader, keyDiffers } = other;
@@ -98,6 +99,7 @@ async function observeCluster<Node>(
     const isKeyMissing = localNodes.some(({ requiresKey }) => requiresKey) && !host.hasKey;
     if (mayBeOwnCluster(other, localNodes, isKeyMissing))
       return { type: "has leader", leaderId: leader.id, keyDiffers };
+    onNeighbor?.(other);
   }
   const status = await client.status().catch((error: unknown) => {
     if (error instanceof RaftError) return null;

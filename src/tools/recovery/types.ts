@@ -2,7 +2,7 @@
 
 import type { NetworkInterfaceInfo } from "node:os";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import type { ClusterStatus } from "../../client/types.ts";
+import type { ClusterStatus, DiscoveredCluster } from "../../client/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import type { Disk } from "../../base/os/disk.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
@@ -24,6 +24,8 @@ export interface RecoveryOptions {
 export interface RecoveryHost<Node> {
   /** Whether the command has found a cluster key. */
   readonly hasKey: boolean;
+  /** Called before the confirmation, for each cluster that is ignored because of its key. */
+  readonly onNeighbor?: (neighbor: DiscoveredCluster) => void;
   readonly clock: Pick<Clock, "wallMs">;
   readonly entropy: Entropy;
   /** The limits with which the nodes wrote their logs. */
