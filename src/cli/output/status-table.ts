@@ -211,8 +211,12 @@ export function formatSummary(status: ClusterStatus): readonly string[] {
   }
   if (health === "no leader") {
     const label = styleText("red", status.leader === null ? "no leader:" : "no quorum:");
+    // An ID has two rows if a node runs without the data of the member with that ID.
+    const hasEmptyMember = new Set(status.nodes.map(({ id }) => id)).size < status.nodes.length;
     const mayHaveLostData =
-      status.votersWithoutData.length > 0 || status.nodes.some(({ corrupt }) => corrupt);
+      status.votersWithoutData.length > 0 ||
+      hasEmptyMember ||
+      status.nodes.some(({ corrupt }) => corrupt);
     const reachesQuorum = status.reachableVoters >= majorityOf(status.voters);
     const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
     return [

@@ -72,6 +72,14 @@ describe("raft status summary", () => {
     );
   });
 
+  it("does not say that no entry is lost if a member of a leaderless cluster runs without data", () => {
+    const missing = [2, 3].map((id) => nodeStatus(id, { role: "unreachable", reachable: false }));
+    const empty = nodeStatus(2, { member: "none", role: "non-member" });
+    const changes = { healthy: false, leader: null, reachableVoters: 1 };
+    const text = render(clusterStatus([nodeStatus(1, {}), ...missing, empty], changes));
+    expect(text).toContain("cannot accept writes.");
+  });
+
   it("prints the cause first, and its symptoms only if it is verbose", () => {
     const rows = [
       nodeStatus(1, asLeader),
