@@ -39,6 +39,9 @@ describe.skipIf(noLanReason !== null)("a cluster beside a neighbor with the same
     await survivor.mustRun(["recover", "--yes"]);
     await survivor.up(4).ready();
     await fifth.mustRun(["wipe", "5", "--yes"]);
+    await survivor.mustRun(["members", "add", "1", "--timeout", "30s"]);
+    const tooEarly = await survivor.run(["members", "add", "1", "5", "--timeout", "3s"]);
+    expect(tooEarly.stderr).toContain("The cluster now includes node 1.");
     fifth.up(5);
     await survivor.mustRun(["members", "add", "1", "2", "3", "5", "--timeout", "30s"]);
     await survivor.runUntil(["status", "--check"], 0);

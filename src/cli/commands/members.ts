@@ -4,8 +4,10 @@
 
 import { formatAddress } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
+import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { ADD_MEMBER_TIMEOUT_MS, JOIN_STALL_TIMEOUT_MS } from "../../client/admin/members.ts";
+import { RaftError, reworded } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
 import { advice, formatEntryCount } from "../../diagnostics/format.ts";
@@ -105,7 +107,7 @@ export const membersCommand: RaftCommand = {
     if (args.isEnabled("learner") && action !== "add")
       args.problems.push("--learner can be used only with 'members add'");
     return withClient(args, context, async (commandClient) => {
-      for (const id of ids) {
+      for (const [position, id] of ids.entries()) {
         const before = await findMember(commandClient, action as MemberAction, id);
         const configuration = await changeMembership(
           commandClient,
@@ -113,7 +115,7 @@ export const membersCommand: RaftCommand = {
           id,
           args.isEnabled("learner"),
           context,
-        );
+        ).catch((error: unknown) => Promise.reject(afterAdding(ids.slice(0, position), error)));
         if (!args.isEnabled("json"))
           context.terminal.printMessage(
             formatConfirmation(action as MemberAction, id, before, configuration),
@@ -131,6 +133,13 @@ export const membersCommand: RaftCommand = {
     });
   },
 };
+
+/** Corrects the advice of an error, which would say that nothing was changed. */
+function afterAdding(addedIds: readonly NodeId[], error: unknown): unknown {
+  if (addedIds.length === 0 || !(error instanceof RaftError)) return error;
+  const added = `The cluster now includes ${formatNodes(addedIds)}. It is safe to repeat the command.`;
+  return reworded(error, error.summary, { advice: added, cause: error });
+}
 
 /**
  * Returns the member with this ID before a change that lets a node join. The leader also confirms
