@@ -32,7 +32,7 @@ describe("trimming a log with a store", () => {
     // The policy deletes nothing now, but must be confirmed because it will do so later.
     const unconfirmed = await fixture.run(["retention", "1MB"]);
     expect(unconfirmed.stderr).toMatch(
-      /^note: the log cannot be trimmed to the new limits yet\n.*store[^]*as soon as it releases them.*\n.*state machine[^]*confirmation is required/,
+      /^note: the log cannot be trimmed to the new limits yet\n.*store[^]*as soon as it has a newer snapshot.*\n.*state machine[^]*confirmation is required/,
     );
     expect(unconfirmed.stderr).not.toContain("all log entries before");
   });

@@ -69,9 +69,9 @@ export class LogTrimmer {
   #nextStepMs: MonotonicMs = 0;
   /** Whether the trimming of expired entries is delayed because the clock was set recently. */
   #isDelayed = false;
-  /** The first index that a head retains well beyond the policy, and the time since it does so. */
-  #excess: { readonly firstIndex: LogIndex; readonly sinceMs: MonotonicMs } | null = null;
-  /** Whether `#excess` has lasted for longer than a save takes. */
+  /** The time since which the oldest head holds the log well beyond the policy, or Infinity. */
+  #excessSinceMs: MonotonicMs = Infinity;
+  /** Whether that has lasted for longer than a save takes. */
   #isSaveOverdue = false;
 
   constructor(deps: LogTrimmerDependencies) {
@@ -273,14 +273,10 @@ export class LogTrimmer {
   #updateExcess(policy: RetentionPolicy, firstByPolicy: LogIndex | null, nowMs: MonotonicMs): void {
     const { log, oldestHead } = this.#deps;
     const held = oldestHead.retention;
-    if (this.#excess?.firstIndex !== held?.firstIndex) this.#excess = null;
-    if (held !== null) {
-      const isExcessive = this.#isExcessive(held, policy, firstByPolicy);
-      if (isExcessive === true) this.#excess ??= { firstIndex: held.firstIndex, sinceMs: nowMs };
-      if (isExcessive === false) this.#excess = null;
-    }
-    const lastedMs = nowMs - (this.#excess?.sinceMs ?? nowMs);
-    this.#isSaveOverdue = lastedMs >= snapshotTimeoutMs(log.recordBytes);
+    const isExcessive = held !== null && this.#isExcessive(held, policy, firstByPolicy);
+    if (isExcessive === null) return;
+    this.#excessSinceMs = isExcessive ? Math.min(this.#excessSinceMs, nowMs) : Infinity;
+    this.#isSaveOverdue = nowMs - this.#excessSinceMs >= snapshotTimeoutMs(log.recordBytes);
   }
 
   /** Returns null while a search for expired entries is in progress. */
