@@ -212,6 +212,24 @@ describe("resolveConnectOptions with a raft.env", () => {
 });
 
 describe("programDirectory", () => {
+  it.each([
+    { command: "node main", start: "app/main", main: "app/main.js" },
+    { command: "tsx main", start: "app/main", main: "app/main.ts" },
+    { command: "node app, beside a folder app", start: "app", main: "app.js" },
+    { command: "node .", start: "app", main: "app/index.js" },
+    { command: "node .", start: "app", main: "app/dist/a.mjs", field: "dist/a.mjs" },
+    { command: "node .", start: "app", main: "app/dist/index.js", field: "dist" },
+    { command: "pm2", start: "bin/launcher.js", main: "app/main.js", pm2: "app/main.js" },
+    { command: "pm2 start npm", start: "app/main.js", main: "app/main.js", pm2: "bin/launcher.js" },
+  ])("finds a file next to $main under $command", ({ start, main, field, pm2 }) => {
+    const { root, host, write } = createMachine();
+    for (const path of ["bin/launcher.js", main, join(dirname(main), "raft.env")]) write(path, "");
+    write("app/package.json", JSON.stringify({ main: field }));
+    const environment = pm2 === undefined ? {} : { pm_exec_path: join(root, pm2) };
+    const directory = programDirectory(join(root, start), "raft.env", { ...host, environment });
+    expect(directory).toBe(join(root, dirname(main)));
+  });
+
   it("prefers a key next to the main file to the directory of the raft command", () => {
     const { root, host, write, writeKey } = createMachine();
     const mainFile = join(root, "app", "main.js");
