@@ -115,6 +115,8 @@ describe("the npm package", () => {
     expect(examples.length).toBeGreaterThan(40);
     const blocks = DOCUMENTS.map(readDocument).flatMap(samplesInDocument);
     project.write("samples", sampleModules([...examples, ...blocks], compiled, server));
+    // One block imports the example service under the name that its guide gives it.
+    project.write("samples", { "service.mts": readDocument("src/docs/examples/service.ts") });
     project.compile("samples", { noEmit: true });
   });
 });
