@@ -99,6 +99,11 @@ export class RaftClient extends AdminClient {
     network: ClientNetwork,
     rpc: RpcClient,
   ) {
+    // Plain JavaScript and dependency injection can call a private constructor.
+    if (!(rpc instanceof RpcClient))
+      throw new RaftError("INVALID_ARGUMENT", "cannot create a client with new RaftClient()", {
+        advice: "A client must open its socket first, so use: await RaftClient.connect()",
+      });
     super(rpc, options);
     this.#network = network;
     this.#sessions = new SessionGroup(rpc, env.entropy, options.timeoutMs);

@@ -248,6 +248,52 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
   });
 });
 
+describe("the npm package under frameworks and process managers", () => {
+  it("loads if its static fields are compiled into assignments, as by Next.js", async () => {
+    const rewrite = (name: string) =>
+      readFileSync(join(compiled, name), "utf8").replaceAll(
+        /^\s*static (\w+) = (.*);$/gm,
+        "static { this.$1 = $2; }",
+      );
+    const names = readdirSync(compiled).filter((name) => name.endsWith(".mjs"));
+    project.write("assigned", {
+      ...Object.fromEntries(names.map((name) => [name, rewrite(name)])),
+      "main.mjs": 'import { RaftError } from "./index.mjs"; console.log(RaftError.name);',
+    });
+    expect(await outputOf(project.start("node", ["assigned/main.mjs"], {}))).toBe("RaftError");
+  });
+
+  it("reads raft.env in a worker thread and in the workers of node:cluster, as under pm2", async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    project.write("managed", {
+      "raft.env": `RAFT_MULTICAST_PORT=${fixture.multicastPort}\nRAFT_CLUSTER=${fixture.env["RAFT_CLUSTER"]}`,
+      "main.mjs": `
+        import { RaftClient } from "raft-lan";
+        const client = await RaftClient.connect({ timeoutMs: 30_000 });
+        await client.withLock("job", async () => console.log("locked"));
+        await client.close();`,
+    });
+    project.write("manager", {
+      "main.mjs": `
+        import cluster from "node:cluster";
+        import { Worker } from "node:worker_threads";
+        const path = process.argv[2];
+        if (cluster.isPrimary) {
+          new Worker(path);
+          cluster.fork({ pm_exec_path: path });
+          cluster.fork({ pm_exec_path: path });
+        } else {
+          await import(path);
+          cluster.worker.disconnect();
+        }`,
+    });
+    const args = ["manager/main.mjs", join(project.directory, "managed/main.mjs")];
+    const env = { HOME: temporaryDirectory("home"), RAFT_LOOPBACK: "1" };
+    expect(await outputOf(project.start("node", args, env))).toBe("locked\nlocked\nlocked");
+  });
+});
+
 describe("raft-lan/testing", () => {
   const guide = readDocument("src/docs/testing.md");
   const samples = samplesInDocument(guide).join("\n");

@@ -1,12 +1,35 @@
 /** Tests the properties and messages of the errors that the client throws. */
 
 import { describe, expect, it } from "vitest";
+import { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError, RaftError } from "../../../src/client/errors.ts";
 import { generateKey } from "../../../src/tools/npm/keys.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 
+describe("new RaftClient()", () => {
+  it.each([[[]], [[{ cluster: "shop" }]]])("names RaftClient.connect (arguments: %j)", (args) => {
+    expect(() => Reflect.construct(RaftClient, args)).toThrow("await RaftClient.connect()");
+  });
+});
+
 describe("RaftError", () => {
+  it("is recognized by another copy of the library", async () => {
+    const path = "../../../src/client/errors.ts?copy";
+    const copy = (await import(path)) as { RaftError: typeof RaftError };
+    expect(copy.RaftError).not.toBe(RaftError);
+    const error = new copy.RaftError("CLOSED", "closed");
+    expect(error instanceof RaftError).toBe(true);
+    expect([isRaftError(error, "CLOSED"), isRaftError(error, "ABORTED")]).toEqual([true, false]);
+  });
+
+  it("is not confused with a user's subclass, or with a foreign error of the same name", () => {
+    class Subclass extends (RaftError as unknown as ErrorConstructor) {}
+    expect(new Subclass() instanceof Subclass).toBe(true);
+    expect(new RaftError("CLOSED", "closed") instanceof Subclass).toBe(false);
+    expect(isRaftError(Object.assign(new Error("foreign"), { name: "RaftError" }))).toBe(false);
+  });
+
   it("is not retryable if the client has been closed", async () => {
     const { cluster, client } = await createClientWithEntry("x");
     await client.close();
