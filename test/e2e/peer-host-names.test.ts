@@ -118,7 +118,10 @@ describe.skipIf(noLanReason !== null).each([
     const program = `import { RaftClient } from ${JSON.stringify(library)};
       const client = await RaftClient.connect({ peers: ["a.example", "b.example", "c.example"] });
       await client.send("x", { timeoutMs: 15_000 });
-      await client.close();
+      // The dropped queries of the first client must not hold up the lookups of another.
+      const second = await RaftClient.connect({ peers: ["d.example"] });
+      await second.send("y");
+      await Promise.all([client.close(), second.close()]);
       console.log("closed");`;
     writeFileSync(join(cwd, "main.ts"), program);
     execFileSync(process.execPath, ["build", "--target=node", "--outfile=main.mjs", "main.ts"], {
