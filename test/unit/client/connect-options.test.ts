@@ -225,6 +225,7 @@ describe("programDirectory", () => {
     const { root, host, write } = createMachine();
     for (const path of ["bin/launcher.js", main, join(dirname(main), "raft.env")]) write(path, "");
     write("app/package.json", JSON.stringify({ main: field }));
+    if (pm2 !== undefined) write(join(dirname(pm2), "raft.env"), "");
     const environment = pm2 === undefined ? {} : { pm_exec_path: join(root, pm2) };
     const directory = programDirectory(join(root, start), "raft.env", { ...host, environment });
     expect(directory).toBe(join(root, dirname(main)));
