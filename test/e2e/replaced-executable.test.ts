@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
+const source = join(import.meta.dirname, "../../src/base/os/same-build.ts");
+
 describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
   it("is its parent's build although the executable was replaced", async () => {
     const fixture = await startCluster(1);
@@ -25,7 +27,7 @@ describe.skipIf(process.platform !== "linux")("a child process of raft", () => {
 
   it("has its parent's name, and accepts only its parent's version, when run from source", () => {
     const script = `
-      import * as build from "${join(import.meta.dirname, "../../src/base/os/same-build.ts")}";
+      import * as build from ${JSON.stringify(source)};
       if (process.argv.at(-1) === "child") {
         build.restoreProcessName();
         const checks = ["2.0.0", "2.0.1"].map((v) => build.checkParentBuild(v, process.env, "it"));

@@ -48,6 +48,20 @@ export const SYNTAX_RULES: readonly Rule[] = [
     valid: [{ "src/network/transport/a.ts": "const window = 4;" }],
   },
   {
+    title: "only fileURLToPath and pathToFileURL convert between URLs and paths",
+    // A URL encodes spaces and accents. Only the web page needs the path of a URL as it is.
+    check: forEachFile(/^(?!src\/web\/page\/).*\.tsx?$/, (text) => [
+      ...findAll(stripCommentsAndStrings(text), /[.]pathname\b|\bimport\.meta\.url\.\w+/g),
+      ...findAll(text, /\bfile:\/\/(\$\{|" \+)/g),
+    ]),
+    invalid: [
+      { "test/a.ts": 'const path = new URL("a.txt", import.meta.url).pathname;' },
+      { "build/a.ts": "const path = import.meta.url.slice(7);" },
+      { "test/a.ts": `const url = "${"file"}://" + path;` },
+    ],
+    valid: [{ "test/a.ts": 'const path = fileURLToPath(new URL("a.txt", import.meta.url));' }],
+  },
+  {
     title: "the web page never inserts text as HTML",
     check: forEachFile(/^src\/web\/page\/.*\.tsx?$/, (text) =>
       findAll(text, /(inner|outer|insertAdjacent)HTML|document\.write/gi),

@@ -42,7 +42,7 @@ import {
   textsIn,
 } from "../../support/storage/log-fixture.ts";
 
-const GOLDEN = new URL("golden-files.txt", import.meta.url).pathname;
+const GOLDEN = `${import.meta.dirname}/golden-files.txt`;
 
 interface Sample {
   /** The label of the sample in `golden-files.txt`. */

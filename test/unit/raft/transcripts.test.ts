@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { runTranscript } from "../../support/raft/transcript-interpreter.ts";
 
-const folder = new URL("transcripts/", import.meta.url).pathname;
+const folder = `${import.meta.dirname}/transcripts/`;
 
 describe("Raft cluster transcripts", () => {
   for (const name of readdirSync(folder).sort()) {

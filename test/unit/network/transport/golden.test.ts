@@ -108,7 +108,7 @@ import { TRACE_REPORT } from "../../../support/fuzz/sample-trace.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { hex16 } from "../../../support/transport/sample-hellos.ts";
 
-const GOLDEN = new URL("golden.txt", import.meta.url).pathname;
+const GOLDEN = `${import.meta.dirname}/golden.txt`;
 /** The offset at which the JSON text starts in a status or trace response. */
 const REPORT_OFFSET = 5;
 

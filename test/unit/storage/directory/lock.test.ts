@@ -22,7 +22,7 @@ const HOLDER: LockHolder = {
   sinceMs: 5,
 };
 
-const LOCK_MODULE = new URL("../../../../src/storage/directory/lock.ts", import.meta.url).pathname;
+const LOCK_MODULE = join(import.meta.dirname, "../../../../src/storage/directory/lock.ts");
 
 const POLL_OPTIONS = { timeout: 20_000, interval: 5 };
 
