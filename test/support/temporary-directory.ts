@@ -1,6 +1,6 @@
 /** Creates temporary directories that are deleted after a test or a suite. */
 
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
@@ -19,7 +19,8 @@ export function temporaryDirectory(
   label: string,
   registerCleanup: CleanupHook = onTestFinished,
 ): string {
-  const directory = mkdtempSync(join(tmpdir(), `raft-${label}-`));
+  // On macOS, the path of the temporary directory contains a symbolic link.
+  const directory = mkdtempSync(join(realpathSync(tmpdir()), `raft-${label}-`));
   registerCleanup(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
   return directory;
 }

@@ -4,7 +4,7 @@
  * `cluster-fixture.ts` ties a fixture to the lifetime of a test.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -133,7 +133,7 @@ interface NodeStart {
  */
 export class ProcessFixture {
   /** The temporary directory, which is HOME for every process of the fixture. */
-  readonly directory = mkdtempSync(join(tmpdir(), "raft-e2e-"));
+  readonly directory = realpathSync(mkdtempSync(join(tmpdir(), "raft-e2e-")));
   /** The cluster name. */
   readonly cluster: string;
   readonly env: Record<string, string>;

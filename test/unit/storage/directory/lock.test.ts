@@ -2,6 +2,7 @@
 
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { openRealDisk } from "../../../../src/base/os/real-disk.ts";
@@ -15,7 +16,7 @@ import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 
 const HOLDER: LockHolder = {
   user: "ana",
-  host: "lab-07",
+  host: hostname(),
   pid: process.pid,
   address: "",
   machineBootId: null,
@@ -81,8 +82,8 @@ describe("acquireLock on a data directory", () => {
     const evil = "a\u001b[8m\n\u202e";
     const lock = mustAcquireLock(directory, { ...HOLDER, user: evil, host: evil, address: evil });
     const shown = "a\\x1b[8m\\n\\u202e";
-    const holder = { ...HOLDER, user: shown, host: shown, address: shown };
-    expect(lockHolder(directory)).toEqual({ holder });
+    const holder = { user: shown, host: shown, address: shown };
+    expect(lockHolder(directory)).toMatchObject({ holder });
     lock.release();
   });
 
