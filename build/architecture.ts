@@ -412,10 +412,11 @@ function packagesExcept(...names: string[]): { regex: string; group: string[] } 
   return { regex: "^[^.]", group: names.map((name) => `!${name}`) };
 }
 
+/** Lists a folder of src without hidden files, such as the .DS_Store that macOS creates. */
 function entriesIn(folder: string): string[] {
-  return readdirSync(SOURCE_DIRECTORY + folder, { withFileTypes: true }).map(
-    (entry) => `${folder}${entry.name}${entry.isDirectory() ? "/" : ""}`,
-  );
+  return readdirSync(SOURCE_DIRECTORY + folder, { withFileTypes: true })
+    .filter(({ name }) => !name.startsWith("."))
+    .map((entry) => `${folder}${entry.name}${entry.isDirectory() ? "/" : ""}`);
 }
 
 function foldersIn(folder: string): string[] {

@@ -258,7 +258,7 @@ function hashSources({ entry, jit }: Required<BuildOptions>): string {
   );
   const files = [
     ...listFiles(join(root, "src")),
-    ...listFiles(join(root, "build")).filter((file) => !file.startsWith(OUT_DIRECTORY)),
+    ...listFiles(join(root, "build")),
     join(root, "LICENSE"),
     join(root, "package.json"),
     join(root, "package-lock.json"),
@@ -271,10 +271,14 @@ function hashSources({ entry, jit }: Required<BuildOptions>): string {
   return hash.digest("hex");
 }
 
+/** Lists files recursively. It never enters build/out, where users may leave unreadable files. */
 function listFiles(directory: string): string[] {
-  return readdirSync(directory, { recursive: true, encoding: "utf8" })
-    .map((name) => join(directory, name))
-    .filter((file) => statSync(file).isFile());
+  if (directory === OUT_DIRECTORY) return [];
+  return readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(directory, entry.name);
+    if (entry.isDirectory()) return listFiles(path);
+    return entry.isFile() ? [path] : [];
+  });
 }
 
 function canRunOnHost(target: string): boolean {

@@ -132,6 +132,7 @@ const common = {
 /** End-to-end tests mostly wait, so more of them run at a time than there are cores. */
 const onExecutable = {
   ...common,
+  globalSetup: "test/runner/isolate-executable.ts",
   maxWorkers: 3,
   retry: { count: process.env["CI"] ? 1 : 0, condition: SETUP_FAILURE },
 } as const;
@@ -195,8 +196,11 @@ for (const file of TEST_FILES) {
 
 const jsonReport = process.env["RAFT_TEST_JSON"];
 
+/** Without the `css` option, Vite would load any PostCSS configuration that it finds. */
+const viteOptions = { root, css: { postcss: {} } };
+
 export default defineConfig({
-  root,
+  ...viteOptions,
   test: {
     pool: "threads",
     maxWorkers: 2,
@@ -213,7 +217,7 @@ export default defineConfig({
       reportOnFailure: true,
     },
     projects: [...projects].map(([name, test]) => ({
-      root,
+      ...viteOptions,
       test: { ...test, name },
       resolve: { tsconfigPaths: true },
     })),

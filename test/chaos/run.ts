@@ -25,6 +25,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { currentCommit } from "../bench/machine.ts";
+import isolateExecutable from "../runner/isolate-executable.ts";
 import { GATE_SEED } from "../runner/seeds.ts";
 import { type CampaignResult, mayRetry, type Campaign } from "./campaign.ts";
 import { SERIAL_CAMPAIGNS, PARALLEL_GROUPS, CAMPAIGNS } from "./schedule.ts";
@@ -87,7 +88,10 @@ await runScript(
   () => {
     const options = parseOptions();
     const { resultFile, target } = options;
-    if (resultFile === undefined) return new CampaignRunner(options).run();
+    if (resultFile === undefined) {
+      process.once("exit", isolateExecutable());
+      return new CampaignRunner(options).run();
+    }
     return runInChild(options, resultFile, parsePositiveNumber("--target", target ?? ""));
   },
   () => `\nCampaigns:\n\n${CAMPAIGNS.map(formatHelpLine).join("\n")}`,

@@ -89,7 +89,7 @@ describe("the README", () => {
     // A reader of the README sets no cluster name, so the commands must work without one.
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const nodes = fixture.start(demo.split(" "));
-    await nodes.waitForLine(/node\.ready.*raft send .*"hello"/, 90_000);
+    await nodes.waitForLine(/node\.ready.* send .*"hello"/, 90_000);
     await nodes.waitForLine(/node\.ready.* http:\/\/127\.0\.0\.1:\d+\/#token=\w+$/);
     const session = sessionOf(readDocument("src/docs/getting-started.md"));
     expect(session.map(({ args }) => args[0])).toEqual(["send", "log", "status", "kv", "kv"]);

@@ -20,7 +20,7 @@ const RULES = [
   ...[...DOCUMENTATION_RULES, VOCABULARY_RULE, ...HYGIENE_RULES],
 ];
 
-/** Everything at the top level of the project, except dotfiles and node_modules. */
+/** The project's own files and folders. Users may leave others beside them, such as my_raft.py. */
 const TOP_LEVEL = [
   ...["LICENSE", "README.md", "build", "package-lock.json", "package.json"],
   ...["src", "test", "tsconfig.json"],
@@ -46,11 +46,6 @@ describe.each(RULES.map((rule) => [rule.title, rule] as const))(
 );
 
 describe("the project directory", () => {
-  it("contains only the expected files and folders at its top level", () => {
-    const names = readdirSync(root).filter((name) => !/^\.|^node_modules$/.test(name));
-    expect(names.toSorted()).toEqual(TOP_LEVEL.toSorted());
-  });
-
   it("is linted recursively, including the files in nested folders", () => {
     expect(files["src/node/replica/replica.ts"]).toContain("export class Replica");
   });
@@ -58,7 +53,7 @@ describe("the project directory", () => {
 
 /** Returns the path and text of a file, or of every handwritten file below a directory. */
 function readFiles(path: string): (readonly [path: string, text: string])[] {
-  if (path.endsWith("/node_modules")) return [];
+  if (/\/(node_modules|__pycache__|\.DS_Store)$/.test(path)) return [];
   if (path === "build/out" || path.endsWith("_pb.ts")) return [];
   const absolute = join(root, path);
   return statSync(absolute).isDirectory()

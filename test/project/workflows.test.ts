@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
 const root = join(import.meta.dirname, "../..");
-const workflows = readdirSync(join(root, ".github/workflows")).map(
-  (name) => `.github/workflows/${name}`,
-);
+const workflows = readdirSync(join(root, ".github/workflows"))
+  .filter((name) => name.endsWith(".yml"))
+  .map((name) => `.github/workflows/${name}`);
 
 const hasActionlint = Bun.which("actionlint") !== null;
 if (!hasActionlint) console.warn("skipped: the workflow checks (actionlint is not installed)");

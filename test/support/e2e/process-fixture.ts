@@ -7,7 +7,6 @@ import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
 import { threadId } from "node:worker_threads";
 import {
   type ClientOptions,
@@ -16,19 +15,13 @@ import {
   RaftClient,
   type Term,
 } from "../../../src/index.ts";
+import { BUILT_EXECUTABLE } from "../../runner/isolate-executable.ts";
 import { findCrashes, throwIfCrashed } from "./crashes.ts";
 import { POLL_INTERVAL_MS, READY_TIMEOUT_MS, RunningProcess } from "./running-process.ts";
 import { DEFAULT_TIMEOUT_MS, until } from "./wait.ts";
 
 /** The path of the executable under test. `npm test` builds it before it runs the tests. */
-export const executable =
-  process.env["RAFT_EXECUTABLE"] ??
-  fileURLToPath(
-    new URL(
-      `../../../build/out/raft${process.platform === "win32" ? ".exe" : ""}`,
-      import.meta.url,
-    ),
-  );
+export const executable = process.env["RAFT_EXECUTABLE"] ?? BUILT_EXECUTABLE;
 
 /** The log message in which a node reports the leader and its term. */
 const LEADER_LINE = /node (\d+) is the leader in term (\d+)/;

@@ -49,21 +49,27 @@ export const HYGIENE_RULES: readonly Rule[] = [
     title: "package.json pins every dependency to an exact version",
     check: forEachFile(/^package\.json$/, (text) => {
       const manifest = JSON.parse(text) as Record<string, Record<string, string>>;
-      return Object.entries({ ...manifest["dependencies"], ...manifest["devDependencies"] })
-        .filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))
-        .map(([name, version]) => `${name} has version ${version}`);
+      return (
+        Object.entries({ ...manifest["dependencies"], ...manifest["devDependencies"] })
+          .filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))
+          // A user may install the tarballs of `npm run packages` in the checkout itself.
+          .filter(([, version]) => !version.startsWith("file:"))
+          .map(([name, version]) => `${name} has version ${version}`)
+      );
     }),
     invalid: [
       { "package.json": '{ "dependencies": { "a": "^1.0.0" } }' },
       { "package.json": '{ "devDependencies": { "a": "latest" } }' },
     ],
-    valid: [{ "package.json": '{ "dependencies": { "a": "1.0.0" } }' }],
+    valid: [{ "package.json": '{ "dependencies": { "a": "1.0.0", "b": "file:b.tgz" } }' }],
   },
   {
     title: "the lockfile names no registry",
-    check: forEachFile(/^package-lock\.json$/, (text) => findAll(text, /"resolved":.*/g)),
+    check: forEachFile(/^package-lock\.json$/, (text) =>
+      findAll(text, /"resolved":(?! "file:).*/g),
+    ),
     invalid: [{ "package-lock.json": '{ "resolved": "https://example.com/a.tgz" }' }],
-    valid: [{ "package-lock.json": '{ "version": "1.0.0" }' }],
+    valid: [{ "package-lock.json": '{ "version": "1.0.0", "resolved": "file:b.tgz" }' }],
   },
 ];
 

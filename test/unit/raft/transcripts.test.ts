@@ -10,7 +10,8 @@ import { runTranscript } from "../../support/raft/transcript-interpreter.ts";
 const folder = `${import.meta.dirname}/transcripts/`;
 
 describe("Raft cluster transcripts", () => {
-  for (const name of readdirSync(folder).sort()) {
+  const names = readdirSync(folder).filter((name) => name.endsWith(".txt"));
+  for (const name of names.sort()) {
     it(name.replace(/\.txt$/, "").replaceAll("-", " "), async () => {
       const path = `${folder}${name}`;
       await expect(runTranscript(readFileSync(path, "utf8"))).toMatchFileSnapshot(path);
