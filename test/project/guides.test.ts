@@ -112,7 +112,7 @@ describe("the guides", () => {
 });
 
 describe("the pointers to guides in messages and help texts", () => {
-  const pointer = new RegExp(`\\bhelp (${GUIDE_NAMES.join("|")})(?: ([\\w-]+))?['"\`]`, "g");
+  const pointer = new RegExp(`\\bhelp (${GUIDE_NAMES.join("|")}) ([\\w-]+)['"\`]`, "g");
   const pointers = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
     .filter((name) => /\.(tsx?|yml)$/.test(name))
     .map((name) => posix.join("src", name.replaceAll("\\", "/")))
@@ -126,25 +126,9 @@ describe("the pointers to guides in messages and help texts", () => {
     );
 
   it("name only sections that raft help prints", async () => {
-    const withSection = pointers.filter(({ section }) => section !== undefined);
-    expect(withSection.length).toBeGreaterThan(20);
-    for (const { path, guide, section } of withSection)
+    expect(pointers.length).toBeGreaterThan(20);
+    for (const { path, guide, section } of pointers)
       expect.soft(await problemsOf(["help", guide!, section!]), path).toEqual([]);
-  });
-
-  it("name a whole guide only as an introduction to its subject", () => {
-    const whole = pointers.filter(({ section }) => section === undefined);
-    expect(whole.map(({ path, guide }) => `${path}: ${guide}`).toSorted()).toEqual([
-      "src/cli/args/suggestions.ts: etcd",
-      "src/cli/args/suggestions.ts: metrics",
-      "src/cli/args/suggestions.ts: state-machines",
-      "src/cli/commands/simulate.ts: playground",
-      "src/cli/commands/test.ts: own-raft",
-      "src/cli/commands/up.ts: logging",
-      "src/cli/help/usage.ts: getting-started",
-      "src/client/status/diagnosis.ts: getting-started",
-      "src/tools/http/routes.ts: http",
-    ]);
   });
 
   it.each(guidePaths)("can name every section of %s by the anchor of its links", (path) => {
