@@ -8,25 +8,17 @@ import { findAll } from "./source-text.ts";
 
 /** Each rejected word, as a regular expression, and the standard term to use instead. */
 const REPLACEMENTS: readonly (readonly [pattern: string, replacement: string])[] = [
-  ["whoever|whom|(some|no|any|every)body", "the actor: the leader, the client, the caller"],
   ["found(ed|ings?|ers?)", "bootstrap, initial member"],
   ["heirs?", "successor, transferee"],
   ["strangers?", "non-member, unknown peer, attacker"],
-  ["(is|be|was|are) let in", "add, join"],
-  ["let(s|ting)? (it |them )?go", "trim, release"],
   ["rotted", "corrupt"],
   ["mend(s|ed)?", "repair"],
   ["tenure", "lease"],
-  ["under way", "in flight, in progress"],
-  ["hands? on", "forward"],
   ["wayless", "without a route"],
   ["unheard", "undiscovered, unreachable"],
   ["unasked", "unsolicited"],
   ["(un)?heed(s|ed)?", "accept, ignore"],
-  ["who leads", "the leader"],
   ["unless typed", "by default"],
-  ["anew", "again"],
-  ["for good|for ever", "permanently, indefinitely"],
 ];
 
 /** The rule that rejects the words. */
@@ -46,12 +38,12 @@ export const VOCABULARY_RULE: Rule = {
     );
   }),
   invalid: [
-    { "src/node/a.ts": "// Whoever asks gets a response." },
+    { "src/node/a.ts": "// The heir gets a response." },
     { "src/node/a.ts": "const isFounded = true;" },
     { "src/node/a.ts": "const MAX_STRANGERS = 8;" },
     { "src/node/a.ts": 'throw new Error("the cluster is not founded");' },
     { "test/unit/node/founding.test.ts": "" },
-    { "README.md": "The request is under way." },
+    { "README.md": "The node is unheard." },
   ],
-  valid: [{ "src/node/a.ts": "// The recommended leader was not found in their configuration." }],
+  valid: [{ "src/node/a.ts": "// Nobody found the recommended leader in their configuration." }],
 };
