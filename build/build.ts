@@ -17,7 +17,6 @@ import { renameSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { executableNameOf, hostTarget, TARGETS } from "../src/base/os/npm.ts";
-import { signMacExecutable } from "./mac-signature.ts";
 import { sourceCommit } from "./source-commit.ts";
 import { checkStartupFiles } from "./startup-files.ts";
 
@@ -212,8 +211,6 @@ async function compile(options: CompileOptions): Promise<void> {
         `Bun ${Bun.version} did not report "${confirmation}", so the executable may lack bounds ` +
           "checks. Update AHEAD_OF_TIME in build/build.ts, or build with --jit.",
       );
-    const isForMac = target.startsWith("darwin");
-    if (isForMac) writeFileSync(options.out, signMacExecutable(readFileSync(options.out)));
     return;
   }
   if (

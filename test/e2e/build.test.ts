@@ -1,13 +1,9 @@
-/**
- * Tests the build scripts: the checks on the built executable, comment wrapping and macOS signing.
- */
+/** Tests the build scripts: the checks on the built executable, and comment wrapping. */
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { signMacExecutable } from "../../build/mac-signature.ts";
 import { sourceCommit } from "../../build/source-commit.ts";
 import { wrapComments } from "../../build/wrap-comments.ts";
 import { hostTarget } from "../../src/base/os/npm.ts";
@@ -158,45 +154,5 @@ describe("wrapComments", () => {
     expect(lines[1]).toMatch(/^ \* {2}\w.* \*\/$/);
     expect(lines[2]).toBe(`const a = "${words}";`);
     expect(wrapComments(wrapped)).toBe(wrapped);
-  });
-});
-
-/** Returns a Mach-O file of three and a half pages, with an invalid 10-byte signature. */
-function macExecutable(): Uint8Array {
-  const [signedBytes, linkEditOffset] = [14_336, 12_288];
-  const view = new DataView(new ArrayBuffer(signedBytes + 10));
-  const file = new Uint8Array(view.buffer).fill(7, 1_024);
-  const segment = (position: number, name: string, from: number, bytes: number): void => {
-    view.setUint32(position, 0x19, true);
-    view.setUint32(position + 4, 72, true);
-    file.set(Buffer.from(name), position + 8);
-    view.setBigUint64(position + 40, BigInt(from), true);
-    view.setBigUint64(position + 48, BigInt(bytes), true);
-  };
-  view.setUint32(16, 3, true);
-  segment(32, "__TEXT", 0, linkEditOffset);
-  segment(104, "__LINKEDIT", linkEditOffset, file.length - linkEditOffset);
-  for (const [offset, value] of [0x1d, 16, signedBytes, 10].entries())
-    view.setUint32(176 + 4 * offset, value, true);
-  return file;
-}
-
-describe("signMacExecutable", () => {
-  it("writes a macOS code signature with the correct hash of every page of the executable", () => {
-    const signed = signMacExecutable(macExecutable());
-    const view = new DataView(signed.buffer);
-    const signature = view.getUint32(176 + 8, true);
-    expect(signature + view.getUint32(176 + 12, true)).toBe(signed.length);
-    expect(12_288 + Number(view.getBigUint64(104 + 48, true))).toBe(signed.length);
-    const directory = signature + view.getUint32(signature + 16);
-    const hashesOffset = directory + view.getUint32(directory + 16);
-    expect(view.getUint32(directory + 28)).toBe(4);
-    for (let page = 0; page < 4; page += 1) {
-      const bytes = signed.subarray(page * 4_096, Math.min(signature, (page + 1) * 4_096));
-      const hash = signed.subarray(hashesOffset + 32 * page, hashesOffset + 32 * (page + 1));
-      expect(Buffer.from(hash)).toEqual(createHash("sha256").update(bytes).digest());
-    }
-    // Signing an already signed file must not change it.
-    expect(Buffer.from(signMacExecutable(signed))).toEqual(Buffer.from(signed));
   });
 });
