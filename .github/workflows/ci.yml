@@ -1,4 +1,4 @@
-# Runs the gate, `.ci/run`.
+# Runs the gate, `.ci/run`, and also `npm test` on macOS and with the current Node.js.
 name: CI
 
 on:
@@ -42,3 +42,26 @@ jobs:
         env:
           SCRIPT: ${{ inputs.script || 'test:gate' }}
         run: .ci/run "$SCRIPT"
+
+  # Runs the README's command as a user would: without root, and in a path with a space.
+  readme:
+    # The nightly workflow calls this one twice, and needs this job only once.
+    if: inputs.script != 'explore'
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: macos-latest, node: 20 }
+          - { os: ubuntu-24.04, node: current }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          path: raft-main (1)
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+      - run: npm ci && npm test
+        working-directory: raft-main (1)
