@@ -81,7 +81,7 @@ export function snapshotPassedError(name: string): RaftError {
 /** Returns the error for a snapshot that is incomplete, or belongs to another log. */
 export function unusableSnapshotError(name: string, reason: string): RaftError {
   const summary = `cannot start ${formatReplica(name)} from its snapshot, because ${reason}`;
-  const advice = `Nothing was changed. If a replica is still running, call its saveSnapshot(). Otherwise, run 'raft retention unlimited', and then delete the keys with the prefix ${snapshotPrefix(name)} to give up the snapshot. A new replica then has only the commands that are still in the log.`;
+  const advice = `Nothing was changed. If a replica is still running, call its saveSnapshot(). Otherwise, run 'raft retention unlimited --cluster NAME', and then delete the keys with the prefix ${snapshotPrefix(name)} to give up the snapshot. A new replica then has only the commands that are still in the log.`;
   return new RaftError("SNAPSHOT_UNUSABLE", summary, { advice });
 }
 
