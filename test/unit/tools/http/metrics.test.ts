@@ -3,7 +3,7 @@
  */
 
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 import { DROP_LABELS, UNCOUNTED_DROPS } from "../../../../src/tools/http/metrics.ts";
 import { hasPromtool, promtool } from "../../../support/http/promtool.ts";
@@ -17,7 +17,8 @@ describe.skipIf(!hasPromtool)("the example alert rules in alerts.yml", () => {
   });
 
   it("fire for unhealthy time series and not for healthy ones", () => {
-    const cases = join(import.meta.dirname, "alerts.test.yml");
+    // promtool would treat brackets in the path of the checkout as a glob pattern.
+    const cases = relative(".", join(import.meta.dirname, "alerts.test.yml"));
     expect(promtool(["test", "rules", cases])).toContain("SUCCESS");
   });
 });
