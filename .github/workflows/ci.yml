@@ -45,8 +45,8 @@ jobs:
 
   # Runs the README's command as a user would: without root, and in a path with a space.
   readme:
-    # The nightly workflow calls this one twice, and needs this job only once.
-    if: inputs.script != 'explore'
+    # The nightly and release workflows skip it, so that a new Node.js cannot block a release.
+    if: ${{ !inputs.script }}
     strategy:
       fail-fast: false
       matrix:
