@@ -4,12 +4,12 @@ import { describe, expect, it } from "vitest";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 
-const BYTES_PER_MS = 500;
+const BYTES_PER_MS = 1_000;
 const SESSIONS = 48;
 const ENTRIES_PER_SESSION = 16;
 const ENTRY_BYTES = 900;
 
-describe("a leader whose links to its followers carry 4 Mbit/s", () => {
+describe("a leader whose two followers share its link of 8 Mbit/s", () => {
   it("uses most of the bandwidth for new entries", async () => {
     const limits = {
       ...SMALL_LOG_LIMITS,
@@ -32,7 +32,7 @@ describe("a leader whose links to its followers carry 4 Mbit/s", () => {
       for (let i = 0; i < ENTRIES_PER_SESSION; i++) await session.send(new Uint8Array(ENTRY_BYTES));
     });
     await fixture.waitFor("all entries are committed", Promise.all(writers));
-    const capacityBytes = (cluster.nowMs - startMs) * BYTES_PER_MS;
+    const capacityBytes = (cluster.nowMs - startMs) * (BYTES_PER_MS / 2);
     expect((SESSIONS * ENTRIES_PER_SESSION * ENTRY_BYTES) / capacityBytes).toBeGreaterThan(0.6);
   });
 });

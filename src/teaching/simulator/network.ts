@@ -36,8 +36,13 @@ export interface LinkQuality {
   readonly truncate: number;
   /** The size limit of the link. Larger datagrams are dropped. */
   readonly maxDatagramBytes: number;
-  /** The bandwidth of the link. A datagram is dropped if it would be queued for more than 50 ms. */
+  /**
+   * The bandwidth of the link. A host has one queue for all its limited links, as a network
+   * interface has, so its datagrams to one peer delay those to the others.
+   */
   readonly bytesPerMs: number;
+  /** The depth of that queue. A datagram is dropped if it would wait for longer. */
+  readonly maxQueueMs: number;
 }
 
 /** A link with a typical LAN delay, unlimited bandwidth and no faults. */
@@ -53,6 +58,7 @@ export const HEALTHY_LINK: LinkQuality = {
   truncate: 0,
   maxDatagramBytes: 65_507,
   bytesPerMs: Infinity,
+  maxQueueMs: 50,
 };
 
 /** The kinds of fault that the simulated network can inflict on a datagram. */
@@ -82,7 +88,8 @@ interface NetworkObserver {
   readonly onArrival: (from: Address, to: Address, datagram: Uint8Array) => void;
 }
 
-const MAX_QUEUE_DELAY_MS = 50;
+/** The size of the Ethernet, IPv4 and UDP headers, which also use the bandwidth of a link. */
+const PACKET_OVERHEAD_BYTES = 42;
 const MAX_REORDER_DELAY_MS = 20;
 const FIRST_EPHEMERAL_PORT = 40_000;
 
@@ -140,7 +147,7 @@ export class SimNetwork {
   /** The links that have their own quality. Each key has the form "FROM_HOST>TO_HOST". */
   readonly #qualities = new Map<string, LinkQuality>();
   readonly #cutLinks = new Set<string>();
-  /** The time at which each link with limited bandwidth will have sent all its queued datagrams. */
+  /** The time at which each host with limited bandwidth will have sent all its queued datagrams. */
   readonly #busyUntilMs = new Map<string, MonotonicMs>();
   #nextPort = FIRST_EPHEMERAL_PORT;
 
@@ -340,8 +347,8 @@ export class SimNetwork {
       return this.#observer.onFault("too large", link, sent);
     let delayMs = chosenDelayMs + this.#drawDelay(quality);
     if (quality.bytesPerMs !== Infinity) {
-      const queueMs = this.#enqueue(link, sent.length, quality.bytesPerMs);
-      if (queueMs > MAX_QUEUE_DELAY_MS) return this.#observer.onFault("queue full", link, sent);
+      const queueMs = this.#enqueue(from.host, sent.length + PACKET_OVERHEAD_BYTES, quality);
+      if (queueMs > quality.maxQueueMs) return this.#observer.onFault("queue full", link, sent);
       delayMs += queueMs;
     }
     if (this.#drawFault(quality.duplicate, "duplicated", link, sent)) {
@@ -401,14 +408,14 @@ export class SimNetwork {
   }
 
   /**
-   * Returns the time that a link needs to send its queue and `bytes` more bytes, in milliseconds.
+   * Returns the time that a host needs to send its queue and `bytes` more bytes, in milliseconds.
    * Adds the bytes to the queue only if that time is within the limit.
    */
-  #enqueue(link: string, bytes: number, bytesPerMs: number): number {
+  #enqueue(host: string, bytes: number, { bytesPerMs, maxQueueMs }: LinkQuality): number {
     const { nowMs } = this.#scheduler;
-    const startMs = Math.max(nowMs, this.#busyUntilMs.get(link) ?? 0);
+    const startMs = Math.max(nowMs, this.#busyUntilMs.get(host) ?? 0);
     const endMs = startMs + bytes / bytesPerMs;
-    if (endMs - nowMs <= MAX_QUEUE_DELAY_MS) this.#busyUntilMs.set(link, endMs);
+    if (endMs - nowMs <= maxQueueMs) this.#busyUntilMs.set(host, endMs);
     return endMs - nowMs;
   }
 

@@ -55,7 +55,8 @@ export class SimulatedEtcdFixture {
   /** The latest service of each machine. It may have been killed, or may be loading. */
   readonly services = new Map<SimMachine, SimStoreService>();
 
-  private constructor(sim: JournalFixture) {
+  /** @param sim - A cluster whose plan has `store` set. */
+  constructor(sim: JournalFixture) {
     this.sim = sim;
   }
 
