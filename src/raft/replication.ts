@@ -33,7 +33,8 @@ import { becomeFollower } from "./roles.ts";
 import { type CoreState, type LeaderState, nextRound } from "./state.ts";
 import { maybeSendTimeoutNow } from "./transfer.ts";
 
-/** The number of consecutive timeouts after which the leader stops pipelining and probes again. */
+/** The number of consecutive timeouts after which the leader may stop pipelining and probe
+ *  again. */
 const MAX_RETRIES_BEFORE_PROBE = 4;
 
 /** The time after each commit during which the leader limits the rate of lagging followers. */
@@ -166,7 +167,7 @@ export function retryAppends(state: CoreState, leadership: LeaderState): void {
     if (state.nowMs < peer.retryAtMs) continue;
     peer.retries += 1;
     const hasUnacknowledged = peer.state === "replicate" && peer.nextIndex > peer.matchIndex + 1;
-    if (hasUnacknowledged && peer.retries <= MAX_RETRIES_BEFORE_PROBE && !peer.inflight.isEmpty) {
+    if (hasUnacknowledged && !peer.inflight.isEmpty && !shouldProbe(state, peer)) {
       retryWhileReplicating(state, peer);
     } else if (hasUnacknowledged || peer.state === "probe") {
       peer.backtrackRound = state.round;
@@ -178,6 +179,16 @@ export function retryAppends(state: CoreState, leadership: LeaderState): void {
       peer.retryAtMs = Infinity;
     }
   }
+}
+
+/**
+ * Checks whether to give up the messages in flight. If the follower responds but lacks entries,
+ * those may be waiting in the queue of a slow link, and probing would send all of them again.
+ */
+function shouldProbe(state: CoreState, peer: Progress): boolean {
+  if (peer.retries <= MAX_RETRIES_BEFORE_PROBE) return false;
+  const isResponsive = state.nowMs - peer.lastContactMs < state.timings.electionMaxMs;
+  return !isResponsive || peer.inflight.firstUnconfirmedBytes === null;
 }
 
 /**
