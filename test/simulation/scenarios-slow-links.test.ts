@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { SMALL_LOG_LIMITS } from "../support/simulator/plan.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
+import { slowLink, SlowLinkFixture } from "../support/simulator/slow-link-fixture.ts";
 
 const BYTES_PER_MS = 1_000;
 const SESSIONS = 48;
@@ -34,5 +35,43 @@ describe("a leader whose two followers share its link of 8 Mbit/s", () => {
     await fixture.waitFor("all entries are committed", Promise.all(writers));
     const capacityBytes = (cluster.nowMs - startMs) * (BYTES_PER_MS / 2);
     expect((SESSIONS * ENTRIES_PER_SESSION * ENTRY_BYTES) / capacityBytes).toBeGreaterThan(0.6);
+  });
+});
+
+describe("a leader with a link of 10 Mbit/s", () => {
+  it.each([
+    { nodes: 3, writers: 1, valueBytes: 1e6, queueMs: 1_000, maxExcess: 1.2 },
+    { nodes: 5, writers: 1, valueBytes: 1e6, queueMs: 1_000, maxExcess: 1.2 },
+    { nodes: 5, writers: 8, valueBytes: 1e5, queueMs: 1_000, maxExcess: 1.2 },
+    { nodes: 3, writers: 64, valueBytes: 5e3, queueMs: 1_000, maxExcess: 1.25 },
+    { nodes: 3, writers: 8, valueBytes: 1e5, queueMs: 25, maxExcess: 1.6 },
+  ])("keeps leading, and sends each entry about once: %j", async (load) => {
+    const { nodes, writers, valueBytes, queueMs, maxExcess } = load;
+    const fixture = await SlowLinkFixture.start({ nodes, linkQuality: slowLink(10, queueMs) });
+    const result = await fixture.put({
+      writers: Array.from({ length: writers }, () => 0),
+      valueBytes,
+      durationMs: 3_000,
+    });
+    expect(result).toMatchObject({ elections: 0, failures: 0 });
+    const neededBytes = result.puts * valueBytes * (nodes - 1);
+    expect(result.sentBytes / neededBytes).toBeLessThan(maxExcess);
+    expect(neededBytes / result.elapsedMs).toBeGreaterThan(0.8 * slowLink(10).bytesPerMs);
+  });
+
+  it("keeps leading if a large entry follows many that have not filled the link", async () => {
+    const fixture = await SlowLinkFixture.start({ linkQuality: slowLink(10) });
+    await fixture.put({ writers: [0], valueBytes: 5_000, durationMs: 4_000, pauseMs: 10 });
+    const result = await fixture.put({ writers: [0], valueBytes: 1e6, durationMs: 0 });
+    expect(result).toMatchObject({ elections: 0, failures: 0 });
+  });
+
+  it("uses the bandwidth again after the path has become longer", async () => {
+    const fixture = await SlowLinkFixture.start({ linkQuality: slowLink(10) });
+    fixture.setLinks({ ...slowLink(10), minDelayMs: 40, maxDelayMs: 40 });
+    const load = { writers: [0, 0, 0, 0], valueBytes: 1e5 };
+    await fixture.put({ ...load, durationMs: 6_000 });
+    const { puts, elapsedMs } = await fixture.put({ ...load, durationMs: 3_000 });
+    expect((2 * puts * load.valueBytes) / elapsedMs).toBeGreaterThan(0.7 * slowLink(10).bytesPerMs);
   });
 });

@@ -256,9 +256,20 @@ export class Endpoint {
     return this.#openPeer(connection)?.isSending(attemptId) ?? false;
   }
 
-  /** Reports whether large frames seem to have overflowed the queue of a slow link recently. */
-  isCongested(connection: Connection): boolean {
-    return this.#openPeer(connection)?.sender.isCongested(this.#nowMs) ?? false;
+  /**
+   * Sends like `send`. If the frame becomes a stream, returns a function that reports whether the
+   * transport is still delivering it. Otherwise returns null.
+   */
+  sendTracked(
+    connection: Connection,
+    frame: OutgoingFrame,
+    isBackground: boolean,
+  ): (() => boolean) | null {
+    const sender = this.#openPeer(connection)?.sender;
+    if (sender === undefined) return null;
+    const stream = sender.lastStream + 1;
+    this.send(connection, frame, isBackground);
+    return sender.hasStream(stream) ? () => sender.hasStream(stream) : null;
   }
 
   /** Returns the time since which a frame of several chunks has been arriving, or Infinity. */

@@ -403,6 +403,7 @@ export class Peer implements Connection {
     const sampleUs = (microseconds(nowMs) - echoUs) >>> 0;
     if (sampleUs > MAX_RTT_SAMPLE_US) return;
     this.#rtt.addSample(sampleUs / 1_000);
+    this.sender.window.handleRttSample(sampleUs / 1_000);
   }
 
   /**

@@ -23,6 +23,7 @@ import type { Connection } from "../../network/transport/types.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
 import { isCatchUp } from "./catch-up.ts";
+import { QueuedAppends } from "./queued-appends.ts";
 import { assertStoredTermMatches, assertTermMatches } from "./term-check.ts";
 
 /** The space in a datagram for its header, authentication tag, timestamps and message fields. */
@@ -51,7 +52,7 @@ interface EarlyAppend {
 export interface ReplicationDependencies {
   readonly core: Core;
   readonly log: DiskLog;
-  readonly endpoint: Pick<Endpoint, "send" | "isCongested">;
+  readonly endpoint: Pick<Endpoint, "sendTracked">;
   readonly recorder: Pick<Recorder, "recordSend" | "recordReceive">;
   /** Returns the size limit for a datagram to the given address, in bytes. */
   readonly maxDatagramBytes: (address: Address) => number;
@@ -66,6 +67,8 @@ export class Replication {
    * is safe, because the network could also deliver it twice.
    */
   readonly #early = new Map<LogIndex, EarlyAppend>();
+  /** On the leader, the large messages that are still on their way to each follower. */
+  readonly #queued = new WeakMap<Connection, QueuedAppends>();
   #earlyTerm: Term = 0;
   #earlyBytes = 0;
 
@@ -78,6 +81,7 @@ export class Replication {
    * AppendEntries message. The message is empty if no records can be read.
    *
    * Reports the send to the core even if there is no connection, so that the core retries later.
+   * The same applies if the transport is still delivering those records.
    *
    * @returns The size of the records in bytes.
    */
@@ -88,13 +92,23 @@ export class Replication {
   ): number {
     const { core, log, endpoint, recorder, maxDatagramBytes } = this.#deps;
     if (core.role !== "leader" || core.term !== action.term) return 0;
+    const queued =
+      connection && this.#queued.get(connection)?.find(action.term, action.fromIndex, nowMs);
+    if (queued) {
+      core.reportSent(
+        action.to,
+        action.term,
+        queued.prevLogIndex,
+        queued.lastIndex,
+        queued.bytes,
+        nowMs,
+      );
+      return 0;
+    }
     const isBackground = isCatchUp(action);
     const datagramBytes =
       connection === undefined ? 0 : maxDatagramBytes(connection.remote.address);
-    // A congested link drops the end of a large message, which would delay all of its records.
-    const isCongested = connection !== undefined && endpoint.isCongested(connection);
-    const targetBytes = isCongested && !isBackground ? 0 : TARGET_APPEND_BYTES;
-    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, targetBytes);
+    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, TARGET_APPEND_BYTES);
     const limitBytes = Math.min(action.maxBytes, appendBytes);
     // Send single records to a follower that is too old for the log. It then rejects the format
     // entry, which names the release that it needs, and not a later record of an unknown kind.
@@ -121,7 +135,12 @@ export class Replication {
         read === null
           ? { type: "raft", message, prevChecksum }
           : { type: "raft", message, prevChecksum, bytes: read.bytes };
-      endpoint.send(connection, frame, isBackground);
+      const isSending = endpoint.sendTracked(connection, frame, isBackground);
+      if (isSending !== null) {
+        const appends = this.#queued.get(connection) ?? new QueuedAppends();
+        this.#queued.set(connection, appends);
+        appends.add({ term, prevLogIndex, lastIndex, bytes, isSending }, nowMs);
+      }
       recorder.recordSend(action.to, message, lastIndex);
     }
     core.reportSent(action.to, action.term, prevLogIndex, lastIndex, bytes, nowMs);

@@ -156,7 +156,10 @@ export class ReplicaFixture {
       entropy: (count) => this.random.bytes(count),
       endpoint: {
         send: (connection, frame) => this.#send(id, connection, frame),
-        isCongested: () => false,
+        sendTracked: (connection, frame) => {
+          this.#send(id, connection, frame);
+          return null;
+        },
         nodeConnection: (peer) => connections.get(peer),
         connections: () => [...connections.values()],
       },

@@ -112,7 +112,10 @@ export function swarmPlan(
     nodes,
     faultPhaseMs: timings.electionMaxMs * between(random, 50, 200),
     timings,
-    linkQuality: drawLinkQuality(random, timings.heartbeatMs),
+    linkQuality: {
+      ...drawLinkQuality(random, timings.heartbeatMs),
+      maxQueueMs: pick(createRandomStream(seed, "queue depth"), [50, 300, 1_500]),
+    },
     disk: withProbability(random, 0.5) ? FAST_DISK : drawSlowDisk(random, timings.electionMinMs),
     limits: {
       ...SMALL_LOG_LIMITS,

@@ -213,7 +213,7 @@ describe("sending a large message in chunks", () => {
     expect(emit(6, largeWindowBytes)).toEqual(["2:0", "2:1", "2:0", "2:1"]);
     injectAck(8, 2, 2);
     sender.add(new Uint8Array(40_000), null, 20_000, 8);
-    expect(emit(8, largeWindowBytes)).toEqual(["3:0", "3:1"]);
+    expect(emit(8, largeWindowBytes)).toEqual(["3:0"]);
   });
 
   it.each([
@@ -237,10 +237,27 @@ describe("sending a large message in chunks", () => {
     const { sender, emit, injectAck } = createChunkFixture();
     sender.add(new Uint8Array(3_000), null, 1_000, 0);
     emit(0);
-    expect(emit(20)).toEqual(["1:1", "1:2", "1:1", "1:2"]);
+    expect(emit(20)).toEqual(["1:1", "1:2"]);
     injectAck(21, 1, 3);
     sender.add(new Uint8Array(2_000), null, 1_000, 21);
     expect(emit(21)).toEqual(["2:0", "2:1"]);
+  });
+
+  it("sends only a probe after each timeout, because the other chunks may be in a queue", () => {
+    const { sender, emit } = createChunkFixture();
+    for (const _ of [1, 2, 3]) sender.add(new Uint8Array(5_000), null, 1_000, 0);
+    emit(0);
+    for (const nowMs of [300, 600, 900]) expect(emit(nowMs)).toEqual(["3:3", "3:4"]);
+  });
+
+  it("does not abandon a frame that waits behind one that is still arriving", () => {
+    const { sender, reassembled, exchange, acknowledge } = createChunkFixture();
+    for (const bytes of [400_000, 2_000]) sender.add(new Uint8Array(bytes), null, 1_000, 0);
+    for (let nowMs = 0; sender.isBusy; nowMs += 1_000) {
+      exchange(nowMs);
+      acknowledge(nowMs);
+    }
+    expect(reassembled).toHaveLength(2);
   });
 
   it("tolerates an acknowledgment with an unknown message ID or out-of-range values", () => {
@@ -278,7 +295,8 @@ describe("Endpoint.flushBackground", () => {
       expect(datagramsSentBy(flushBackground)).toBeLessThanOrEqual(16 + MAX_FRAGMENTS);
       expect(datagramsSentBy(() => network.run(5))).toBe(0);
     }
-    expect(hasMore).toEqual([true, true, false]);
+    // The first call is limited by the initial congestion window.
+    expect(hasMore).toEqual([false, true, false]);
     expect(a.endpoint.flushBackground(network.nowMs)).toBe(false);
     const arrived = b.frames.flatMap(({ frame }) => (frame.type === "raft" ? [frame.bytes] : []));
     expect(

@@ -44,8 +44,8 @@ function pairWithRuns(options: FakeNetworkOptions = {}) {
 
 describe("a run of chunks", () => {
   it("is encrypted once", () => {
-    const datagrams = pairWithRuns().transfer(30_000);
-    expect(datagrams.filter(isFragment)).toHaveLength(26);
+    const datagrams = pairWithRuns().transfer(15_000);
+    expect(datagrams.filter(isFragment)).toHaveLength(13);
     expect(new Set(datagrams.map((datagram) => headerOf(datagram).counter)).size).toBe(1);
   });
 

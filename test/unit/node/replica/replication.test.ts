@@ -270,8 +270,10 @@ describe("Replication.sendAppendEntries", () => {
         checksumAt: (index: number) => ({ checksum: 77, lastIndex: index }),
       },
       endpoint: {
-        isCongested: () => false,
-        send: (_, frame, isBackground) => frames.push({ ...frame, isBackground }),
+        sendTracked: (_, frame, isBackground) => {
+          frames.push({ ...frame, isBackground });
+          return null;
+        },
       },
       recorder,
       maxDatagramBytes: () => datagramBytes,

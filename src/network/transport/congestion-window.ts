@@ -1,0 +1,107 @@
+/**
+ * Limits the chunks that one connection has in flight, so that they do not fill a slow link.
+ *
+ * The window reacts to loss as TCP's does (RFC 5681). That is not enough, because a queue can hold
+ * a second of data before it drops any, and heartbeats wait in the same queue. A delay beyond the
+ * round trip of the empty path therefore also counts as congestion (RFC 6817).
+ */
+
+import type { MonotonicMs } from "../../base/types.ts";
+import { MIN_PROBE_WINDOW_BYTES } from "./chunks.ts";
+
+/** The window of a new connection. A leader sends this much to every follower at the same time. */
+const INITIAL_WINDOW_BYTES = 2 * MIN_PROBE_WINDOW_BYTES;
+/** The size below which occasional losses, as on Wi-Fi, do not shrink the window. */
+const MIN_LOSS_WINDOW_BYTES = 32_768;
+/** The share of a window above which its losses are not occasional, but due to a full queue. */
+const HEAVY_LOSS_FRACTION = 0.25;
+/** The factor by which a loss shrinks the window, at most once per round trip. */
+const LOSS_REDUCTION_FACTOR = 0.7;
+/**
+ * The time in queues that counts as congestion. The window can double before the sender learns of
+ * it, so the queue can reach twice this, which is still well below the election timeout.
+ */
+const MAX_QUEUE_DELAY_MS = 50;
+/**
+ * The duration of uninterrupted congestion after which the base round-trip time expires. The window
+ * has long been minimal then, so the path has become longer, or other traffic fills the queue.
+ */
+const BASE_RTT_LIFETIME_MS = 5_000;
+
+/** The congestion window of one connection. Reads no clock. */
+export class CongestionWindow {
+  /** The number of bytes that may be in flight across all streams. */
+  bytes = INITIAL_WINDOW_BYTES;
+  /**
+   * The size at which slow start ends. Below it, the window grows by each acknowledged byte. Above
+   * it, the window grows by one chunk per round trip.
+   */
+  #slowStartThresholdBytes = Infinity;
+  #lastLossMs: MonotonicMs = -Infinity;
+  /** The bytes that were lost since `#lastLossMs`. */
+  #lostBytes = 0;
+  /** The round-trip time of the path without queues, which is the lowest that has been seen. */
+  #baseRttMs = Infinity;
+  /** The time since which every chunk has been delayed, and the lowest round trip among them. */
+  #congestion: { readonly sinceMs: MonotonicMs; minRttMs: number } | null = null;
+
+  /** Notes the round-trip time of any datagram. Those on an idle link show the base. */
+  handleRttSample(rttMs: number): void {
+    this.#baseRttMs = Math.min(this.#baseRttMs, rttMs);
+  }
+
+  /** Returns the part of a round trip of `rttMs` that was spent in queues. */
+  queueDelayMs(rttMs: number): number {
+    return rttMs - this.#baseRttMs;
+  }
+
+  /**
+   * Adjusts the window for the acknowledgment of a chunk of `bytes`, after `rttMs`.
+   *
+   * @param usedBytes - The most bytes that have recently been in flight. The window grows to at
+   *   most twice that, because the link has not shown that it can carry more (RFC 7661).
+   */
+  handleAck(bytes: number, rttMs: number, usedBytes: number, nowMs: MonotonicMs): void {
+    if (this.queueDelayMs(rttMs) > MAX_QUEUE_DELAY_MS)
+      return this.#handleDelay(bytes, rttMs, nowMs);
+    this.#congestion = null;
+    if (this.bytes >= 2 * usedBytes) return;
+    this.bytes += this.bytes < this.#slowStartThresholdBytes ? bytes : bytes ** 2 / this.bytes;
+  }
+
+  /**
+   * Shrinks the window after the loss of `count` chunks. As in TCP, this makes senders that share a
+   * receive buffer converge on fair shares.
+   */
+  handleLoss(count: number, chunkBytes: number, rttMs: number, nowMs: MonotonicMs): void {
+    this.#lostBytes += count * chunkBytes;
+    if (nowMs < this.#lastLossMs + rttMs) return;
+    const isHeavy = this.#lostBytes > HEAVY_LOSS_FRACTION * this.bytes;
+    this.#lastLossMs = nowMs;
+    this.#lostBytes = 0;
+    const floorBytes = isHeavy
+      ? MIN_PROBE_WINDOW_BYTES
+      : Math.min(this.bytes, MIN_LOSS_WINDOW_BYTES);
+    const minBytes = Math.max(floorBytes, 2 * chunkBytes);
+    this.#slowStartThresholdBytes = Math.max(minBytes, this.bytes * LOSS_REDUCTION_FACTOR);
+    this.bytes = Math.min(this.bytes, this.#slowStartThresholdBytes);
+  }
+
+  /** Halves the window, because the receiver has not responded to a probe either. */
+  handleRepeatedTimeout(): void {
+    this.bytes = Math.max(MIN_PROBE_WINDOW_BYTES, this.bytes / 2);
+  }
+
+  /**
+   * Halves the window once per round trip, chunk by chunk. Slow start does not end, because the
+   * cause may be a short pause of the receiver, and a distant one would take long to recover.
+   */
+  #handleDelay(bytes: number, rttMs: number, nowMs: MonotonicMs): void {
+    this.bytes = Math.max(MIN_PROBE_WINDOW_BYTES, this.bytes - bytes / 2);
+    const congestion = (this.#congestion ??= { sinceMs: nowMs, minRttMs: rttMs });
+    congestion.minRttMs = Math.min(congestion.minRttMs, rttMs);
+    if (nowMs - congestion.sinceMs < BASE_RTT_LIFETIME_MS) return;
+    this.#baseRttMs = congestion.minRttMs;
+    this.#congestion = null;
+  }
+}
