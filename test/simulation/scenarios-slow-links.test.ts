@@ -66,6 +66,15 @@ describe("a leader with a link of 10 Mbit/s", () => {
     expect(result).toMatchObject({ elections: 0, failures: 0 });
   });
 
+  it("keeps leading if its windows have grown in a past with more bandwidth", async () => {
+    const fixture = await SlowLinkFixture.start();
+    const load = { writers: [0], valueBytes: 1e6, durationMs: 0 };
+    await fixture.put(load);
+    fixture.setLinks(slowLink(10));
+    await fixture.sim.runFor(6_000);
+    expect(await fixture.put(load)).toMatchObject({ elections: 0, failures: 0 });
+  });
+
   it("uses the bandwidth again after the path has become longer", async () => {
     const fixture = await SlowLinkFixture.start({ linkQuality: slowLink(10) });
     fixture.setLinks({ ...slowLink(10), minDelayMs: 40, maxDelayMs: 40 });

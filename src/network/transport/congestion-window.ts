@@ -27,6 +27,8 @@ const MAX_QUEUE_DELAY_MS = 50;
  * has long been minimal then, so the path has become longer, or other traffic fills the queue.
  */
 const BASE_RTT_LIFETIME_MS = 5_000;
+/** The time after which a window that is not in use is halved (RFC 2861). */
+const UNUSED_HALF_LIFE_MS = 1_000;
 
 /** The congestion window of one connection. Reads no clock. */
 export class CongestionWindow {
@@ -37,6 +39,8 @@ export class CongestionWindow {
    * it, the window grows by one chunk per round trip.
    */
   #slowStartThresholdBytes = Infinity;
+  /** The time at which the window was last in use, or was halved for lack of use. */
+  #lastUsedMs: MonotonicMs = 0;
   #lastLossMs: MonotonicMs = -Infinity;
   /** The bytes that were lost since `#lastLossMs`. */
   #lostBytes = 0;
@@ -44,6 +48,17 @@ export class CongestionWindow {
   #baseRttMs = Infinity;
   /** The time since which every chunk has been delayed, and the lowest round trip among them. */
   #congestion: { readonly sinceMs: MonotonicMs; minRttMs: number } | null = null;
+
+  /**
+   * Limits the window to `maxBytes`, and shrinks it if it has not been used. A follower that once
+   * had the link to itself, to catch up, may now have to share it. Call this before sending.
+   */
+  limit(maxBytes: number, nowMs: MonotonicMs): void {
+    const halvings = Math.floor((nowMs - this.#lastUsedMs) / UNUSED_HALF_LIFE_MS);
+    if (halvings > 0) this.#lastUsedMs = nowMs;
+    const decayedBytes = Math.max(INITIAL_WINDOW_BYTES, this.bytes / 2 ** halvings);
+    this.bytes = Math.min(this.bytes, decayedBytes, maxBytes);
+  }
 
   /** Notes the round-trip time of any datagram. Those on an idle link show the base. */
   handleRttSample(rttMs: number): void {
@@ -66,6 +81,7 @@ export class CongestionWindow {
       return this.#handleDelay(bytes, rttMs, nowMs);
     this.#congestion = null;
     if (this.bytes >= 2 * usedBytes) return;
+    this.#lastUsedMs = nowMs;
     this.bytes += this.bytes < this.#slowStartThresholdBytes ? bytes : bytes ** 2 / this.bytes;
   }
 

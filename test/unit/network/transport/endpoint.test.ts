@@ -131,7 +131,7 @@ describe("Endpoint with frames larger than a datagram", () => {
     const { network, a, toB } = connectedPair({ delayMs: [20, 20], receiveWindowBytes: 212_992 });
     // The first frame opens the congestion window.
     a.endpoint.send(toB, appendFrame(2, pattern(300_000, 1)));
-    network.run(1_000);
+    network.run(600);
     const before = a.endpoint.counters.bytesOut;
     a.endpoint.send(toB, appendFrame(1, pattern(1_000_000, 1)));
     network.run(15);
