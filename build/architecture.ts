@@ -256,11 +256,11 @@ const RESTRICTIONS: readonly Restriction[] = [
     modules: packagesExcept(),
   },
   {
-    // msgpackr's decoder is pure, and only sees bytes that src/base has already validated.
-    message: "src/base may import no package but msgpackr's decoder.",
+    // This module is pure, while msgpackr's main module searches for a native addon.
+    message: "src/base may import no package but msgpackr/pack.",
     within: ["base/"],
     except: ["base/os/"],
-    modules: packagesExcept("msgpackr/unpack"),
+    modules: packagesExcept("msgpackr/pack"),
   },
   {
     message: "The web page may import only code that runs in a browser.",

@@ -124,7 +124,11 @@ export const ipAddress = scalar(
 export function rawText(maxCharacters: number): Schema<string> {
   const isValid = (input: unknown): input is string =>
     typeof input === "string" && input.length <= maxCharacters;
-  return scalar("not a string of the allowed length", isValid);
+  return {
+    ...scalar("not a string of the allowed length", isValid),
+    // msgpackr would write half of a surrogate pair, which truncation can leave, as invalid UTF-8.
+    write: (value) => value.toWellFormed(),
+  };
 }
 
 /**

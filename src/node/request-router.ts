@@ -10,7 +10,7 @@ import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { Frame } from "../formats/frames.ts";
 import { isAdminRequest, permissionOf } from "../formats/permissions.ts";
-import { decodeRequest, encodeResponse, packedPage } from "../formats/request-codec.ts";
+import { decodeRequest, encodeResponse } from "../formats/request-codec.ts";
 import { isAppendRequest, type Request } from "../formats/requests.ts";
 import type { RejectionCode, Response } from "../formats/responses.ts";
 import type { LogPoint } from "../formats/revocations.ts";
@@ -121,7 +121,7 @@ export class RequestRouter {
         this.rejectedAppends[result.code] = (this.rejectedAppends[result.code] ?? 0) + 1;
       const needsLeaderHint = result.type === "rejected" && result.leader === null;
       const response = needsLeaderHint ? { ...result, leader: peers.leaderHint() } : result;
-      const body = response.type === "records" ? packedPage(response) : encodeResponse(response);
+      const body = encodeResponse(response);
       endpoint.send(from, { type: "response", attemptId, body });
     };
     if (typeof request === "string") {

@@ -28,7 +28,7 @@ const INVALID: readonly Files[] = [
   { "src/storage/a.ts": 'export { b } from "../network/transport/b.ts";' },
   { "src/node/a.ts": 'const b = await import("../cli/b.ts");' },
   { "src/raft/a.ts": 'import { unpack } from "msgpackr/unpack";' },
-  { "src/base/a.ts": 'import { pack } from "msgpackr/pack";' },
+  { "src/base/a.ts": 'import { pack } from "msgpackr";' },
   { "src/network/transport/a.ts": 'import {\n  a,\n  b,\n} from "../../node/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "../../test/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "./b";' },

@@ -9,7 +9,7 @@ import type { Address } from "../../base/hosts.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../../base/types.ts";
 import { MAINTENANCE_SLACK_MS } from "../../base/os/clock.ts";
 import { randomId } from "../../base/os/entropy.ts";
-import type { Frame, OutgoingFrame, WireFrame } from "../../formats/frames.ts";
+import type { Frame, WireFrame } from "../../formats/frames.ts";
 import { type PeerInfo, familyOfNode, isSameHello } from "../../formats/hello.ts";
 import { acquireBuffer, freeMemory, releaseBuffer } from "./buffer-pool.ts";
 import { decodeBody, decodeLargeFrame } from "./codec.ts";
@@ -242,7 +242,7 @@ export class Endpoint {
    * @param isBackground - Gives the frame low priority. If it is larger than a datagram,
    *   `flushBackground` sends it a few chunks at a time.
    */
-  send(connection: Connection, frame: OutgoingFrame, isBackground = false): void {
+  send(connection: Connection, frame: Frame, isBackground = false): void {
     const peer = this.#openPeer(connection);
     if (peer === undefined) return this.#countDrop("not sent: connection closed");
     if (isMemberFrame(frame) && !peer.belongsTo(this.#clusterId))
@@ -260,11 +260,7 @@ export class Endpoint {
    * Sends like `send`. If the frame becomes a stream, returns a function that reports whether the
    * transport is still delivering it. Otherwise returns null.
    */
-  sendTracked(
-    connection: Connection,
-    frame: OutgoingFrame,
-    isBackground: boolean,
-  ): (() => boolean) | null {
+  sendTracked(connection: Connection, frame: Frame, isBackground: boolean): (() => boolean) | null {
     const sender = this.#openPeer(connection)?.sender;
     if (sender === undefined) return null;
     const stream = sender.lastStream + 1;
@@ -575,7 +571,7 @@ export class Endpoint {
 }
 
 /** Reports whether a frame may be exchanged only between nodes that have the same cluster ID. */
-function isMemberFrame({ type }: OutgoingFrame): boolean {
+function isMemberFrame({ type }: Frame): boolean {
   return (
     type !== "request" &&
     type !== "response" &&

@@ -5,9 +5,9 @@
 
 import { type Address, isSameAddress } from "../../base/hosts.ts";
 import { RttEstimator } from "../../base/rtt-estimator.ts";
-import { pack, packBody, packedBytes, type MsgpackValue } from "../../base/msgpack.ts";
+import { pack, packBorrowed, packedBytes, type MsgpackValue } from "../../base/msgpack.ts";
 import type { BootId, ClusterId, MonotonicMs, NodeId } from "../../base/types.ts";
-import { MAX_FRAME_BYTES, type LinkFrame, type OutgoingFrame } from "../../formats/frames.ts";
+import { MAX_FRAME_BYTES, type LinkFrame, type Frame } from "../../formats/frames.ts";
 import type { PeerInfo, NodeHello } from "../../formats/hello.ts";
 import { acquireBuffer } from "./buffer-pool.ts";
 import { ChunkReceiver } from "./chunk-receiver.ts";
@@ -233,7 +233,7 @@ export class Peer implements Connection {
    * Queues a frame, or starts a chunk stream if the frame is larger than a datagram. Byte arrays in
    * the frame must not change before the next flush.
    */
-  enqueue(frame: OutgoingFrame, nowMs: MonotonicMs, isBackground = false): void {
+  enqueue(frame: Frame, nowMs: MonotonicMs, isBackground = false): void {
     const { countDrop } = this.#options;
     const encoded = encodeFrame(frame);
     const bytes = packedBytes(encoded);
@@ -245,7 +245,8 @@ export class Peer implements Connection {
     }
     if (bytes > MAX_FRAME_BYTES) return countDrop("not sent: frame too large");
     const chunkBytes = Math.min(capacity - CHUNK_HEADER_BYTES, this.#initialWindowBytes);
-    const packed = pack(encoded, acquireBuffer(bytes));
+    const packed = acquireBuffer(bytes);
+    packed.set(packBorrowed(encoded));
     const isQueued = this.sender.add(packed, dedupKeyOf(frame), chunkBytes, nowMs, isBackground);
     if (!isQueued) countDrop("send queue full");
   }
@@ -490,7 +491,7 @@ export class Peer implements Connection {
   #transmitRun(run: Chunk, nowMs: MonotonicMs): void {
     if (this.#queue.length > 0) this.#flushQueue(nowMs);
     this.unansweredSinceMs = Math.min(this.unansweredSinceMs, nowMs);
-    const plaintext = packBody([...this.#timestamps(nowMs), encodeFrame(run)]);
+    const plaintext = packBorrowed([...this.#timestamps(nowMs), encodeFrame(run)]);
     const message = this.current.encrypt(MESSAGE_TYPE.data, plaintext);
     const batch = splitMessage(message, run.chunkBytes + CHUNK_DATAGRAM_OVERHEAD_BYTES);
     this.#options.transmitBatch(batch, this.current.address, plaintext);
@@ -534,14 +535,14 @@ export class Peer implements Connection {
     let bodyBytes = BODY_HEADER_BYTES;
     for (let i = 0; i < queue.length; i++) {
       if (bodyBytes + sizes[i]! > maxBodyBytes && body.length > 2) {
-        this.#transmitData(this.current, packBody(body));
+        this.#transmitData(this.current, packBorrowed(body));
         body = this.#timestamps(nowMs);
         bodyBytes = BODY_HEADER_BYTES;
       }
       body.push(queue[i]!);
       bodyBytes += sizes[i]!;
     }
-    this.#transmitData(this.current, packBody(body));
+    this.#transmitData(this.current, packBorrowed(body));
   }
 
   /**
@@ -596,7 +597,7 @@ export function bulkWindowBytes(receiveWindowBytes: number): number {
  * Returns a key that identifies retransmissions of a large frame, or null if the frame has none.
  * Two frames with the same key and the same length are treated as the same frame.
  */
-function dedupKeyOf(frame: OutgoingFrame): string | null {
+function dedupKeyOf(frame: Frame): string | null {
   if (frame.type === "repairResponse") return `repair ${frame.firstIndex}`;
   if (frame.type === "request") return requestDedupKey(frame.attemptId);
   if (frame.type !== "raft") return null;

@@ -12,7 +12,7 @@ import type { Peers } from "../../../src/node/peers.ts";
 import { LeaseAvailability } from "../../../src/node/store/lease-availability.ts";
 import { Replica, type ReplicaDependencies } from "../../../src/node/replica/replica.ts";
 import { DEFAULT_TIMINGS } from "../../../src/node/types.ts";
-import type { Frame, OutgoingFrame } from "../../../src/formats/frames.ts";
+import type { Frame } from "../../../src/formats/frames.ts";
 import { encodePayloads } from "../../../src/formats/record.ts";
 import type { Response } from "../../../src/formats/responses.ts";
 import type { RaftTimings } from "../../../src/raft/types.ts";
@@ -202,7 +202,7 @@ export class ReplicaFixture {
     return true;
   }
 
-  #send(from: number, connection: Connection, frame: OutgoingFrame): void {
+  #send(from: number, connection: Connection, frame: Frame): void {
     if (connection.remote.kind !== "node") return;
     // Encode and decode the frame to get a private copy, because the original refers to the log's
     // memory.

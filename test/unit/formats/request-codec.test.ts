@@ -8,11 +8,9 @@ import {
   decodeResponse,
   encodeRequest,
   encodeResponse,
-  packedPage,
 } from "../../../src/formats/request-codec.ts";
 import { nodeReport } from "../../../src/formats/status-report.ts";
-import { decodeLargeFrame, encodeFrame } from "../../../src/network/transport/codec.ts";
-import { REPORT, requests, responses } from "../../support/fuzz/sample-frames.ts";
+import { REPORT, requests } from "../../support/fuzz/sample-frames.ts";
 
 /** The sample report with the keys that it has on the wire. */
 const REPORT_JSON = toJsonValue(nodeReport, REPORT) as object;
@@ -51,13 +49,6 @@ describe("request and response codec", () => {
         expect(typeof read, `${name} ${typeof wrong}`).toBe("string");
       }
     }
-  });
-
-  it("round-trips a response with log records through the zero-copy encoder", () => {
-    const page = responses.find((response) => response.type === "records")!;
-    const frame = { type: "response", attemptId: 7, body: encodeResponse(page) } as const;
-    const packed = pack(encodeFrame({ ...frame, body: packedPage(page) }));
-    expect(decodeLargeFrame(packed)).toEqual(frame);
   });
 
   it("preserves line breaks in the warnings of a status report, but escapes control characters", () => {

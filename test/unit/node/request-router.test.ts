@@ -8,7 +8,7 @@ import { OutgoingRequests } from "../../../src/node/outgoing-requests.ts";
 import type { Peers } from "../../../src/node/peers.ts";
 import type { Replica } from "../../../src/node/replica/replica.ts";
 import { RequestRouter, type RequestRouterDependencies } from "../../../src/node/request-router.ts";
-import type { OutgoingFrame } from "../../../src/formats/frames.ts";
+import type { Frame } from "../../../src/formats/frames.ts";
 import {
   decodeRequest,
   decodeResponse,
@@ -41,10 +41,10 @@ interface RouterOptions {
  * @returns The immediate response, a decoding error, or null if the node has not responded yet.
  */
 function responseTo(request: Request, options: RouterOptions): Response | string | null {
-  const frames: OutgoingFrame[] = [];
+  const frames: Frame[] = [];
   const deps = stub<RequestRouterDependencies>({
     endpoint: {
-      send: (_: Connection, frame: OutgoingFrame) => void frames.push(frame),
+      send: (_: Connection, frame: Frame) => void frames.push(frame),
       helloChanged: () => {},
     },
     peers: {
@@ -100,7 +100,7 @@ describe("RequestRouter", () => {
   });
 
   it("announces a new leader to every connected client, but not to other nodes", () => {
-    const sent: { readonly to: Connection; readonly frame: OutgoingFrame }[] = [];
+    const sent: { readonly to: Connection; readonly frame: Frame }[] = [];
     const clients = [1, 2].map((connection) => ({
       remote: { kind: "client" as const, connection },
     }));
@@ -108,7 +108,7 @@ describe("RequestRouter", () => {
     const deps = stub<RequestRouterDependencies>({
       endpoint: {
         connections: () => connections,
-        send: (to: Connection, frame: OutgoingFrame) => void sent.push({ to, frame }),
+        send: (to: Connection, frame: Frame) => void sent.push({ to, frame }),
       },
       replica: () => ({ core: { commitIndex: 9, configuration: { index: 1 } } }),
       peers: { leaderHint: () => leader },
@@ -135,7 +135,7 @@ describe("RequestRouter", () => {
     (hops, outcome) => {
       const sent: unknown[] = [];
       const endpoint = {
-        send(_: Connection, frame: OutgoingFrame) {
+        send(_: Connection, frame: Frame) {
           if (frame.type === "request")
             sent.push([frame.hops, frame.caller, decodeRequest(frame.body)]);
         },

@@ -1,36 +1,18 @@
-/**
- * Tests the frame codec: size limits, the handwritten decoders, and the rejection of malformed
- * input.
- */
+/** Tests the frame codec: size limits and the rejection of malformed input. */
 
 import { describe, expect, it } from "vitest";
 import { pack, type MsgpackValue } from "../../../../src/base/msgpack.ts";
 import { decode, encode } from "../../../../src/base/schema.ts";
 import type { Frame } from "../../../../src/formats/frames.ts";
 import { peerInfoSchema, type NodeHello } from "../../../../src/formats/hello.ts";
-import {
-  decodeRequest,
-  decodeResponse,
-  encodeRequest,
-  encodeResponse,
-} from "../../../../src/formats/request-codec.ts";
-import { requests as requestKinds } from "../../../../src/formats/requests.ts";
-import { responses as responseKinds } from "../../../../src/formats/responses.ts";
 import { MAX_EARLIER_GAPS } from "../../../../src/formats/schemas.ts";
 import {
-  decodeBodyWithSchema,
   decodeBody,
   decodeLargeFrame,
   encodeFrame,
 } from "../../../../src/network/transport/codec.ts";
-import { mutate, FuzzRandom } from "../../../support/fuzz/bytes.ts";
-import {
-  rpcFrames,
-  frames,
-  requests,
-  responses,
-  randomHello,
-} from "../../../support/fuzz/sample-frames.ts";
+import { FuzzRandom } from "../../../support/fuzz/bytes.ts";
+import { randomHello } from "../../../support/fuzz/sample-frames.ts";
 import { noteIfSlow } from "../../../support/speed.ts";
 import { hex16, peerInfoOf } from "../../../support/transport/sample-hellos.ts";
 
@@ -99,50 +81,6 @@ describe("encoding of a node's metadata in a handshake", () => {
           peerInfoOf({ ...hello, addresses: listed, dataDir }),
         );
       }
-    },
-  );
-});
-
-function datagramOf(type: string): Uint8Array {
-  const frame = frames.find(
-    (candidate) => (candidate.type === "raft" ? candidate.message : candidate).type === type,
-  )!;
-  return pack([1, 2, encodeFrame(frame)]);
-}
-
-describe("the handwritten fast decoders", () => {
-  it.each([
-    ["append request", encodeRequest(requests[0]!), decodeRequest, (b) => decode(requestKinds, b)],
-    [
-      "append response",
-      encodeResponse(responses[0]!),
-      decodeResponse,
-      (b) => decode(responseKinds, b),
-    ],
-    [
-      "datagram of requests and responses",
-      pack([1, 2, ...rpcFrames.map(encodeFrame)]),
-      decodeBody,
-      decodeBodyWithSchema,
-    ],
-    ["chunk frame", datagramOf("chunk"), decodeBody, decodeBodyWithSchema],
-    ["append frame", datagramOf("append"), decodeBody, decodeBodyWithSchema],
-    ["appendReply frame", datagramOf("appendReply"), decodeBody, decodeBodyWithSchema],
-  ] satisfies [string, Uint8Array, ...((bytes: Uint8Array) => unknown)[]][])(
-    "return the same result as the generic schema decoder for mutated or truncated input (%s)",
-    (_, original, handwrittenDecoder, schemaDecoder) => {
-      const random = new FuzzRandom(1);
-      let read = 0;
-      for (let round = 0; round < 3_000; round++) {
-        const bytes = Uint8Array.from(
-          original.subarray(0, original.length - random.pick([0, 0, 0, 1, 2])),
-        );
-        if (round > 0) mutate(random, bytes, 0, Math.min(60, bytes.length));
-        const value = handwrittenDecoder(bytes);
-        expect(value).toEqual(schemaDecoder(bytes));
-        if (typeof value !== "string") read++;
-      }
-      expect(read).toBeGreaterThan(100);
     },
   );
 });
