@@ -11,6 +11,7 @@ import type { LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import { encodeRequest } from "../formats/request-codec.ts";
 import type { Request } from "../formats/requests.ts";
 import type { Rejection, RejectionCode, Response } from "../formats/responses.ts";
+import type { NodeConnection, Remote } from "../network/transport/types.ts";
 
 /**
  * The effect of a call that has not succeeded. "not applied" means that no attempt has taken effect
@@ -102,7 +103,7 @@ export interface CallTraits {
   readonly needsCurrentCluster?: boolean;
   /** True if a call for any node should try the leader first. */
   readonly prefersLeader?: boolean;
-  /** True if the response may be so large that a retransmission should wait while it arrives. */
+  /** True if the call should neither retransmit nor time out while a large response arrives. */
   readonly hasLargeResponse?: boolean;
   /**
    * True if a long poll for any node stays with the node that has received it, although the route
@@ -111,6 +112,16 @@ export interface CallTraits {
   readonly waitsAtReceiver?: boolean;
   /** The time from which the rejection "busy" ends the call, if no other attempt is open. */
   readonly busyDeadlineMs?: MonotonicMs;
+}
+
+/** One transmission of a call's request. */
+export interface Attempt {
+  readonly call: Call;
+  readonly sentMs: MonotonicMs;
+  readonly to: NodeConnection;
+  /** The value of `to.remote` at the time of sending. The transport replaces that object when it
+   *  starts to reach the node at another address. */
+  readonly remote: Remote;
 }
 
 const NO_TRAITS: CallTraits = {};

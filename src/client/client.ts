@@ -299,7 +299,9 @@ export class RaftClient extends AdminClient {
 
   async #readEntries(indexes: readonly LogIndex[]): Promise<readonly (Uint8Array | null)[]> {
     const request = { type: "readEntries", indexes } as const;
-    return (await this.rpc.request(request, "leader", this.timeLimits.deadlineMs())).payloads;
+    const deadlineMs = this.timeLimits.deadlineMs();
+    const traits = { hasLargeResponse: true };
+    return (await this.rpc.request(request, "leader", deadlineMs, { traits })).payloads;
   }
 
   /**
@@ -702,6 +704,7 @@ export class RaftClient extends AdminClient {
     const target = options.node ?? (request.consistency === "stale" ? "any" : "leader");
     const { signal } = options;
     return this.rpc.request(request, target, this.timeLimits.deadlineMs(options) + request.waitMs, {
+      traits: { hasLargeResponse: true },
       signal,
     });
   }

@@ -40,8 +40,8 @@ export interface ClientNetwork {
   send(connection: Connection, frame: Frame): void;
   /** Reports whether a request that is larger than a datagram still has unacknowledged chunks. */
   isSending(connection: Connection, attemptId: number): boolean;
-  /** Returns the time since which a frame of several chunks has been arriving, or Infinity. */
-  receivingSinceMs(connection: Connection): MonotonicMs;
+  /** Reports whether frames that are larger than a datagram are arriving on a connection. */
+  isReceiving(connection: Connection, nowMs: MonotonicMs): boolean;
   /**
    * Sends a discovery query. The nodes that respond are reported to `NetworkListener.onDiscovered`.
    */

@@ -154,7 +154,7 @@ function assembleNetwork(
       driver.scheduleFlush();
     },
     isSending: (connection, attemptId) => endpoint.isSending(connection, attemptId),
-    receivingSinceMs: (connection) => endpoint.receivingSinceMs(connection),
+    isReceiving: (connection, nowMs) => endpoint.isReceiving(connection, nowMs),
     query() {
       // Check again the nodes that were ignored because this machine's nodes belong to another
       // cluster of the same name. The user may have wiped those local nodes since then.

@@ -153,7 +153,10 @@ export interface LogOptions {
    * committed entries, but may miss the newest ones.
    */
   readonly stale?: boolean;
-  /** The timeout for each page of entries, in milliseconds. Default: the client's `timeoutMs`. */
+  /**
+   * The timeout for each page of entries, in milliseconds. A page does not time out while it is
+   * arriving. Default: the client's `timeoutMs`.
+   */
   readonly timeoutMs?: number;
   /**
    * Aborts the read. An aborted `follow` ends normally, whereas an aborted `log` throws the

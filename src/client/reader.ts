@@ -19,7 +19,7 @@ import type { LogEntry, LogPage } from "./types.ts";
 const MAX_PAGE_BYTES = 256 << 10;
 /**
  * The largest page of entries that are known to be committed. A larger page saves round trips, but
- * it must still cross a slow link before the request times out.
+ * on a slow link the reader waits longer for its first entry.
  */
 const MAX_COMMITTED_PAGE_BYTES = 512 << 10;
 /** How long a node may hold a request from `follow` while there are no new entries. */

@@ -32,15 +32,11 @@ import type { ReadRequest, Request } from "../formats/requests.ts";
 import type { Rejection } from "../formats/responses.ts";
 import { freeMemory, acquireBuffer } from "../network/transport/buffer-pool.ts";
 import { MAX_INITIAL_WINDOW_BYTES } from "../network/transport/flow-control.ts";
-import {
-  type Connection,
-  isNode,
-  type NodeConnection,
-  type Remote,
-} from "../network/transport/types.ts";
+import { type Connection, isNode, type NodeConnection } from "../network/transport/types.ts";
 import { ClusterBinding } from "./binding.ts";
 import { CallTimer } from "../base/os/call-timer.ts";
 import {
+  type Attempt,
   type ResponseTo,
   Call,
   REJECTION_ACTIONS,
@@ -49,6 +45,7 @@ import {
   type TimeLimit,
 } from "./call.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
+import { Downloads } from "./downloads.ts";
 import type { ClientNetwork, ClientEnvironment } from "./environment.ts";
 import { RaftError } from "./errors.ts";
 import { FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
@@ -60,16 +57,8 @@ import { type RequestRoute, Router } from "./router.ts";
 
 /** The longest time before its deadline at which a call can withhold a final attempt. */
 const MAX_DEADLINE_MARGIN_MS = 50;
-
-/** One transmission of a call's request. */
-interface Attempt {
-  readonly call: Call;
-  readonly sentMs: MonotonicMs;
-  readonly to: NodeConnection;
-  /** The value of `to.remote` at the time of sending. The transport replaces that object when it
-   *  starts to reach the node at another address. */
-  readonly remote: Remote;
-}
+/** The interval at which a call checks that its response is still arriving. */
+export const DOWNLOAD_POLL_MS = 25;
 
 /** The options of {@link RpcClient.request}. */
 export interface RpcOptions {
@@ -88,6 +77,7 @@ export class RpcClient {
   readonly #network: ClientNetwork;
   readonly #binding: ClusterBinding;
   readonly #detector = new FailureDetector();
+  readonly #downloads: Downloads;
   readonly #router: Router;
   readonly #retryPolicy: RetryPolicy;
   readonly #monitor: ClusterMonitor;
@@ -115,6 +105,7 @@ export class RpcClient {
     // Use the entropy only as a seed, because each read of entropy is a system call.
     this.#retryPolicy = new RetryPolicy(seededRandom(readU32(entropy(4), 0)));
     this.#network = network;
+    this.#downloads = new Downloads(network);
     this.#userHost = options.userHost ?? null;
     this.#binding = new ClusterBinding(network, key.cluster, clusterId);
     this.tracker = new LeaderTracker(network, key, this.#binding, () => this.#handleRouteChange());
@@ -238,6 +229,13 @@ export class RpcClient {
     this.#timer.fireBy(deadlineMs);
   }
 
+  /** Reports whether a large response to a pending request may be arriving. */
+  isDownloading(request: Request, nowMs: MonotonicMs): boolean {
+    for (const call of this.#calls)
+      if (call.request === request) return this.#mayBeDownloading(call, nowMs);
+    return false;
+  }
+
   /** Ends the backoff of a call early. Does nothing if the call is waiting for a response. */
   retryNow(call: Call): void {
     if (call.isBackingOff && !call.isDone) this.#attempt(call);
@@ -277,6 +275,7 @@ export class RpcClient {
     const response = decodeResponse(frame.body);
     if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;
     this.tracker.handleResponse(from, response, this.clock);
+    this.#downloads.handleResponse(from, frame.attemptId, frame.body.length);
     if (this.#probed.delete(from))
       for (const call of this.#calls) if (isUnsentWrite(call)) this.retryNow(call);
 
@@ -388,6 +387,11 @@ export class RpcClient {
   }
 
   #handleTimeout(call: Call, nowMs: MonotonicMs): void {
+    if (this.#mayBeDownloading(call, nowMs)) {
+      // Make no further attempt, because each one could prolong the call again.
+      call.nextAttemptMs = Infinity;
+      return this.setDeadline(call, nowMs + DOWNLOAD_POLL_MS);
+    }
     const newDeadlineMs = call.handleResult(null, nowMs);
     if (call.isDone) return;
     if (typeof newDeadlineMs === "number") this.setDeadline(call, newDeadlineMs);
@@ -404,6 +408,8 @@ export class RpcClient {
       call.expire(nowMs);
       this.#timer.fireBy(nowMs);
     }
+    if (this.#mayBeDownloading(call, nowMs))
+      return this.#scheduleAttempt(call, nowMs + DOWNLOAD_POLL_MS);
     const route = conflict === null ? this.#router.route(call, nowMs) : null;
     if (route !== null) call.body ??= call.encode(this.tracker.sessionStartIndex);
     this.#monitor.locateTarget(call, call.body === null ? undefined : route?.to, nowMs);
@@ -415,7 +421,7 @@ export class RpcClient {
     // instead of "outcome unknown".
     if (isUnsentWrite(call) && this.#detector.isDown(to, nowMs))
       return this.#probe(call, to, nowMs);
-    if (this.#pollUpload(call, to, nowMs) || this.#mayBeDownloading(call, nowMs))
+    if (this.#pollUpload(call, to, nowMs))
       return this.#scheduleAttempt(call, nowMs + this.#retransmitDelayMs(call, to, nowMs));
     const longPollEndMs = this.#longPollEndMs(call, to);
     if (nowMs < longPollEndMs) return this.#scheduleAttempt(call, longPollEndMs);
@@ -475,22 +481,12 @@ export class RpcClient {
     return isReceiving && (call.isUploading || wasUploading);
   }
 
-  /**
-   * Reports whether a large response may be arriving in chunks. On a slow link, each
-   * retransmission would fetch another copy and delay the first. Chunks do not name their request,
-   * so only a frame that began in time counts, and other traffic cannot postpone the call forever.
-   */
-  #mayBeDownloading(call: Call, nowMs: MonotonicMs): boolean {
-    const { request, traits, lastAttemptId, openAttemptIds } = call;
+  #mayBeDownloading({ traits, openAttemptIds }: Call, nowMs: MonotonicMs): boolean {
     if (traits.hasLargeResponse !== true) return false;
     return openAttemptIds.some((id) => {
       const attempt = this.#attempts.get(id);
-      if (attempt === undefined || nowMs - attempt.to.lastContactMs >= SUSPICION_MS.missing)
-        return false;
-      const { sentMs } = this.#attempts.get(lastAttemptId) ?? attempt;
       return (
-        this.#network.receivingSinceMs(attempt.to) <
-        sentMs + longPollMs(request) + SUSPICION_MS.missing
+        attempt !== undefined && this.#downloads.mayBeArriving(attempt, this.#nextAttemptId, nowMs)
       );
     });
   }

@@ -3,9 +3,10 @@
 import { onAbort } from "../../base/abort.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { CallTimer } from "../../base/os/call-timer.ts";
+import type { Request } from "../../formats/requests.ts";
 import type { TimeLimit } from "../call.ts";
 import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
-import type { RpcClient } from "../rpc.ts";
+import { DOWNLOAD_POLL_MS, type RpcClient } from "../rpc.ts";
 import { unavailableError } from "./errors.ts";
 
 /** The number of waiting calls at which further ones are rejected. It is the limit of `send`. */
@@ -13,9 +14,17 @@ const MAX_PENDING_CALLS = 100_000;
 /** The time that the nodes get to report their status before a call times out. */
 const DIAGNOSIS_LEAD_MS = 250;
 
+/** The time limit of a query. */
+export interface QueryLimit extends TimeLimit {
+  /** True for a page of a list or a watch, which does not time out while it is arriving. */
+  readonly isPage?: boolean;
+}
+
 /** A call that is waiting. */
 export interface PendingCall {
-  readonly limits: TimeLimit;
+  readonly limits: QueryLimit;
+  /** The request that carries the call, once it has been sent. */
+  request?: Request;
   readonly reject: (error: unknown) => void;
 }
 
@@ -31,7 +40,7 @@ export class PendingCalls<Item extends PendingCall> {
     this.#rpc = rpc;
     this.#timer = new CallTimer(rpc.clock, (nowMs) => this.#expire(nowMs));
     rpc.onClose(() => {
-      this.#expire(Infinity);
+      for (const call of this) this.#fail(call);
       this.#timer.cancel();
     });
   }
@@ -78,9 +87,11 @@ export class PendingCalls<Item extends PendingCall> {
   #expire(nowMs: MonotonicMs): void {
     let needsDiagnosis = false;
     for (const call of this) {
-      const { limits } = call;
-      if (limits.deadlineMs <= nowMs) this.#fail(call);
-      else if (nowMs < diagnosisMsOf(limits)) this.#timer.fireBy(diagnosisMsOf(limits));
+      const { limits, request } = call;
+      if (nowMs < diagnosisMsOf(limits)) this.#timer.fireBy(diagnosisMsOf(limits));
+      else if (limits.isPage === true && request && this.#rpc.isDownloading(request, nowMs))
+        this.#timer.fireBy(nowMs + DOWNLOAD_POLL_MS);
+      else if (limits.deadlineMs <= nowMs) this.#fail(call);
       else {
         needsDiagnosis = true;
         this.#timer.fireBy(limits.deadlineMs);

@@ -10,10 +10,10 @@ import {
 } from "../../formats/kv/queries.ts";
 import { decodeReplies, encodeQueries } from "../../formats/kv/query-codec.ts";
 import { isRaftError } from "../errors.ts";
-import type { CallTraits, TimeLimit } from "../call.ts";
+import type { CallTraits } from "../call.ts";
 import type { RpcClient } from "../rpc.ts";
 import { invalidReplyError, replyError } from "./errors.ts";
-import { type PendingCall, PendingCalls } from "./pending-calls.ts";
+import { type PendingCall, PendingCalls, type QueryLimit } from "./pending-calls.ts";
 
 /** The traits of a request that waits for changes. Any node with a store service can serve it. */
 const POLL_TRAITS: CallTraits = {
@@ -59,7 +59,7 @@ export class QueryBatcher {
   send<Type extends StoreReply["type"]>(
     query: StoreQuery,
     replyType: Type,
-    limits: TimeLimit,
+    limits: QueryLimit,
     waitMs = 0,
   ): Promise<StoreReply<Type | "unused">> {
     return new Promise<StoreReply>((resolve, rejectPromise) => {
@@ -105,6 +105,7 @@ export class QueryBatcher {
       body: encodeQueries(queries),
       consistency,
     } as const;
+    for (const call of batch) call.request = request;
     try {
       const { signal } = abandoned;
       const traits = waitMs > 0 ? POLL_TRAITS : QUERY_TRAITS;

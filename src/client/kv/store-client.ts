@@ -55,6 +55,7 @@ import {
   quotaTooSmallError,
 } from "./errors.ts";
 import { fence, unfence } from "./fencing.ts";
+import type { QueryLimit } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 import type {
   KvCallOptions,
@@ -151,7 +152,7 @@ export class StoreClient implements KvClient {
   }
 
   async list(keys: KvPrefix = { prefix: "" }, options: KvListOptions = {}): Promise<KvList> {
-    const limits = this.#begin(options, LIST_RULES);
+    const limits = this.#beginPage(options, LIST_RULES);
     const { limit = Number.MAX_SAFE_INTEGER, keysOnly } = options;
     const query = toRangeQuery(toListRange(keys), options.revision ?? 0, limit, keysOnly);
     const reply = await this.#readPage(query, limits);
@@ -160,7 +161,7 @@ export class StoreClient implements KvClient {
     while (entries.length < Math.min(count, limit)) {
       const key = Buffer.concat([entries.at(-1)!.keyBytes, Uint8Array.of(0)]);
       const next = { ...query, revision, key, limit: limit - entries.length };
-      const page = await this.#readPage(next, this.#begin(options, LIST_RULES));
+      const page = await this.#readPage(next, this.#beginPage(options, LIST_RULES));
       entries.push(...page.kvs.map(toEntry));
     }
     return { revision, entries, count };
@@ -170,7 +171,7 @@ export class StoreClient implements KvClient {
     prefix: KvData,
     { from, ...options }: Parameters<KvClient["listPage"]>[1],
   ): ReturnType<KvClient["listPage"]> {
-    const limits = this.#begin(options, LIST_RULES);
+    const limits = this.#beginPage(options, LIST_RULES);
     const { limit = Number.MAX_SAFE_INTEGER, revision = 0, keysOnly } = options;
     const range = toPrefixRange(prefix);
     const startsLater = from !== undefined && Buffer.compare(from, range.key) > 0;
@@ -465,8 +466,12 @@ export class StoreClient implements KvClient {
     return { startedMs, deadlineMs: startedMs + timeoutMs, signal };
   }
 
+  #beginPage(options: KvCallOptions, rules = CALL_RULES): QueryLimit {
+    return { ...this.#begin(options, rules), isPage: true };
+  }
+
   /** Reads one page. */
-  async #readPage(query: StoreQuery<"range">, limits: TimeLimit): Promise<StoreReply<"range">> {
+  async #readPage(query: StoreQuery<"range">, limits: QueryLimit): Promise<StoreReply<"range">> {
     const reply = await this.#reads.send(query, "range", limits);
     if (reply.type === "range") return reply;
     if (query.revision > reply.revision) throw futureRevisionError(reply.revision);
@@ -482,7 +487,7 @@ export class StoreClient implements KvClient {
     const timeoutMs = Math.max(MIN_POLL_TIMEOUT_MS, options.timeoutMs ?? this.#timeoutMs);
     for (let hasFailed = false; ; hasFailed = true) {
       const outcome = await this.#reads
-        .send(query, "events", this.#begin({ timeoutMs, signal }), WATCH_POLL_MS)
+        .send(query, "events", this.#beginPage({ timeoutMs, signal }), WATCH_POLL_MS)
         .catch((error: unknown) => (isOutage(error) ? error : Promise.reject(error)));
       if (!isRaftError(outcome)) {
         if (hasFailed) onUnavailable?.(null, query.from);

@@ -38,7 +38,7 @@ export interface KvGetOptions extends KvCallOptions {
   readonly revision?: number | undefined;
 }
 
-/** The options of `KvClient.list`. The timeout applies to each page. */
+/** The options of `KvClient.list`. The timeout applies to each page, unless it is arriving. */
 export interface KvListOptions extends KvGetOptions {
   /** The maximum number of entries. With 0, the call only counts the keys. Default: no limit. */
   readonly limit?: number | undefined;

@@ -18,6 +18,11 @@ import {
 } from "./chunks.ts";
 import type { FlowControl, InboundStream } from "./flow-control.ts";
 
+/** The longest expected pause within a frame, which allows for two retransmission timeouts. */
+const MAX_CHUNK_PAUSE_MS = 500;
+/** The longest expected pause within a run. A fragment takes this long at about 200 kbit/s. */
+const MAX_FRAGMENT_PAUSE_MS = 50;
+
 const EMPTY = new Uint8Array(0);
 
 /** The state of a frame whose chunks are still arriving. */
@@ -25,8 +30,6 @@ interface Reassembly extends InboundStream {
   /** The buffer for the frame. It is empty until flow control admits the stream. */
   bytes: Uint8Array;
   readonly chunkCount: number;
-  /** The time at which the first chunk arrived. */
-  readonly firstChunkMs: MonotonicMs;
   /** A bitmap of the chunks that have arrived. */
   readonly received: Uint8Array;
   receivedCount: number;
@@ -51,6 +54,8 @@ export class ChunkReceiver {
   #highestFinished = 0;
   /** Whether the latest message with chunks contained all chunks of its frame. */
   #wasWholeRun = false;
+  #lastChunkMs: MonotonicMs = -Infinity;
+  #lastFragmentMs: MonotonicMs = -Infinity;
 
   /**
    * Creates the receiver for one connection.
@@ -78,10 +83,19 @@ export class ChunkReceiver {
     return this.#wasWholeRun && this.#toAcknowledge.size === 1;
   }
 
-  /** The time at which the oldest unfinished frame began to arrive, or else Infinity. */
-  get receivingSinceMs(): MonotonicMs {
-    const [oldest] = this.#streams.values();
-    return oldest?.firstChunkMs ?? Infinity;
+  /**
+   * Reports whether large frames are arriving. That includes two round trips after the end of a
+   * frame, because the next one may be waiting for our acknowledgment.
+   */
+  isReceiving(nowMs: MonotonicMs, rttMs: number): boolean {
+    const fragmentPauseMs = this.#lastFragmentMs > this.#lastChunkMs ? MAX_FRAGMENT_PAUSE_MS : 0;
+    const pauseMs = this.#streams.size > 0 ? MAX_CHUNK_PAUSE_MS : fragmentPauseMs;
+    return nowMs - Math.max(this.#lastChunkMs, this.#lastFragmentMs) < pauseMs + 2 * rttMs;
+  }
+
+  /** Records that a fragment of an incomplete run has arrived. It is not authenticated yet. */
+  handleFragment(nowMs: MonotonicMs): void {
+    this.#lastFragmentMs = nowMs;
   }
 
   /**
@@ -92,6 +106,7 @@ export class ChunkReceiver {
    *   `releaseBuffer` after use.
    */
   handleChunk(chunk: Chunk, nowMs: MonotonicMs): Uint8Array | null | string {
+    this.#lastChunkMs = nowMs;
     this.#wasWholeRun = isRun(chunk) && chunk.bytes.length === chunk.totalBytes;
     if (this.#isFinished(chunk.stream)) {
       this.#toAcknowledge.add(chunk.stream);
@@ -188,7 +203,6 @@ export class ChunkReceiver {
       chunkBytes,
       chunkCount,
       received: new Uint8Array(Math.ceil(chunkCount / 8)),
-      firstChunkMs: nowMs,
       receivedCount: 0,
       base: 0,
       end: 0,

@@ -268,9 +268,9 @@ export class Endpoint {
     return sender.hasStream(stream) ? () => sender.hasStream(stream) : null;
   }
 
-  /** Returns the time since which a frame of several chunks has been arriving, or Infinity. */
-  receivingSinceMs(connection: Connection): MonotonicMs {
-    return this.#openPeer(connection)?.receiver.receivingSinceMs ?? Infinity;
+  /** Reports whether frames that are larger than a datagram are arriving on a connection. */
+  isReceiving(connection: Connection, nowMs: MonotonicMs): boolean {
+    return this.#openPeer(connection)?.receiver.isReceiving(nowMs, connection.rttMs ?? 0) ?? false;
   }
 
   /**

@@ -304,7 +304,7 @@ export class Handshake {
     if (session === undefined) return countDrop("unknown session");
     if (!session.isFresh(header.counter)) return countDrop("replayed");
     const message = this.#fragments.add(datagram, header, nowMs);
-    if (message === null) return;
+    if (message === null) return session.peer?.receiver.handleFragment(nowMs);
     if (typeof message === "string") return countDrop(message);
     this.receive(message, from, nowMs);
     releaseBuffer(message);

@@ -1,0 +1,116 @@
+/** Tests that a client on a slow link makes progress, and transfers no large message twice. */
+
+import { beforeEach, describe, expect, it, vi } from "vitest";
+import type { RaftClient } from "../../src/client/client.ts";
+import { JOURNAL, type Journal, type Program } from "../support/simulator/journal-fixture.ts";
+import { slowLink, SlowLinkFixture } from "../support/simulator/slow-link-fixture.ts";
+
+/** The allowance for headers, acknowledgments and the heartbeats between the nodes. */
+const OVERHEAD_FACTOR = 1.3;
+
+let fixture: SlowLinkFixture;
+let program: Program;
+let client: RaftClient;
+
+beforeEach(async () => {
+  fixture = await SlowLinkFixture.start();
+  ({ client } = program = await fixture.sim.connect());
+  await fixture.sim.wait(client.kv.get("key"));
+});
+
+/** Runs `work`, and checks that all hosts together send little more than `payloadBytes`. */
+async function expectTraffic(payloadBytes: number, work: () => Promise<unknown>): Promise<void> {
+  const { sentBytes } = await fixture.measure(work);
+  expect(sentBytes / payloadBytes).toBeLessThan(OVERHEAD_FACTOR);
+}
+
+/** Appends entries over fast links, each as a record of its own, and returns the last index. */
+async function append(count: number, bytes: number): Promise<number> {
+  const { sim } = fixture;
+  let index = 0;
+  for (let i = 0; i < count; i++) ({ index } = await sim.wait(sim.admin.send("x".repeat(bytes))));
+  await sim.runFor(100);
+  return index;
+}
+
+describe("a reader behind a link of 1 Mbit/s", () => {
+  beforeEach(() => fixture.setLinks(slowLink(1), program.simClient.host));
+
+  it.each([
+    { readers: 1, count: 16, bytes: 50_000 },
+    { readers: 1, count: 1, bytes: 400_000 },
+    { readers: 1, count: 1, bytes: 30_000 },
+    { readers: 3, count: 4, bytes: 50_000 },
+  ])("downloads the log once: %o", async ({ readers, count, bytes }) => {
+    await append(count, bytes);
+    const read = async () => expect(await Array.fromAsync(client.log())).toHaveLength(count);
+    await expectTraffic(readers * count * bytes, async () => {
+      await Promise.all(Array.from({ length: readers }, read));
+    });
+  });
+
+  it("downloads a single entry once", async () => {
+    const index = await append(1, 500_000);
+    await expectTraffic(500_000, () => client.entry(index));
+  });
+
+  it("follows the log without reporting an outage", async () => {
+    await append(1, 500_000);
+    const onUnavailable = vi.fn();
+    await expectTraffic(500_000, async () => {
+      for await (const _ of client.follow({ onUnavailable })) break;
+    });
+    expect(onUnavailable).not.toHaveBeenCalledWith(expect.any(Error));
+  });
+
+  it("lists and watches a value that takes longer than the timeout", async () => {
+    const { sim } = fixture;
+    const { revision } = await sim.wait(sim.admin.kv.put("key", "x".repeat(800_000)));
+    await sim.runFor(100);
+    await expectTraffic(800_000, () => client.kv.list({ prefix: "key" }));
+    await expectTraffic(800_000, () => client.kv.watch("key", { from: revision }).next());
+  });
+
+  it("loads the snapshot of a state machine once", async () => {
+    const definition = {
+      ...JOURNAL,
+      snapshot: (state: Journal) => JSON.stringify(state).padEnd(800_000),
+      restore: (snapshot: string) => JSON.parse(snapshot) as Journal,
+    };
+    await fixture.sim.replicate(definition);
+    await expectTraffic(800_000, () =>
+      client.replicate("journal", definition, { timeoutMs: 1_500 }),
+    );
+  });
+
+  it("repeats a lost request although other responses keep arriving", async () => {
+    const index = await append(1, 40_000);
+    const { sim } = fixture;
+    let isDone = false;
+    const keepReading = async () => {
+      while (!isDone) await client.log().next();
+    };
+    const readers = Promise.all([keepReading(), keepReading()]);
+    await sim.runFor(500);
+    sim.isolate(program);
+    const lost = client.entry(index).finally(() => (isDone = true));
+    await sim.runFor(5);
+    sim.isolate(program, "heal");
+    expect(await sim.wait(lost)).toHaveLength(40_000);
+    await sim.wait(readers);
+  });
+
+  it("fails soon after the nodes stop responding in the middle of a page", async () => {
+    await append(1, 1_000_000);
+    const { sim } = fixture;
+    program.simClient.process.clock.after(4_000, () => sim.isolate(program));
+    const { cluster } = sim.scenario;
+    const startMs = cluster.nowMs;
+    const error = await sim.failure(client.log().next());
+    const elapsedMs = cluster.nowMs - startMs;
+    expect(error.isRetryable).toBe(true);
+    expect(elapsedMs).toBeGreaterThan(4_000);
+    // The reader gives up the page within a second, and then asks the leader for one timeout.
+    expect(elapsedMs).toBeLessThan(7_000);
+  });
+});
