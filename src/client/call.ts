@@ -122,7 +122,12 @@ export interface Attempt {
   /** The value of `to.remote` at the time of sending. The transport replaces that object when it
    *  starts to reach the node at another address. */
   readonly remote: Remote;
+  /** The time for which the request is known to have been uploading. It is 0 on a fast link. */
+  uploadMs: number;
 }
+
+/** The size from which a needless copy of a request costs more than a late retransmission. */
+const LARGE_REQUEST_BYTES = 16_384;
 
 const NO_TRAITS: CallTraits = {};
 
@@ -257,6 +262,11 @@ export abstract class Call<R extends Request = Request> {
   /** Reports whether a rejection ends the call, even if other attempts are still open. */
   isFinalRejection({ code }: Rejection): boolean {
     return REJECTION_ACTIONS[code] === "fail";
+  }
+
+  /** Whether a copy of the request would take a noticeable share of a slow link. */
+  get isLarge(): boolean {
+    return (this.body?.length ?? 0) >= LARGE_REQUEST_BYTES;
   }
 
   /** The effect that the call has had if it fails now. */

@@ -104,6 +104,9 @@ export class Router {
   }
 
   #shouldAvoidLeader(call: Call, leader: NodeConnection | undefined, nowMs: MonotonicMs): boolean {
+    // A forwarded copy of a large request would compete with the replication of the original.
+    if (call.isLarge && leader !== undefined && this.#detector.isAvailable(leader, nowMs))
+      return false;
     if (call.unansweredAttempts >= MAX_DIRECT_ATTEMPTS) return call.unansweredAttempts % 2 === 1;
     // If the leader became unresponsive during this call, the first retransmissions still go to the
     // leader directly, because a forwarded request puts load on two nodes.

@@ -57,6 +57,8 @@ import { type RequestRoute, Router } from "./router.ts";
 
 /** The longest time before its deadline at which a call can withhold a final attempt. */
 const MAX_DEADLINE_MARGIN_MS = 50;
+/** The longest time for which a large request that has been delivered is not retransmitted. */
+const MAX_COMMIT_WAIT_MS = 10_000;
 /** The interval at which a call checks that its response is still arriving. */
 export const DOWNLOAD_POLL_MS = 25;
 
@@ -423,6 +425,12 @@ export class RpcClient {
       return this.#probe(call, to, nowMs);
     if (this.#pollUpload(call, to, nowMs))
       return this.#scheduleAttempt(call, nowMs + this.#retransmitDelayMs(call, to, nowMs));
+    const committing = this.#attempts.get(call.lastAttemptId);
+    if (committing !== undefined && this.#mayBeCommitting(committing, nowMs)) {
+      // The query reveals a failure or a new leader, as a retransmission would.
+      this.#sendQuery([committing.to], { type: "leader" });
+      return this.#scheduleAttempt(call, nowMs + SUSPICION_MS.suspect);
+    }
     const longPollEndMs = this.#longPollEndMs(call, to);
     if (nowMs < longPollEndMs) return this.#scheduleAttempt(call, longPollEndMs);
     this.#transmit(call, call.body, route, nowMs);
@@ -434,7 +442,7 @@ export class RpcClient {
     call.attemptedTerm = Math.max(call.attemptedTerm, this.tracker.leader?.term ?? 0);
     call.recordAttempt(attemptId, to.remote.identity.id);
     call.unansweredAttempts++;
-    this.#attempts.set(attemptId, { call, sentMs: nowMs, to, remote: to.remote });
+    this.#attempts.set(attemptId, { call, sentMs: nowMs, to, remote: to.remote, uploadMs: 0 });
     const caller = isAdminRequest(call.request)
       ? { userHost: this.#userHost, address: null }
       : null;
@@ -472,13 +480,35 @@ export class RpcClient {
    * Also returns true once after the upload has finished, because the node needs time to respond.
    */
   #pollUpload(call: Call, nextHop: NodeConnection, nowMs: MonotonicMs): boolean {
-    const lastReceiver = this.#attempts.get(call.lastAttemptId)?.to;
+    const attempt = this.#attempts.get(call.lastAttemptId);
+    const lastReceiver = attempt?.to;
     // Continue with the same node, because a brief change of route should not restart the upload.
     const to = (call.unansweredAttempts > 0 ? lastReceiver : undefined) ?? nextHop;
     const wasUploading = call.isUploading;
     const isReceiving = lastReceiver === to && nowMs - to.lastContactMs < SUSPICION_MS.down;
     call.isUploading = isReceiving && this.#network.isSending(to, call.lastAttemptId);
+    if (call.isUploading) attempt!.uploadMs = nowMs - attempt!.sentMs;
     return isReceiving && (call.isUploading || wasUploading);
+  }
+
+  /**
+   * Reports whether a large request that has been delivered probably still waits for its commit.
+   *
+   * The client cannot tell that from a lost response, so it waits for the longest of three times:
+   * the usual response time, the time to send the request to every node at the speed of its upload,
+   * and the time that earlier attempts have waited. It leaves half of the timeout for a retry.
+   */
+  #mayBeCommitting({ call, to, sentMs, uploadMs }: Attempt, nowMs: MonotonicMs): boolean {
+    if (!call.isLarge || call.target !== "leader" || call.unansweredAttempts === 0) return false;
+    if (this.#detector.isDown(to, nowMs)) return false;
+    const expectedMs = Math.max(
+      this.#retryPolicy.responseTimeoutMs(call.request) ?? 0,
+      // The upload was last checked some time before it ended, so allow twice as long.
+      2 * uploadMs * this.tracker.nodes().length,
+      call.unansweredAttempts > 1 ? sentMs - call.startedMs : 0,
+    );
+    const waitedMs = nowMs - sentMs - uploadMs;
+    return waitedMs < Math.min(expectedMs, MAX_COMMIT_WAIT_MS, call.deadlineMs - nowMs);
   }
 
   #mayBeDownloading({ traits, openAttemptIds }: Call, nowMs: MonotonicMs): boolean {

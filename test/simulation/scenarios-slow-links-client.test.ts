@@ -1,6 +1,7 @@
 /** Tests that a client on a slow link makes progress, and transfers no large message twice. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
+import { sleep } from "../../src/base/os/clock.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import { JOURNAL, type Journal, type Program } from "../support/simulator/journal-fixture.ts";
 import { slowLink, SlowLinkFixture } from "../support/simulator/slow-link-fixture.ts";
@@ -112,5 +113,27 @@ describe("a reader behind a link of 1 Mbit/s", () => {
     expect(elapsedMs).toBeGreaterThan(4_000);
     // The reader gives up the page within a second, and then asks the leader for one timeout.
     expect(elapsedMs).toBeLessThan(7_000);
+  });
+});
+
+describe("a writer on a network of 2 Mbit/s", () => {
+  const ENTRY_BYTES = 300_000;
+
+  beforeEach(() => fixture.setLinks(slowLink(2)));
+
+  /** Appends a large entry, and waits until all copies of it have been sent. */
+  async function write(): Promise<void> {
+    await client.send("x".repeat(ENTRY_BYTES), { timeoutMs: 20_000 });
+    await sleep(program.simClient.process.clock, 2_000);
+  }
+
+  it("uploads a large entry once, although its commit takes seconds", async () => {
+    await expectTraffic(3 * ENTRY_BYTES, write);
+  });
+
+  it("lets a follower forward a large entry once", async () => {
+    fixture.sim.scenario.cluster.partition([program.simClient], [fixture.servers[0]!.machine]);
+    await fixture.sim.wait(client.send("finds the route"));
+    await expectTraffic(4 * ENTRY_BYTES, write);
   });
 });
