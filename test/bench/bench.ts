@@ -111,7 +111,7 @@ function parseOptions() {
   const isSelected = ({ name, isDefault }: Scenario) =>
     named.length > 0 ? named.includes(name) : isDefault || values.all;
   return {
-    scenarios: SCENARIOS.filter(isSelected),
+    scenarios: SCENARIOS.filter(isSelected).filter(checkRunnable),
     runs: parseInteger("--runs", values.runs, 1),
     seconds: parsePositiveNumber("--seconds", values.seconds),
     seed: parseInteger("--seed", values.seed),
@@ -119,6 +119,13 @@ function parseOptions() {
     before,
     json: values.json,
   };
+}
+
+/** Reports whether a scenario can run on this machine, and prints the reason if it cannot. */
+function checkRunnable({ name, skipReason }: Scenario): boolean {
+  const reason = skipReason?.() ?? null;
+  if (reason !== null) console.warn(`skipped: ${name} (${reason})`);
+  return reason === null;
 }
 
 function formatScenario({ name, description, isDefault }: Scenario): string {

@@ -22,13 +22,14 @@ export const NETWORK_FLAGS = {
 } as const;
 
 /** The machine of one server. Its owner must call `end` after stopping the server. */
-export type BenchHost = Pick<LanHost, "id" | "address" | "wrapper" | "end">;
+export type BenchHost = Pick<LanHost, "id" | "address" | "wrapper" | "limitBandwidth" | "end">;
 
 /** The host of the benchmark's own process, reached through the loopback interface. */
 export const LOOPBACK_HOST: BenchHost = {
   id: 0,
   address: "127.0.0.1",
   wrapper: [],
+  limitBandwidth: () => false,
   end: () => Promise.resolve(),
 };
 
@@ -40,7 +41,8 @@ const MAX_HOST_ID = 254;
 
 const lanName = process.env[LAN_VARIABLE];
 const hasOffload = process.argv.includes("--offload");
-const loopbackReason = process.argv.includes("--loopback")
+/** The reason why the benchmark uses the loopback interface, or null if it has a LAN. */
+export const loopbackReason = process.argv.includes("--loopback")
   ? "--loopback was given"
   : (noLanReason ?? checkInstalled("ethtool", "ethtool"));
 let lastHostId = CLIENT_HOST_ID;

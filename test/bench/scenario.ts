@@ -34,6 +34,8 @@ export interface Scenario {
   readonly isDefault: boolean;
   /** True if the scenario uses the loopback interface even where there are network namespaces. */
   readonly usesLoopback?: boolean;
+  /** Returns the reason why the scenario is skipped on this machine, or null if it can run. */
+  readonly skipReason?: () => string | null;
   /** The parameters of the scenario, which are included in the report's workload hash. */
   readonly settings: Readonly<Record<string, unknown>>;
   /**

@@ -43,6 +43,8 @@ describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, (
   it.for(SCENARIOS.map(({ name }) => name))("measures the scenario %s", async (name, { skip }) => {
     skip(name === "playground" && lacksBrowser("the benchmark of the playground"));
     skip(name.startsWith("kv-fresh") && noComparisonReason !== null);
+    const reason = SCENARIOS.find((scenario) => scenario.name === name)!.skipReason?.() ?? null;
+    if (reason !== null) skip(reason);
     // The soak lasts 300 times as long as the other measurements.
     const flags = name === "kv-soak" ? ["--seconds", "0.01"] : [];
     const { runs } = await runBenchmark<BenchReport>(name, ...flags);

@@ -1,6 +1,8 @@
-/** Formats the recorded runs of the store's scenarios as a table of RESULTS.md. */
+/** Formats the recorded runs of the store's scenarios as tables of RESULTS.md. */
 import { median } from "../../support/quantile.ts";
 import { APIS } from "../against/plan.ts";
+import { sum } from "../costs.ts";
+import { SLOW_LINK_SETTINGS } from "../kv/slow-link.ts";
 import type { BenchReport } from "../report.ts";
 import type { Measurement } from "../scenario.ts";
 import { formatRounded } from "./recorded.ts";
@@ -31,21 +33,50 @@ function fullStoreRow(title: string, name: string): StoreRow {
 
 /** Returns the cells of the table, header first. A row combines the runs of all reports. */
 export function storeTable(reports: readonly BenchReport[]): readonly (readonly string[])[] {
-  const allRuns = reports.flatMap(({ runs }) => runs);
-  const lines = ROWS.map(([title, scenario, ...names]) => {
-    const runs = allRuns.filter((run) => run.scenario === scenario && !run.isBefore);
-    if (runs.length === 0) return [title, "not measured", "-", "-", "0"];
-    const [raft = [], etcd = []] = names.map((wanted) =>
-      runs.flatMap(({ measurements }) => measurements.filter(({ name }) => name === wanted)),
-    );
-    const ratios = etcd.map(({ name, value }, run) => ({
-      name,
-      unit: "times",
-      value: raft[run]!.value / value,
-    }));
-    return [title, ...[raft, etcd, ratios].map(formatCell), String(runs.length)];
-  });
+  const lines = ROWS.map((row) => formatRow(reports, row));
   return [["The store", "raft", "etcd", "Ratio (range)", "Runs"], ...lines];
+}
+
+/** Returns the cells of the table for `kv-slow-link`, header first. */
+export function slowLinkTable(reports: readonly BenchReport[]): readonly (readonly string[])[] {
+  const scenario = "kv-slow-link";
+  const formatTotal = (name: string): string => {
+    const values = selectMeasurements(reports, scenario, name).map(({ value }) => value);
+    return values.length === 0 ? "-" : String(sum(values));
+  };
+  const lines = SLOW_LINK_SETTINGS.loads.map(({ name, writers }) => {
+    const names = [`raft ${name}`, `etcd ${name}`] as const;
+    const counts = ["elections", "failed"].map((count) =>
+      names.map((each) => formatTotal(`${each}: ${count}`)).join(" / "),
+    );
+    return [
+      ...formatRow(reports, [`${name}, ${writers} in flight`, scenario, ...names]),
+      ...counts,
+    ];
+  });
+  return [["Puts", "raft", "etcd", "Ratio (range)", "Runs", "Elections", "Failed calls"], ...lines];
+}
+
+function formatRow(
+  reports: readonly BenchReport[],
+  [title, scenario, ...names]: StoreRow,
+): string[] {
+  const [raft = [], etcd = []] = names.map((name) => selectMeasurements(reports, scenario, name));
+  if (raft.length === 0) return [title, "not measured", "-", "-", "0"];
+  const ratios = etcd.map(({ name, value }, run) => ({
+    name,
+    unit: "times",
+    value: raft[run]!.value / value,
+  }));
+  return [title, ...[raft, etcd, ratios].map(formatCell), String(raft.length)];
+}
+
+/** Returns the measurement with the name `wanted` from each run of a scenario. */
+function selectMeasurements(reports: readonly BenchReport[], scenario: string, wanted?: string) {
+  return reports
+    .flatMap(({ runs }) => runs)
+    .filter((run) => run.scenario === scenario && !run.isBefore)
+    .flatMap(({ measurements }) => measurements.filter(({ name }) => name === wanted));
 }
 
 /** Formats the median of a measurement, and the range too if it is a ratio or a percentage. */

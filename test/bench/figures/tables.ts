@@ -12,7 +12,7 @@ import {
   selectWrites,
   SHOWN_IN_FLIGHT,
 } from "./recorded.ts";
-import { storeTable } from "./store-table.ts";
+import { slowLinkTable, storeTable } from "./store-table.ts";
 
 /** The cells of a table, row by row. The first row is the header. */
 type Table = readonly (readonly string[])[];
@@ -33,6 +33,7 @@ export function renderDocuments(): Readonly<Record<string, string>> {
       writesTable(comparison),
       ratiosTable(comparison, "Work", formatWork),
       storeTable(readStoreReports()),
+      slowLinkTable(readStoreReports()),
       ratiosTable(readReport("growth"), "Setup", ({ setup, api, load }) => {
         const call = load.call === "put" ? "" : ` ${load.call}`;
         return `${formatSetup(setup)}: ${APIS[api].label}${call} (${APIS[api].runtime})`;

@@ -1,8 +1,11 @@
 /** The scenarios for the key-value store. Their parts are in `../kv/`. */
+import { noEtcdReason } from "../../support/etcd/real-etcd.ts";
 import { FRESH_SETTINGS, measureFreshPuts } from "../kv/fresh.ts";
 import { IDLE_STORE_SETTINGS, measureIdleStore } from "../kv/idle-store.ts";
 import { KEYS, measureKvSize } from "../kv/size.ts";
+import { measureSlowLink, SLOW_LINK_SETTINGS } from "../kv/slow-link.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
+import { loopbackReason } from "../network.ts";
 import type { Scenario } from "../scenario.ts";
 
 /** The size of a key with its value in `kv-size`. */
@@ -23,6 +26,14 @@ export const kvScenarios: readonly Scenario[] = [
     isDefault: false,
     settings: IDLE_STORE_SETTINGS,
     run: measureIdleStore,
+  },
+  {
+    name: "kv-slow-link",
+    description: "puts of 5 kB to 1 MB at 10 Mbit/s, beside a real etcd",
+    isDefault: false,
+    skipReason: () => loopbackReason ?? noEtcdReason(),
+    settings: SLOW_LINK_SETTINGS,
+    run: measureSlowLink,
   },
   {
     name: "kv-soak",

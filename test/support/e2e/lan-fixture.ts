@@ -173,12 +173,12 @@ export class LanHost extends ProcessFixture {
 
   /**
    * Limits the outgoing bandwidth to `rate`, in the syntax of `tc`. Packets that would wait for
-   * longer than 100 ms are dropped.
+   * longer than `queueMs` are dropped.
    *
    * @returns False if the kernel does not support the limit.
    */
-  limitBandwidth(rate: string): boolean {
-    const shape = ["root", "tbf", "rate", rate, "burst", "4kb", "latency", "100ms"];
+  limitBandwidth(rate: string, queueMs = 100): boolean {
+    const shape = ["root", "tbf", "rate", rate, "burst", "4kb", "latency", `${queueMs}ms`];
     const args = ["exec", this.#namespace, "tc", "qdisc", "add", "dev", "eth0", ...shape];
     return spawnSync("ip", ["netns", ...args]).status === 0;
   }
