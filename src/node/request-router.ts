@@ -8,10 +8,11 @@ import { splitUserHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../base/os/clock.ts";
+import { crc32 } from "../formats/bytes.ts";
 import type { Frame } from "../formats/frames.ts";
 import { isAdminRequest, permissionOf } from "../formats/permissions.ts";
 import { decodeRequest, encodeResponse } from "../formats/request-codec.ts";
-import { isAppendRequest, type Request } from "../formats/requests.ts";
+import { type AppendRequest, isAppendRequest, type Request } from "../formats/requests.ts";
 import type { RejectionCode, Response } from "../formats/responses.ts";
 import type { LogPoint } from "../formats/revocations.ts";
 import { memberOf } from "../raft/membership.ts";
@@ -34,9 +35,6 @@ import type { SelfDescription } from "./self-description.ts";
 import type { Shutdown } from "./shutdown.ts";
 import type { ServiceRequest } from "./store/link.ts";
 import type { StoreRelay } from "./store/relay.ts";
-
-/** The time for which a node waits for the leader's response to a forwarded request. */
-const FORWARD_TIMEOUT_MS = 5_000;
 
 /** The time for which a node waits for a status report that it requested on behalf of a client. */
 const PEER_STATUS_TIMEOUT_MS = 1_000;
@@ -68,7 +66,7 @@ export interface RequestRouterDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly endpoint: Pick<Endpoint, "send" | "connections" | "helloChanged">;
   readonly peers: Peers;
-  readonly outgoing: Pick<OutgoingRequests, "send">;
+  readonly outgoing: Pick<OutgoingRequests, "send" | "forward">;
   readonly directory: Pick<DataDirectory, "identity">;
   readonly bootstrapState: Pick<BootstrapState, "phase">;
   readonly bootstrapper: Pick<Bootstrapper, "resume" | "exclusion">;
@@ -324,8 +322,20 @@ export class RequestRouter {
     if (peers.leaderHint() === null) return respond(rejection("no leader"));
     const leader = peers.leaderConnection();
     if (hops < 1 || leader === undefined) return respond(rejection("not leader"));
-    if (!outgoing.send(leader, request, relayTo(respond), nowMs + FORWARD_TIMEOUT_MS, caller))
+    const awaitsRecord = isAppendRequest(request) ? this.#watchRecord(request) : () => false;
+    const forwarding = { caller, key: retryKeyOf(request), awaitsRecord };
+    const outcome = outgoing.forward(leader, request, forwarding, relayTo(respond), nowMs);
+    // A rejection concerns only this attempt, so the sender keeps waiting for the earlier one.
+    if (outcome === "in transit")
+      respond(rejection("busy", "the node is still forwarding an earlier attempt to the leader"));
+    else if (outcome === "too many")
       respond(rejection("busy", "the node is already forwarding too many requests to the leader"));
+  }
+
+  /** Returns a function that reports whether this node's log still lacks a request's record. */
+  #watchRecord({ clientId, firstSequence }: AppendRequest): () => boolean {
+    const { log } = this.#deps.replica()!;
+    return () => (log.state.sessions.get(clientId)?.lastSequence ?? 0) < firstSequence;
   }
 
   /**
@@ -478,6 +488,15 @@ function isVoterOrJoining(
 ): boolean {
   if (type === "replace") return role === "joining";
   return (type === "add" || type === "promote") && (role === "joining" || role === "voter");
+}
+
+/**
+ * Returns a key that all attempts of a request share, or null if the request is never large. If two
+ * different requests have the same key, the second is only delayed.
+ */
+function retryKeyOf(request: Request): string | null {
+  if (isAppendRequest(request)) return `${request.clientId} ${request.firstSequence}`;
+  return request.type === "store" ? `store ${crc32(request.body)}` : null;
 }
 
 /**
