@@ -1,6 +1,7 @@
 /** Tests forwarded requests, repairs and the store's snapshots on slow links, in simulated time. */
 
 import { describe, expect, it } from "vitest";
+import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
 import { SlowLinkFixture, slowLink } from "../support/simulator/slow-link-fixture.ts";
 
 const MB = 1e6;
@@ -32,5 +33,28 @@ describe("a follower that forwards large requests at 10 Mbit/s", () => {
     };
     await sim.wait(client.send(new Uint8Array(MB / 2)));
     expect(forwardedBytes).toBeLessThan((1.25 * MB) / 2);
+  });
+});
+
+describe("a follower that repairs a large entry at 2 Mbit/s", () => {
+  it("downloads it once", async () => {
+    const fixture = await SlowLinkFixture.start();
+    const { sim } = fixture;
+    const { scenario } = sim;
+    const machine = scenario.machine(fixture.servers[1]!.machine.id);
+    for (const valueBytes of [MB, 1, 1])
+      await fixture.put({ writers: [1], valueBytes, durationMs: 0, pauseMs: 100 });
+    machine.kill();
+    const records = corruptibleRecords(machine.disk, scenario.cluster.plan.limits);
+    const { file, offset } = records.find(({ bytes }) => bytes > MB)!;
+    machine.disk.flipBit(file, (offset + MB) * 8);
+    fixture.setLinks(slowLink(2), machine.host);
+    machine.start();
+    const isCorrupt = () => scenario.replicas().some(({ log }) => log.repair.corruptRanges[0]);
+    let sentBytes = 0;
+    scenario.cluster.network.recorder = (_from, _to, { length }) => void (sentBytes += length);
+    await sim.until("the node finds the corruption", isCorrupt);
+    await sim.until("the entry is repaired", () => !isCorrupt());
+    expect(sentBytes).toBeLessThan(1.4 * MB);
   });
 });

@@ -28,7 +28,7 @@ export interface CorruptionTrackerDependencies {
   readonly core: Core;
   readonly storage: Pick<OpenedStorage, "log" | "hardState" | "minCommitIndexToVote">;
   readonly peers: Pick<Peers, "connectionTo">;
-  readonly endpoint: Pick<Endpoint, "send">;
+  readonly endpoint: Pick<Endpoint, "send" | "isReceiving">;
   readonly directory: Pick<DataDirectory, "identity">;
 }
 
@@ -61,7 +61,7 @@ export class CorruptionTracker {
     const { log, hardState, minCommitIndexToVote } = deps.storage;
     this.#deps = deps;
     this.#log = log;
-    this.#repair = new PeerRepair(log);
+    this.#repair = new PeerRepair(log, deps.endpoint);
     const corruption = log.isStateKnown ? "membership known" : "membership unknown";
     this.#reported = minCommitIndexToVote === 0 ? "none" : corruption;
     this.#corruptionTerm = hardState.term;

@@ -10,6 +10,7 @@ import { buggify } from "../../base/buggify.ts";
 import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import type { Frame } from "../../formats/frames.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
+import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { Connection } from "../../network/transport/types.ts";
 
 /**
@@ -19,14 +20,20 @@ import type { Connection } from "../../network/transport/types.ts";
 const REQUEST_INTERVAL_MS = 1_000;
 /** The size limit for the records in one repair response. The peer requests the rest separately. */
 const MAX_RESPONSE_BYTES = 1 << 20;
+/** The longest wait for a response that may be arriving. The largest needs it at 1 Mbit/s. */
+const MAX_DOWNLOAD_MS = 10_000;
 
 /** Builds the repair requests and responses that members exchange. The caller sends them. */
 export class PeerRepair {
   readonly #log: DiskLog;
+  readonly #endpoint: Pick<Endpoint, "isReceiving">;
+  /** The latest request, until a response arrives. */
+  #pending: { readonly to: Connection; readonly sentMs: MonotonicMs } | null = null;
   #nextRequestMs: MonotonicMs = 0;
   #requestCount = 0;
 
-  constructor(log: DiskLog) {
+  constructor(log: DiskLog, endpoint: Pick<Endpoint, "isReceiving">) {
+    this.#endpoint = endpoint;
     this.#log = log;
   }
 
@@ -43,9 +50,21 @@ export class PeerRepair {
     const range = this.#log.repair.corruptRanges[0];
     if (range === undefined || nowMs < this.#nextRequestMs || peers.length === 0) return null;
     this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
+    if (this.#mayBeDownloading(nowMs)) return null;
     const connection = peers[this.#requestCount++ % peers.length];
     if (connection === undefined) return null;
+    this.#pending = { to: connection, sentMs: nowMs };
     return { connection, frame: { type: "repairRequest", from: range.from, to: range.to } };
+  }
+
+  /**
+   * Reports whether the response may be arriving over a slow link, where a second one would delay
+   * it. The wait is limited, because the arriving data may be other traffic.
+   */
+  #mayBeDownloading(nowMs: MonotonicMs): boolean {
+    if (this.#pending === null) return false;
+    const { to, sentMs } = this.#pending;
+    return nowMs - sentMs < MAX_DOWNLOAD_MS && this.#endpoint.isReceiving(to, nowMs);
   }
 
   /**
@@ -72,6 +91,7 @@ export class PeerRepair {
     frame: Extract<Frame, { type: "repairResponse" }>,
     onRepaired: (from: LogIndex, to: LogIndex) => void,
   ): void {
+    this.#pending = null;
     const [range] = this.#log.repair.corruptRanges;
     if (range === undefined) return;
     this.#log.repair.handleData(new Uint8Array(frame.bytes), () => {

@@ -95,7 +95,7 @@ export interface ReplicaDependencies {
   readonly electionRandom?: Random | undefined;
   readonly endpoint: Pick<
     Endpoint,
-    "send" | "sendTracked" | "nodeConnection" | "connections" | "counters"
+    "send" | "sendTracked" | "isReceiving" | "nodeConnection" | "connections" | "counters"
   >;
   /** The number of bytes that a peer may have in flight to this node. */
   readonly receiveWindowBytes: number;

@@ -14,7 +14,10 @@ const RESPONSE = { type: "repairResponse", firstIndex: 5, bytes: new Uint8Array(
  * Creates a `PeerRepair` on a fake log in which the entries from `log.from` to 7 are corrupt. Each
  * response repairs `log.entriesPerResponse` of them.
  */
-function setUp(): { repair: PeerRepair; log: { from: number; entriesPerResponse: number } } {
+function setUp(isReceiving = false): {
+  repair: PeerRepair;
+  log: { from: number; entriesPerResponse: number };
+} {
   const log = { from: 5, entriesPerResponse: 0 };
   const logRepair = {
     get corruptRanges() {
@@ -25,7 +28,8 @@ function setUp(): { repair: PeerRepair; log: { from: number; entriesPerResponse:
       if (log.from > 7) repaired();
     },
   };
-  return { repair: new PeerRepair({ repair: logRepair } as unknown as DiskLog), log };
+  const endpoint = { isReceiving: () => isReceiving };
+  return { repair: new PeerRepair({ repair: logRepair } as unknown as DiskLog, endpoint), log };
 }
 
 /**
@@ -58,6 +62,15 @@ describe("PeerRepair", () => {
     expect(repair.nextRequest(PEERS, 1_000)?.connection).not.toBe(first);
   });
 
+  it.each([
+    ["waits while the response may be arriving", 2_000, false],
+    ["does not let other traffic postpone the repair forever", 10_000, true],
+  ])("%s", (_, nowMs, isRepeated) => {
+    const { repair } = setUp(true);
+    repair.nextRequest(PEERS, 0);
+    expect(repair.nextRequest(PEERS, nowMs) !== null).toBe(isRepeated);
+  });
+
   it("sends the snapshot if a peer asks for entries that are already trimmed", () => {
     const log = {
       baseIndex: 10,
@@ -65,7 +78,7 @@ describe("PeerRepair", () => {
       readSnapshot: () => RESPONSE.bytes,
       read: () => null,
     };
-    const repair = new PeerRepair(log as unknown as DiskLog);
+    const repair = new PeerRepair(log as unknown as DiskLog, { isReceiving: () => false });
     const responses = [10, 11].map((from) =>
       repair.handleRequest({ type: "repairRequest", from, to: 20 }),
     );
