@@ -1,6 +1,8 @@
 /** Tests forwarded requests, repairs and the store's snapshots on slow links, in simulated time. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { SNAPSHOT_LIMITS } from "../../src/formats/snapshots.ts";
+import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";
 import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
 import { SlowLinkFixture, slowLink } from "../support/simulator/slow-link-fixture.ts";
 
@@ -56,5 +58,69 @@ describe("a follower that repairs a large entry at 2 Mbit/s", () => {
     await sim.until("the node finds the corruption", isCorrupt);
     await sim.until("the entry is repaired", () => !isCorrupt());
     expect(sentBytes).toBeLessThan(1.4 * MB);
+  });
+});
+
+/** Starts a cluster, and writes `megabytes` to one key, so that a snapshot of that size begins. */
+async function startSnapshot(megabytes: number, nodes: number) {
+  const limits = { ...SNAPSHOT_LIMITS, minLogBytes: (megabytes + 0.01) * MB };
+  const fixture = await SlowLinkFixture.start({ nodes }, limits);
+  const put = (valueBytes: number) => fixture.put({ writers: [0], valueBytes, durationMs: 0 });
+  for (let count = 0; count < megabytes; count++) await put(MB);
+  await fixture.sim.runFor(200);
+  await put(10_000);
+  const { scenario } = fixture.sim;
+  const leader = scenario.replica(scenario.leader()!.id);
+  const isDone = (): boolean => leader.log.state.summary.store.snapshot !== null;
+  /** Returns the time that the snapshot still takes. */
+  const finish = async (): Promise<number> => {
+    const startMs = scenario.cluster.nowMs;
+    await scenario.runUntil("the snapshot is complete", isDone, 1_000);
+    return scenario.cluster.nowMs - startMs;
+  };
+  return { fixture, leader, put, isDone, finish };
+}
+
+describe("a routine snapshot", () => {
+  it.each([
+    { role: "follower", at: 2 },
+    { role: "leader", at: 0 },
+  ])("lets small puts pass at a $role with 10 Mbit/s", async ({ at }) => {
+    const { fixture, isDone } = await startSnapshot(2, 3);
+    fixture.setLinks(slowLink(10), fixture.servers[at]!.machine.host);
+    const load = { writers: [at], valueBytes: 5_000, durationMs: 13_000, pauseMs: 100 };
+    const result = await fixture.put(load);
+    expect(result).toMatchObject({ elections: 0, failures: 0 });
+    expect(result.slowestMs).toBeLessThan(250);
+    expect(result.sentBytes).toBeLessThan(1.25 * (2 * 2 * MB + 3 * result.puts * load.valueBytes));
+    expect(isDone()).toBe(true);
+  });
+
+  it("takes about a minute if the store is large", async () => {
+    const { finish } = await startSnapshot(20, 1);
+    expect(Math.abs((await finish()) - 60_000)).toBeLessThan(5_000);
+  });
+
+  it("keeps up with a fast writer", async () => {
+    const { put, isDone } = await startSnapshot(4, 1);
+    for (let count = 0; count < 8; count++) await put(MB);
+    expect(isDone()).toBe(true);
+  });
+
+  it("hurries once the node needs it to free disk space", async () => {
+    const { fixture, leader, isDone, finish } = await startSnapshot(2, 1);
+    await fixture.sim.runFor(300);
+    expect(isDone()).toBe(false);
+    vi.spyOn(leader.retention, "isSnapshotNeeded", "get").mockReturnValue(true);
+    expect(await finish()).toBeLessThan(500);
+  });
+
+  it("hurries once a caller waits for the next one", async () => {
+    const { fixture, isDone } = await startSnapshot(2, 1);
+    await fixture.sim.runFor(300);
+    expect(isDone()).toBe(false);
+    const { api } = fixture.servers[0]!;
+    const { elapsedMs } = await fixture.measure(() => api.defragment({}, DEFAULT_CALL));
+    expect(elapsedMs).toBeLessThan(100);
   });
 });

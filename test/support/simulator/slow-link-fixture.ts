@@ -54,10 +54,13 @@ export class SlowLinkFixture {
   }
 
   /** Starts the cluster, by default with three nodes and fast links. */
-  static async start(plan: Partial<RunPlan> = {}): Promise<SlowLinkFixture> {
+  static async start(
+    plan: Partial<RunPlan> = {},
+    snapshotLimits = SNAPSHOT_LIMITS,
+  ): Promise<SlowLinkFixture> {
     const sim = await JournalFixture.start({ ...PLAN, ...plan }, []);
     const etcd = new SimulatedEtcdFixture(sim);
-    etcd.snapshotLimits = SNAPSHOT_LIMITS;
+    etcd.snapshotLimits = snapshotLimits;
     const servers: SimulatedServer[] = [];
     for (const _ of sim.scenario.cluster.machines) servers.push(await etcd.startServer());
     await sim.runFor(500);
