@@ -11,7 +11,7 @@ import {
   FINISHED_STREAM_WINDOW,
   hasBit,
   isRun,
-  MIN_PROBE_WINDOW_BYTES,
+  MIN_CONGESTION_WINDOW_BYTES,
   STREAM_TIMEOUT_MS,
   MAX_UNFINISHED_BYTES,
   MAX_UNFINISHED_STREAMS,
@@ -144,7 +144,7 @@ export class ChunkReceiver {
    */
   #canSkipAck({ index }: Chunk, { totalBytes, chunkCount, base, end }: Reassembly): boolean {
     const isNext = index === base && index === end && index + 1 < chunkCount;
-    return isNext && totalBytes <= MIN_PROBE_WINDOW_BYTES && !this.#flowControl.queuesStreams;
+    return isNext && totalBytes <= MIN_CONGESTION_WINDOW_BYTES && !this.#flowControl.queuesStreams;
   }
 
   /** Emits one acknowledgment for each stream that has needed one since the last call. */

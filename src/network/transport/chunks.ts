@@ -24,10 +24,10 @@ export const MAX_UNFINISHED_STREAMS = 16;
  */
 export const FINISHED_STREAM_WINDOW = 64;
 /**
- * The size to which repeated timeouts can shrink the congestion window. A node can therefore always
+ * The smallest size of the congestion window. A node can therefore always
  * send a frame of this size without waiting for an acknowledgment.
  */
-export const MIN_PROBE_WINDOW_BYTES = 9_600;
+export const MIN_CONGESTION_WINDOW_BYTES = 9_600;
 
 /**
  * The `base` value that acknowledges an entire stream. The receiver uses it for finished streams,

@@ -7,10 +7,10 @@
  */
 
 import type { MonotonicMs } from "../../base/types.ts";
-import { MIN_PROBE_WINDOW_BYTES } from "./chunks.ts";
+import { MIN_CONGESTION_WINDOW_BYTES } from "./chunks.ts";
 
 /** The window of a new connection. A leader sends this much to every follower at the same time. */
-const INITIAL_WINDOW_BYTES = 2 * MIN_PROBE_WINDOW_BYTES;
+const INITIAL_WINDOW_BYTES = 2 * MIN_CONGESTION_WINDOW_BYTES;
 /** The size below which occasional losses, as on Wi-Fi, do not shrink the window. */
 const MIN_LOSS_WINDOW_BYTES = 32_768;
 /** The share of a window above which its losses are not occasional, but due to a full queue. */
@@ -41,6 +41,8 @@ export class CongestionWindow {
   #slowStartThresholdBytes = Infinity;
   /** The time at which the window was last in use, or was halved for lack of use. */
   #lastUsedMs: MonotonicMs = 0;
+  /** The most bytes that have been in flight since the window last shrank without a loss. */
+  #usedBytes = 0;
   #lastLossMs: MonotonicMs = -Infinity;
   /** The bytes that were lost since `#lastLossMs`. */
   #lostBytes = 0;
@@ -55,9 +57,21 @@ export class CongestionWindow {
    */
   limit(maxBytes: number, nowMs: MonotonicMs): void {
     const halvings = Math.floor((nowMs - this.#lastUsedMs) / UNUSED_HALF_LIFE_MS);
-    if (halvings > 0) this.#lastUsedMs = nowMs;
+    if (halvings > 0) {
+      this.#lastUsedMs = nowMs;
+      this.#usedBytes = 0;
+      // Old losses say as little about the link as the old window does.
+      this.#lostBytes = 0;
+      this.#slowStartThresholdBytes = Infinity;
+    }
     const decayedBytes = Math.max(INITIAL_WINDOW_BYTES, this.bytes / 2 ** halvings);
     this.bytes = Math.min(this.bytes, decayedBytes, maxBytes);
+  }
+
+  /** Notes the number of bytes in flight after a transmission. */
+  handleSent(inFlightBytes: number, nowMs: MonotonicMs): void {
+    this.#usedBytes = Math.max(this.#usedBytes, inFlightBytes);
+    if (2 * inFlightBytes >= this.bytes) this.#lastUsedMs = nowMs;
   }
 
   /** Notes the round-trip time of any datagram. Those on an idle link show the base. */
@@ -71,17 +85,14 @@ export class CongestionWindow {
   }
 
   /**
-   * Adjusts the window for the acknowledgment of a chunk of `bytes`, after `rttMs`.
-   *
-   * @param usedBytes - The most bytes that have recently been in flight. The window grows to at
-   *   most twice that, because the link has not shown that it can carry more (RFC 7661).
+   * Adjusts the window for the acknowledgment of a chunk of `bytes`, after `rttMs`. The window
+   * grows to at most twice its used part, because the link has not carried more (RFC 7661).
    */
-  handleAck(bytes: number, rttMs: number, usedBytes: number, nowMs: MonotonicMs): void {
+  handleAck(bytes: number, rttMs: number, nowMs: MonotonicMs): void {
     if (this.queueDelayMs(rttMs) > MAX_QUEUE_DELAY_MS)
       return this.#handleDelay(bytes, rttMs, nowMs);
     this.#congestion = null;
-    if (this.bytes >= 2 * usedBytes) return;
-    this.#lastUsedMs = nowMs;
+    if (this.bytes >= 2 * this.#usedBytes) return;
     this.bytes += this.bytes < this.#slowStartThresholdBytes ? bytes : bytes ** 2 / this.bytes;
   }
 
@@ -96,7 +107,7 @@ export class CongestionWindow {
     this.#lastLossMs = nowMs;
     this.#lostBytes = 0;
     const floorBytes = isHeavy
-      ? MIN_PROBE_WINDOW_BYTES
+      ? MIN_CONGESTION_WINDOW_BYTES
       : Math.min(this.bytes, MIN_LOSS_WINDOW_BYTES);
     const minBytes = Math.max(floorBytes, 2 * chunkBytes);
     this.#slowStartThresholdBytes = Math.max(minBytes, this.bytes * LOSS_REDUCTION_FACTOR);
@@ -105,7 +116,7 @@ export class CongestionWindow {
 
   /** Halves the window, because the receiver has not responded to a probe either. */
   handleRepeatedTimeout(): void {
-    this.bytes = Math.max(MIN_PROBE_WINDOW_BYTES, this.bytes / 2);
+    this.bytes = Math.max(MIN_CONGESTION_WINDOW_BYTES, this.bytes / 2);
   }
 
   /**
@@ -113,7 +124,8 @@ export class CongestionWindow {
    * cause may be a short pause of the receiver, and a distant one would take long to recover.
    */
   #handleDelay(bytes: number, rttMs: number, nowMs: MonotonicMs): void {
-    this.bytes = Math.max(MIN_PROBE_WINDOW_BYTES, this.bytes - bytes / 2);
+    this.bytes = Math.max(MIN_CONGESTION_WINDOW_BYTES, this.bytes - bytes / 2);
+    this.#usedBytes = 0;
     const congestion = (this.#congestion ??= { sinceMs: nowMs, minRttMs: rttMs });
     congestion.minRttMs = Math.min(congestion.minRttMs, rttMs);
     if (nowMs - congestion.sinceMs < BASE_RTT_LIFETIME_MS) return;

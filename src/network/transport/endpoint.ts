@@ -262,10 +262,9 @@ export class Endpoint {
    */
   sendTracked(connection: Connection, frame: Frame, isBackground: boolean): (() => boolean) | null {
     const sender = this.#openPeer(connection)?.sender;
-    if (sender === undefined) return null;
-    const stream = sender.lastStream + 1;
+    const stream = (sender?.lastStream ?? 0) + 1;
     this.send(connection, frame, isBackground);
-    return sender.hasStream(stream) ? () => sender.hasStream(stream) : null;
+    return sender?.hasStream(stream) === true ? () => sender.hasStream(stream) : null;
   }
 
   /** Reports whether frames that are larger than a datagram are arriving on a connection. */

@@ -55,7 +55,10 @@ const MIN_INITIAL_WINDOW_BYTES = 1_024;
  * time is so short that this bound usually applies.
  */
 const MIN_RETRANSMIT_TIMEOUT_MS = 2;
+/** The upper bound of the retransmission timeout, unless the round trip itself takes as long. */
 const MAX_RETRANSMIT_TIMEOUT_MS = 250;
+/** The longest round trip that a probe waits for. A pause of the peer can feign a longer one. */
+const MAX_PROBED_RTT_MS = 1_000;
 /** The retransmission timeout before the round-trip time has been measured. */
 const INITIAL_RETRANSMIT_TIMEOUT_MS = 100;
 /**
@@ -503,7 +506,12 @@ export class Peer implements Connection {
    */
   retransmitTimeoutMs(): number {
     const timeoutMs = this.#rtt.timeoutMs(4) ?? INITIAL_RETRANSMIT_TIMEOUT_MS;
-    return Math.min(MAX_RETRANSMIT_TIMEOUT_MS, Math.max(MIN_RETRANSMIT_TIMEOUT_MS, timeoutMs));
+    // A probe shows a loss only if its acknowledgment arrives before the next probe is sent.
+    const maxMs = Math.max(
+      MAX_RETRANSMIT_TIMEOUT_MS,
+      1.25 * Math.min(this.rttMs ?? 0, MAX_PROBED_RTT_MS),
+    );
+    return Math.min(maxMs, Math.max(MIN_RETRANSMIT_TIMEOUT_MS, timeoutMs));
   }
 
   #peerInfoFrame(): LinkFrame {

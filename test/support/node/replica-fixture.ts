@@ -156,6 +156,7 @@ export class ReplicaFixture {
       entropy: (count) => this.random.bytes(count),
       endpoint: {
         send: (connection, frame) => this.#send(id, connection, frame),
+        isReceiving: () => false,
         sendTracked: (connection, frame) => {
           this.#send(id, connection, frame);
           return null;

@@ -139,6 +139,15 @@ describe("Endpoint with frames larger than a datagram", () => {
     expect(a.endpoint.counters.bytesOut - before).toBeLessThan(60_000);
   });
 
+  it("sends no probe before a long round trip has passed", () => {
+    const { network, a, toB } = connectedPair({ delayMs: [300, 300] });
+    network.run(3_000);
+    const before = a.endpoint.counters.bytesOut;
+    a.endpoint.send(toB, appendFrame(1, pattern(10_000, 1)));
+    network.run(1_000);
+    expect(a.endpoint.counters.bytesOut - before).toBeLessThan(12_000);
+  });
+
   it("stops retransmitting to a dead peer, and queues only a limited amount of data for that peer", () => {
     const { network, a, b, toB } = connectedPair();
     network.stop(b);
