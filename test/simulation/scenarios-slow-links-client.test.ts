@@ -87,14 +87,14 @@ describe("a reader behind a link of 1 Mbit/s", () => {
   it("repeats a lost request although other responses keep arriving", async () => {
     const index = await append(1, 40_000);
     const { sim } = fixture;
-    let isDone = false;
+    const done = new AbortController();
     const keepReading = async () => {
-      while (!isDone) await client.log().next();
+      while (!done.signal.aborted) await client.log().next();
     };
     const readers = Promise.all([keepReading(), keepReading()]);
     await sim.runFor(500);
     sim.isolate(program);
-    const lost = client.entry(index).finally(() => (isDone = true));
+    const lost = client.entry(index).finally(() => done.abort());
     await sim.runFor(5);
     sim.isolate(program, "heal");
     expect(await sim.wait(lost)).toHaveLength(40_000);

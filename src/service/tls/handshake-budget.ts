@@ -47,7 +47,7 @@ class Charges {
 }
 
 /** One handshake's use of a {@link HandshakeBudget}. */
-export interface Attempt {
+export interface HandshakeAttempt {
   readonly host: string;
   /** The position of the handshake in the order of arrival. */
   readonly number: number;
@@ -61,7 +61,7 @@ interface Step {
 }
 
 interface RankedStep {
-  readonly attempt: Attempt;
+  readonly attempt: HandshakeAttempt;
   readonly step: Step;
   /** The charges by which the step is compared with those of other accounts. */
   readonly rankMs: number;
@@ -75,7 +75,7 @@ export class HandshakeBudget {
   readonly #accounts = new Map<string, Charges>();
   /** The addresses from which a client was admitted, the most recent one last. */
   readonly #admittedHosts = new Map<string, null>();
-  readonly #waiting = new Map<Attempt, Step>();
+  readonly #waiting = new Map<HandshakeAttempt, Step>();
   #attempts = 0;
   #isScheduled = false;
   #cancelTimer = (): void => {};
@@ -85,7 +85,7 @@ export class HandshakeBudget {
   }
 
   /** Registers a new handshake with a client at `host`. */
-  open(host: string): Attempt {
+  open(host: string): HandshakeAttempt {
     return { host, number: this.#attempts++, charges: new Map() };
   }
 
@@ -95,7 +95,7 @@ export class HandshakeBudget {
    *
    * @param bytes - The number of bytes that the client has sent, including those for this step.
    */
-  enqueue(attempt: Attempt, bytes: number, run: () => void): void {
+  enqueue(attempt: HandshakeAttempt, bytes: number, run: () => void): void {
     const name = `${attempt.host} ${bytes < LARGE_HANDSHAKE_BYTES ? "small" : "large"}`;
     const account = this.#accounts.get(name) ?? new Charges();
     remember(this.#accounts, name, account);
@@ -104,14 +104,14 @@ export class HandshakeBudget {
   }
 
   /** Drops the step that a handshake has waiting, and returns true if there was one. */
-  cancel(attempt: Attempt): boolean {
+  cancel(attempt: HandshakeAttempt): boolean {
     const wasWaiting = this.#waiting.delete(attempt);
     if (this.#waiting.size === 0) this.#cancelTimer();
     return wasWaiting;
   }
 
   /** Takes back the charges of a handshake whose client was admitted. */
-  refund(attempt: Attempt): void {
+  refund(attempt: HandshakeAttempt): void {
     const nowMs = this.#clock.monotonicMs();
     for (const [account, own] of attempt.charges ?? [])
       for (const charges of [account, this.#total]) charges.add(-own.sumAt(nowMs), nowMs);
@@ -163,7 +163,7 @@ export class HandshakeBudget {
     return next;
   }
 
-  #charge(attempt: Attempt, account: Charges, startMs: MonotonicMs): void {
+  #charge(attempt: HandshakeAttempt, account: Charges, startMs: MonotonicMs): void {
     if (attempt.charges === null) return;
     const own = attempt.charges.get(account) ?? new Charges();
     attempt.charges.set(account, own);

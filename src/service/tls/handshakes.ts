@@ -13,7 +13,7 @@ import type { Credentials } from "./credentials.ts";
 import { diagnoseHandshake, quoteName, readTrustedChain } from "./diagnosis.ts";
 import { EvictionOrder } from "./eviction-order.ts";
 import { parseCertificates } from "./files.ts";
-import type { Attempt, HandshakeBudget } from "./handshake-budget.ts";
+import type { HandshakeAttempt, HandshakeBudget } from "./handshake-budget.ts";
 import { parseLimits } from "./limits.ts";
 import type { RejectionLog, RejectionReason } from "./rejections.ts";
 import { DecryptedStream, EncryptedStream } from "./streams.ts";
@@ -47,7 +47,7 @@ type OnAuthenticated = (
 interface Handshake {
   readonly socket: Socket;
   readonly stream: EncryptedStream;
-  readonly attempt: Attempt;
+  readonly attempt: HandshakeAttempt;
   readonly onAuthenticated: OnAuthenticated;
   cancelTimeout: () => void;
   /** The number of bytes that were read from the client. */
@@ -157,7 +157,7 @@ export class Handshakes {
   }
 
   /** Returns the function that cancels the timeout. */
-  #startTimeout(stream: Socket, attempt: Attempt): () => void {
+  #startTimeout(stream: Socket, attempt: HandshakeAttempt): () => void {
     // The runtime's own `handshakeTimeout` would leave the socket open.
     return this.#clock.after(HANDSHAKE_TIMEOUT_MS, () =>
       this.#reject(stream, this.#budget.cancel(attempt) ? "budget" : "timeout"),

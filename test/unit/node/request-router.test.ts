@@ -74,7 +74,7 @@ function responseTo(request: Request, options: RouterOptions): Response | string
   };
   new RequestRouter(deps).handleRequest(from, { type: "request", ...frame }, 0);
   const [response] = frames;
-  return response?.type === "response" ? decodeResponse(response.body as Uint8Array) : null;
+  return response?.type === "response" ? decodeResponse(response.body) : null;
 }
 
 describe("RequestRouter", () => {
@@ -119,7 +119,7 @@ describe("RequestRouter", () => {
     for (const { frame } of sent) {
       if (frame.type !== "response") throw new Error(frame.type);
       expect(frame.attemptId).toBe(0);
-      expect(decodeResponse(frame.body as Uint8Array)).toMatchObject({
+      expect(decodeResponse(frame.body)).toMatchObject({
         type: "leader",
         leader,
         commitIndex: 9,
