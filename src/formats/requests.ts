@@ -58,6 +58,8 @@ const membershipChange = transform(
   (change) => ({ incarnation: null, ...change }),
 );
 
+/** The wire code of the `append` request. */
+export const APPEND_REQUEST_CODE = 0;
 /** The fields of a request to append `count` entries atomically, as one record. */
 const appendFields = {
   /** The random ID of the client's session. */
@@ -86,7 +88,7 @@ export const MAX_POINT_READS_PER_REQUEST = 64;
 
 /** The schema of all requests, with the wire code and the fields of each type. */
 export const requests = variants({
-  append: [0, appendFields],
+  append: [APPEND_REQUEST_CODE, appendFields],
   /** Reads a page of committed records, starting with the record that contains the index `from`. */
   read: [
     1,

@@ -79,6 +79,9 @@ export const rejectionCode = choice(
 /** The reason for which a node rejected a request. */
 export type RejectionCode = ValueOf<typeof rejectionCode>;
 
+/** The wire code of the `appended` response. */
+export const APPENDED_CODE = 0;
+
 /**
  * Creates the schema for a byte string that the decoder copies, because the datagram's buffer is
  * reused before the caller sees the response.
@@ -107,7 +110,7 @@ const appendedFields = {
 /** The schema of all responses, with the wire code and the fields of each type. */
 export const responses = variants({
   /** Confirms that the entries of an append are committed. */
-  appended: [0, appendedFields],
+  appended: [APPENDED_CODE, appendedFields],
   /** A page of committed records, in response to a read. */
   records: [
     1,

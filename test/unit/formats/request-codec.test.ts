@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { pack } from "../../../src/base/msgpack.ts";
+import { decode, type Schema } from "../../../src/base/schema.ts";
 import { toJsonValue } from "../../../src/base/schema.ts";
 import {
   decodeRequest,
@@ -10,7 +11,10 @@ import {
   encodeResponse,
 } from "../../../src/formats/request-codec.ts";
 import { nodeReport } from "../../../src/formats/status-report.ts";
-import { REPORT, requests } from "../../support/fuzz/sample-frames.ts";
+import { requests as requestSchema } from "../../../src/formats/requests.ts";
+import { responses as responseSchema } from "../../../src/formats/responses.ts";
+import { FuzzRandom, mutate } from "../../support/fuzz/bytes.ts";
+import { REPORT, requests, responses } from "../../support/fuzz/sample-frames.ts";
 
 /** The sample report with the keys that it has on the wire. */
 const REPORT_JSON = toJsonValue(nodeReport, REPORT) as object;
@@ -64,5 +68,23 @@ describe("request and response codec", () => {
 
   it("ignores unknown fields in a status report", () => {
     expect(readReport({ ...REPORT_JSON, invented: 1 })).toEqual({ type: "status", report: REPORT });
+  });
+});
+
+describe("the handwritten decoders", () => {
+  it.each<[string, Uint8Array, (bytes: Uint8Array) => unknown, Schema<unknown>]>([
+    ["an append", encodeRequest(requests[0]!), decodeRequest, requestSchema],
+    ["its response", encodeResponse(responses[0]!), decodeResponse, responseSchema],
+  ])("agree with the schema on mutated or truncated input: %s", (_, original, decoder, schema) => {
+    const random = new FuzzRandom(1);
+    let validCount = 0;
+    for (let round = 0; round < 3_000; round++) {
+      const bytes = original.slice(0, original.length - random.pick([0, 0, 0, 1, 2]));
+      if (round > 0) mutate(random, bytes, 0, Math.min(60, bytes.length));
+      const value = decoder(bytes);
+      expect(value).toEqual(decode(schema, bytes));
+      if (typeof value !== "string") validCount++;
+    }
+    expect(validCount).toBeGreaterThan(100);
   });
 });
