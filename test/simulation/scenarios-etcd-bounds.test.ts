@@ -125,6 +125,8 @@ describe("a command that is small but slow on every server", () => {
     };
     expect(await hasSnapshot()).toBe(false);
     for (let done = 0; done < count; done++) await sim.wait(api.txn(request, DEFAULT_CALL));
+    // A routine snapshot pauses for up to a minute in total.
+    await sim.runFor(60_000);
     expect(await hasSnapshot()).toBe(true);
   });
 });
