@@ -13,8 +13,10 @@ import { MIN_CONGESTION_WINDOW_BYTES } from "./chunks.ts";
 const INITIAL_WINDOW_BYTES = 2 * MIN_CONGESTION_WINDOW_BYTES;
 /** The size below which occasional losses, as on Wi-Fi, do not shrink the window. */
 const MIN_LOSS_WINDOW_BYTES = 32_768;
-/** The share of a window above which its losses are not occasional, but due to a full queue. */
+/** The share of a window that a full queue must drop to shrink the window below that size. */
 const HEAVY_LOSS_FRACTION = 0.25;
+/** The time in queues from which a loss suggests an overflow, and not a lossy network. */
+const OVERFLOW_DELAY_MS = 15;
 /** The factor by which a loss shrinks the window, at most once per round trip. */
 const LOSS_REDUCTION_FACTOR = 0.7;
 /**
@@ -79,9 +81,9 @@ export class CongestionWindow {
     this.#baseRttMs = Math.min(this.#baseRttMs, rttMs);
   }
 
-  /** Returns the part of a round trip of `rttMs` that was spent in queues. */
-  queueDelayMs(rttMs: number): number {
-    return rttMs - this.#baseRttMs;
+  /** Reports whether a loss at a round trip of `rttMs` suggests that a queue has overflowed. */
+  isOverflow(rttMs: number): boolean {
+    return rttMs - this.#baseRttMs >= OVERFLOW_DELAY_MS;
   }
 
   /**
@@ -89,8 +91,7 @@ export class CongestionWindow {
    * grows to at most twice its used part, because the link has not carried more (RFC 7661).
    */
   handleAck(bytes: number, rttMs: number, nowMs: MonotonicMs): void {
-    if (this.queueDelayMs(rttMs) > MAX_QUEUE_DELAY_MS)
-      return this.#handleDelay(bytes, rttMs, nowMs);
+    if (rttMs - this.#baseRttMs > MAX_QUEUE_DELAY_MS) return this.#handleDelay(bytes, rttMs, nowMs);
     this.#congestion = null;
     if (this.bytes >= 2 * this.#usedBytes) return;
     this.bytes += this.bytes < this.#slowStartThresholdBytes ? bytes : bytes ** 2 / this.bytes;
@@ -103,7 +104,7 @@ export class CongestionWindow {
   handleLoss(count: number, chunkBytes: number, rttMs: number, nowMs: MonotonicMs): void {
     this.#lostBytes += count * chunkBytes;
     if (nowMs < this.#lastLossMs + rttMs) return;
-    const isHeavy = this.#lostBytes > HEAVY_LOSS_FRACTION * this.bytes;
+    const isHeavy = this.isOverflow(rttMs) && this.#lostBytes > HEAVY_LOSS_FRACTION * this.bytes;
     this.#lastLossMs = nowMs;
     this.#lostBytes = 0;
     const floorBytes = isHeavy
