@@ -339,7 +339,12 @@ describe("the progress of a challenge", () => {
     ["double-vote", "crash 2", /crashes/, "shows its last vote, which was never on disk"],
     ["outdated-leader", "crash 1; wait; reconnect 2", /partition ends/, "waits a second"],
     ["early-commit", "restart 1", /Node 3 rejects entry 4/, "no entry of the new term yet"],
-    ["early-commit", "restart 1", /goes back and sends entry 3/, "comes too late"],
+    [
+      "early-commit",
+      "restart 1",
+      /learns that the log of node 3 did not match/,
+      "no entry of the new term yet",
+    ],
     ["unsynced-entry", "send 1", /A client asks/, "has not appended an entry of a client yet"],
   ] as const)("%s is true after %s at %s", async (name, moves, sentence, text) => {
     const { steps, position, outcome } = (await play(name, moves)).goTo(sentence);
@@ -348,11 +353,12 @@ describe("the progress of a challenge", () => {
     expect(verdict?.text).toContain(text);
   });
 
-  it("calls early-commit too late from the first step at which it is", async () => {
+  it("leaves early-commit solvable until the large entry has arrived", async () => {
     const stopAt = async (sentence: string) =>
       verdictOf(await play("early-commit", `restart 1; until ${sentence}; crash 1; restart 2`));
     expect((await stopAt("Node 3 rejects entry 4")).status).toBe("solved");
-    expect((await stopAt("goes back and sends entry 3")).status).toBe("open");
+    expect((await stopAt("learns that the log of node 3 did not match")).status).toBe("solved");
+    expect((await stopAt("now appends entry 4")).status).not.toBe("solved");
   });
 });
 

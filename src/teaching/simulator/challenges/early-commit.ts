@@ -7,7 +7,6 @@
  */
 
 import { TARGET_APPEND_BYTES } from "../../../node/replica/replication.ts";
-import { isCut } from "../../trace/cuts.ts";
 import type { Scene } from "../../trace/steps.ts";
 import type { Scenario } from "../script.ts";
 import { YOUR_TURN } from "./challenge.ts";
@@ -79,26 +78,13 @@ export const earlyCommit: Scenario = {
 function createGuide(): (scene: Scene) => string {
   // A restart makes a node forget its commit index.
   let wasCommitted = false;
-  let isNoOpInFlight = false;
   return (scene) => {
     wasCommitted ||= isCommitted(scene, ANT);
-    // The last part of "bee" leaves node 1 at the moment at which node 1 learns that node 3 has
-    // rejected the no-op. The no-op then arrives again, directly behind "bee".
-    isNoOpInFlight ||=
-      wasCommitted &&
-      scene.arrows.some(
-        ({ from, phase, message }) =>
-          from === 3 &&
-          phase === "received" &&
-          message.type === "appendReply" &&
-          message.result === "conflict",
-      );
-    isNoOpInFlight &&= !isCut(scene.cuts, 1, 3) && nodesOf(scene)[2]?.down !== "crashed";
-    return describeProgress(scene, wasCommitted, isNoOpInFlight);
+    return describeProgress(scene, wasCommitted);
   };
 }
 
-function describeProgress(scene: Scene, wasCommitted: boolean, isNoOpInFlight: boolean): string {
+function describeProgress(scene: Scene, wasCommitted: boolean): string {
   const [first, second, third] = nodesOf(scene) as [JudgedNode, JudgedNode, JudgedNode];
   const copies = holdersOf(scene, ANT).length;
   if (holdersOf(scene, RIVAL).length === 0)
@@ -107,8 +93,6 @@ function describeProgress(scene: Scene, wasCommitted: boolean, isNoOpInFlight: b
     return `The no-op of node 2 took index 2 before "ant" was committed there. If the client sends "ant" again, that is a new entry. Start over.`;
   if (isBehind(second, third))
     return `Node 3 has an entry of a newer term, so it will not vote for node 2. Go back to the step at which "ant" is committed.`;
-  if (isNoOpInFlight)
-    return `The rest of the log, with the no-op of the new term, is on its way to node 3. A crash of node 1 comes too late to stop it.`;
   const isLeading =
     first.role === "leader" && first.term > RIVAL.term && reachableFrom(scene, first).length > 1;
   if (wasCommitted)
