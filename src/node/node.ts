@@ -9,7 +9,7 @@
 
 import { Histogram, LATENCY_BOUNDS_MS } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { BootstrapRecord, MonotonicMs } from "../base/types.ts";
+import type { BootstrapRecord, LogIndex, MonotonicMs } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Beacon } from "../network/discovery/beacon.ts";
 import type { Discovery } from "../network/discovery/discovery.ts";
@@ -28,6 +28,7 @@ import type { TraceListener } from "./recorder/recorder.ts";
 import { Replica } from "./replica/replica.ts";
 import type { Respond } from "./responses.ts";
 import { isStoreUsed } from "../formats/store-log.ts";
+import { lastClientIndexOf } from "./self-description.ts";
 import { committedStoreOf } from "./store/feed.ts";
 import type { NodeMetrics, NodeStats, NodeHandle, NodeOptions, StoreConnection } from "./types.ts";
 
@@ -131,6 +132,11 @@ export class RaftNode implements NodeHandle {
   /** Returns the current status of this node. */
   report(): NodeReport {
     return this.#components.description.report();
+  }
+
+  /** Returns the index of the last committed user entry, or undefined if it is unknown. */
+  lastClientIndex(): LogIndex | undefined {
+    return this.#replica === null ? undefined : lastClientIndexOf(this.#replica);
   }
 
   /** Reports whether this node knows that the key-value store has been used. */

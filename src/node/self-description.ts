@@ -362,7 +362,7 @@ export class SelfDescription {
  * Returns the index of the last committed client entry. Returns undefined if part of the log is
  * corrupt, because that part may contain a later one, which readers would then skip.
  */
-function lastClientIndexOf({ core, log }: Replica): LogIndex | undefined {
+export function lastClientIndexOf({ core, log }: Replica): LogIndex | undefined {
   if (!core.isLogStateKnown || log.repair.corruptRanges.length > 0) return undefined;
   return log.state.summaryAt(core.commitIndex).lastClientIndex;
 }

@@ -2,7 +2,7 @@
 
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
-import type { NodeId, NodeIdentity } from "../base/types.ts";
+import type { LogIndex, NodeId, NodeIdentity } from "../base/types.ts";
 import { CommandSuggestions } from "../diagnostics/command-suggestions.ts";
 import type { KeyFileDiagnostic } from "../diagnostics/messages/keys.ts";
 import type { StoredNode } from "../diagnostics/messages/membership.ts";
@@ -156,6 +156,11 @@ export interface NodeHandle {
   setKey(key: ClusterKey): void;
   /** Returns the status that `raft status` shows for this node. */
   report(): NodeReport;
+  /**
+   * Returns the index of the last user entry that this node knows to be committed, or 0 if there is
+   * none. Returns undefined if the node is not a member yet, or if part of its log is corrupt.
+   */
+  lastClientIndex(): LogIndex | undefined;
   /** Reports whether the key-value store has been used, according to this node's committed log. */
   isStoreUsed(): boolean;
   /**

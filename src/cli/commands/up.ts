@@ -61,6 +61,7 @@ import {
   shortenPlainLine,
 } from "../output/logger.ts";
 import { protectOutput } from "../ui/secret-output.ts";
+import { logCommits, withoutCommits } from "../up/commit-lines.ts";
 import { belongsToUnit } from "../up/existing-data.ts";
 import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
@@ -145,9 +146,11 @@ export const upCommand: RaftCommand = {
     if (hasEndedInsecure) logAtAnyLevel(tlsRequiredWarning(settings));
     // The parent process of `--local` logs the signal for all of its nodes.
     if (!settings.isChild) logSignal(context.signal, log);
-    if (!isParent) return runNode(args, settings, log, context);
+    const logsCommits =
+      settings.isChild || (format === "text" && context.terminal.stderrIsTerminal);
+    if (!isParent) return runNode(args, { ...settings, logsCommits }, log, context);
     const localLog = format === "json" ? log : withoutDuplicates(log, context.clock);
-    return runLocalCluster(settings, localLog, context);
+    return runLocalCluster(settings, logsCommits ? localLog : withoutCommits(localLog), context);
   },
 };
 
@@ -229,7 +232,7 @@ function checkSudoUserData({ nodes }: UpSettings, context: CommandContext): void
 /** Starts the node and its services, logs its events, and waits until it stops. */
 async function runNode(
   args: ArgumentReader,
-  settings: UpSettings,
+  settings: UpSettings & { readonly logsCommits: boolean },
   log: Logger,
   context: CommandContext,
 ): Promise<ExitCode> {
@@ -247,10 +250,12 @@ async function runNode(
     stopMethod,
     isChild,
   );
+  const ready = Promise.withResolvers<void>();
   let isReported = !isDetached;
   const logEvent: NodeEventListener = (event, wallMs) => {
     const records = formatEvent(event, wallMs);
     for (const record of records) log(record);
+    if (event.type === "ready") ready.resolve();
     if (isReported || records.length === 0 || STARTUP_EVENTS.includes(event.type)) return;
     isReported = true;
     void terminal.writeOutput(`${event.type}\n`);
@@ -288,6 +293,8 @@ async function runNode(
     services.handleKeyChange();
     log(describeKeyChange(key));
   });
+  if (settings.logsCommits)
+    void ready.promise.then(() => logCommits(node, log, clock, watching.signal));
   const stop = (): void => void node.stop();
   if (signal.aborted) stop();
   signal.addEventListener("abort", stop, { once: true });

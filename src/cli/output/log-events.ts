@@ -98,6 +98,7 @@ export const EVENT_LEVELS = {
   "retention.delayed": "info",
   "retention.blocked": "warn",
   "retention.clock_skew": "warn",
+  "log.committed": "info",
   "log.overwritten": "info",
   "log.trimmed": "info",
   "log.cleaned": "info",

@@ -202,6 +202,8 @@ export function withoutDuplicates(log: Logger, clock: Pick<Clock, "monotonicMs">
   const logged = new Map<string, { readonly node: unknown; readonly atMs: number }>();
   return (record) => {
     const { event, fields = {} } = record;
+    // The repetition of this message is what shows that an entry has reached every node.
+    if (event === "log.committed") return log(record);
     const { node, term } = fields;
     const atMs = clock.monotonicMs();
     // Treat all messages about the leader of one term as duplicates. Their texts differ, because

@@ -272,7 +272,7 @@ function withoutChance(screens: string): string {
     .replaceAll(/\b[\da-f]{8}([\da-f]{8}-[\d-]+)?\b/g, "ID")
     .replaceAll(/\b(node) \d is the leader|\d+ entr(y|ies)/g, "$1 N")
     .replaceAll(/(?<=node at |raft\.key from )10\.77\.0\.\d/g, "ADDRESS")
-    .replaceAll(/\b(term|PID|revision|kill -9) \d+/g, "$1 N")
+    .replaceAll(/\b(term|up to entry|PID|revision|kill -9) \d+/g, "$1 N")
     .replaceAll(/(?<=stored on nodes )\d(, \d)* and \d/g, "N")
     .replaceAll(/ \(elected by nodes [^)]*\)/g, "")
     .replaceAll(" ", "");
