@@ -92,7 +92,7 @@ export const upCommand: RaftCommand = {
   },
   args: UP_FLAGS,
   hasOptionVariables: true,
-  commonOptions: ["id", "local", "size", "cluster", "peers", "data-dir", "detach"],
+  commonOptions: ["id", "local", "size", "cluster", "peers", "data-dir", "detach", "verbose"],
   examples: [
     ["up --local 3", "Start a three-node cluster on this machine, or restart its stopped nodes"],
     ["up --id 1", "Start node 1; start nodes 2 and 3 on other machines or in other terminals"],
@@ -102,6 +102,7 @@ export const upCommand: RaftCommand = {
       "Without multicast, find the other nodes through the node at 10.0.0.7",
     ],
     ["up --id 1 --etcd", "Start the node, and open port 2379 for etcd clients on this machine"],
+    ["up --id 1 -v", "Start the node, and show the votes and the replication"],
     ["up --id 1 --etcd 0.0.0.0:2379", "Serve etcd clients on the network, with mutual TLS"],
     [
       "up --id 1 --peers 1=lab1,2=lab2,3=lab3,4=lab4",
