@@ -1,12 +1,14 @@
 /**
- * The strict layer around citty. citty is the only parser: every option value and positional
- * argument that a command receives comes from it. This file adds the errors that citty does not
- * report, because it accepts unknown options, takes the next option as a missing value, and keeps
- * only the last of two values.
+ * Parses a command line in two passes. Performs no I/O.
  *
- * Those mistakes cannot be seen in citty's result, so {@link inspectOptions} looks for them in the
- * command line itself. A citty plugin then checks the positional arguments and reports all problems
- * together. Performs no I/O.
+ * The first pass, {@link inspectOptions}, is our own. It finds the mistakes that citty's result
+ * would hide, because citty accepts unknown options, takes the next option as a missing value, and
+ * keeps only the last of two values. It also detects requests for help, and rewrites what citty
+ * cannot parse: implied values, repeated options, and arguments that only look like options.
+ *
+ * In the second pass, {@link runStrictly}, citty turns the rewritten line into the values that the
+ * command receives. A citty plugin checks the positional arguments, and reports the problems of
+ * both passes together.
  */
 
 import { defineCittyPlugin, defineCommand, runCommand } from "citty";
