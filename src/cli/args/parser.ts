@@ -129,7 +129,7 @@ export function inspectOptions(
  */
 export async function runStrictly<T>(
   command: CommandSyntax,
-  { rawArgs, problems, hasUnknownOption }: OptionInspection,
+  { rawArgs, ownArguments, problems, hasUnknownOption }: OptionInspection,
   executable: string,
   run: (args: ParsedArguments) => T | Promise<T>,
 ): Promise<T> {
@@ -139,7 +139,9 @@ export async function runStrictly<T>(
       args._ = args._.map((argument) =>
         argument.startsWith(LITERAL_PREFIX) ? argument.slice(1) : argument,
       );
-      const problem = hasUnknownOption ? null : checkPositionals(args, command, executable);
+      const problem = hasUnknownOption
+        ? null
+        : checkPositionals(args, ownArguments, command, executable);
       const allProblems = new Set(problem === null ? problems : [...problems, problem]);
       if (allProblems.size > 0) throw new UsageError([...allProblems]);
     },
@@ -203,6 +205,7 @@ function formatUnknownOption(text: string, command: CommandSyntax, executable: s
 
 function checkPositionals(
   args: ParsedArguments,
+  argv: readonly string[],
   command: CommandSyntax,
   executable: string,
 ): string | null {
@@ -229,6 +232,25 @@ function checkPositionals(
   }
   const extra = positionals[max];
   if (extra === undefined) return null;
-  const guesses = suggestFor?.(extra) ?? null;
-  return `unexpected argument ${quoted(extra)}${didYouMean(guesses === null ? [] : [guesses])}`;
+  const guess = suggestFor?.(extra) ?? null;
+  const hint = formatCommaHint(extra, argv, command) ?? didYouMean(guess === null ? [] : [guess]);
+  return `unexpected argument ${quoted(extra)}${hint}`;
+}
+
+/**
+ * Returns a line about commas if `argument` follows the value of an option that takes a list, as in
+ * `--peers lab1 lab2`. Returns null otherwise.
+ */
+function formatCommaHint(
+  argument: string,
+  argv: readonly string[],
+  { args }: CommandSyntax,
+): string | null {
+  for (const [index, text] of argv.entries()) {
+    const [option] = text.startsWith("--") ? (parseOptionNames(text, args) ?? []) : [];
+    if (option === undefined || !args[option.name]?.valueHint?.endsWith(",...")) continue;
+    if (argv[index + (option.hasValue ? 1 : 2)] === argument)
+      return `\nTo give ${option.spelling} several values, separate them with commas and no spaces.`;
+  }
+  return null;
 }

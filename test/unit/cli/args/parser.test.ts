@@ -8,6 +8,7 @@ import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
 import { lockCommand } from "../../../../src/cli/commands/lock.ts";
 import { logCommand } from "../../../../src/cli/commands/log.ts";
 import { sendCommand } from "../../../../src/cli/commands/send.ts";
+import { upCommand } from "../../../../src/cli/commands/up.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 const PICK_COMMAND: CommandSyntax = {
@@ -32,6 +33,15 @@ function unknownOptionMessage(text: string): string {
 }
 
 describe("command-line parser", () => {
+  it.each([
+    ["--peers a:1 b:2", "To give --peers several values, separate them with commas"],
+    ["--peers=a, b, c --id 1", "To give --peers several values"],
+    ["--id 2 --voters 1 2 3", "To give --voters several values"],
+    ["--peers a --cluster lab 2", "Did you mean '--id 2'?"],
+  ])("mentions commas only for an extra argument after a list: up %s", async (line, hint) => {
+    expect(await problemsOf(line.split(" "), upCommand)).toEqual([expect.stringContaining(hint)]);
+  });
+
   it.each([
     [["--timout", "5s", "x"], "unknown option --timout\nDid you mean '--timeout'?"],
     [["-timeout=5s", "x"], "unknown option -timeout\nDid you mean '--timeout'?"],
