@@ -1,6 +1,7 @@
-/** Tests line wrapping and control keys when raft runs on a terminal. */
+/** Tests line wrapping, shortened values and control keys when raft runs on a terminal. */
 import { describe, expect, it } from "vitest";
 import { startCluster, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { Screen } from "../support/e2e/screen.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
 
 const COLUMNS = 80;
@@ -20,6 +21,28 @@ describe.skipIf(process.platform === "win32")("raft on a terminal", () => {
     expect(rows.length).toBeGreaterThan(1);
     expect(rows.every((row) => /^ {2}\S/.test(row))).toBe(true);
     expect(rows.map((row) => row.trim()).join(" ")).toBe(line.trim().replace(/ +/g, " "));
+  });
+
+  it("shortens a large value in kv list and kv watch, but not in a pipe, JSON or kv get", async () => {
+    const fixture = await startCluster(1);
+    const [large, small] = ["é".repeat(10_000), "x".repeat(1_000)];
+    await fixture.mustRun(["kv", "put", "k/large", large]);
+    await fixture.mustRun(["kv", "put", "k/small", small]);
+    const show = async (line: string): Promise<string> => {
+      const screen = new Screen(fixture, `"$EXECUTABLE" kv ${line}`, {
+        env: { EXECUTABLE: fixture.executable },
+      });
+      await screen.closed;
+      return screen.text;
+    };
+    for (const line of ["list", "watch k/ --prefix --from 2 --count 2"]) {
+      const text = await show(line);
+      expect(text).toMatch(/k\/large é{59}… \(shortened from 20 kB; --json shows all\)/);
+      expect(text).toContain(small);
+      expect(await show(`${line} --json`)).toContain(large);
+      expect(await show(`${line} | cat`)).toContain(large);
+    }
+    expect(await show("get k/large")).toContain(large);
   });
 
   it("changes nothing if a confirmation prompt gets Ctrl-C or Ctrl-D", async () => {

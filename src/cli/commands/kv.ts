@@ -35,7 +35,7 @@ export const kvCommand: RaftCommand = {
   notes: [
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, which must not be empty. A put without --ttl makes an expiring key permanent. To renew a key, put it again with --ttl and --if-value.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal.",
-    "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped.",
+    "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped. On a terminal, list and watch shorten a large value.",
     "With --offline, get and list read a backup or a stopped node, whose log may end with uncommitted writes. They load the whole store into memory. --revision then also reaches compacted revisions, as far back as the files go. If the key has been deleted, the error names the revision and the time of the deletion.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "Under `raft lock`, put and delete take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",

@@ -1,7 +1,28 @@
-/** Converts keys and values to the JSON that `raft kv --json` prints. */
+/** Formats keys and values for the output of `raft kv`, as text and as JSON. */
 
 import { decodeUtf8 } from "../../client/json.ts";
 import type { KvEntry } from "../../client/kv/types.ts";
+import { formatSize } from "../../diagnostics/format.ts";
+import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
+import { formatBytes } from "../output/entries.ts";
+import type { Terminal } from "../output/terminal.ts";
+
+/** The size of the largest value that a terminal shows in full. It fills half of a small screen. */
+const MAX_SHOWN_VALUE_BYTES = 1_000;
+/** The number of terminal columns that remain of a larger value. */
+const SHORTENED_VALUE_COLUMNS = 60;
+
+/**
+ * Formats a value for one line of `list` or `watch`. Shortens a large value if the output is a
+ * terminal, where it would push the other keys off the screen.
+ */
+export function formatListedValue(bytes: Uint8Array, { stdoutIsTerminal }: Terminal): string {
+  const text = formatBytes(bytes);
+  if (!stdoutIsTerminal || bytes.length <= MAX_SHOWN_VALUE_BYTES) return text;
+  // Limit the length as well as the width, because some characters take no column.
+  const start = truncateToWidth(text.slice(0, MAX_SHOWN_VALUE_BYTES), SHORTENED_VALUE_COLUMNS);
+  return `${start} (shortened from ${formatSize(bytes.length)}; --json shows all)`;
+}
 
 /** Returns the field `name` with the text, or `nameBase64` if the bytes are not valid UTF-8. */
 export function fieldJson(name: "key" | "value", bytes: Uint8Array): Record<string, string> {

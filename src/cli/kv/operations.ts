@@ -11,7 +11,7 @@ import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
-import { keyValueJson } from "./keys.ts";
+import { formatListedValue, keyValueJson } from "./keys.ts";
 import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 
 /** The prefixes that an unset shell variable produces, and that usually select every key. */
@@ -60,7 +60,7 @@ export async function printKeys(
     ...(keysOnly && { value: undefined }),
   });
   const toLine = ({ keyBytes, valueBytes }: KvEntry): string =>
-    `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatBytes(valueBytes)}`}\n`;
+    `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatListedValue(valueBytes, terminal)}`}\n`;
   await terminal.writeOutput(
     format === "json"
       ? `${printableJson({ revision, keys: entries.map(toJson) })}\n`

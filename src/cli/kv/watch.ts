@@ -5,7 +5,8 @@ import type { KvClient, KvEvent } from "../../client/kv/types.ts";
 import type { CommandContext } from "../command.ts";
 import { EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
-import { fieldJson, keyValueJson } from "./keys.ts";
+import type { Terminal } from "../output/terminal.ts";
+import { fieldJson, formatListedValue, keyValueJson } from "./keys.ts";
 import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 
 /**
@@ -36,13 +37,13 @@ export async function watchKeys(
   });
   let remaining = request.count ?? Infinity;
   for await (const event of events) {
-    await terminal.writeOutput(`${formatEvent(event, request)}\n`);
+    await terminal.writeOutput(`${formatEvent(event, request, terminal)}\n`);
     if (--remaining === 0) return EXIT.success;
   }
   return EXIT.interrupted;
 }
 
-function formatEvent(event: KvEvent, { format }: KvRequest): string {
+function formatEvent(event: KvEvent, { format }: KvRequest, terminal: Terminal): string {
   const { type, keyBytes, revision } = event;
   if (type === "delete")
     return format === "json"
@@ -50,5 +51,5 @@ function formatEvent(event: KvEvent, { format }: KvRequest): string {
       : `${revision}\tdelete\t${formatBytes(keyBytes)}`;
   return format === "json"
     ? printableJson({ type, ...keyValueJson(event) })
-    : `${revision}\tput\t${formatBytes(keyBytes)}\t${formatBytes(event.valueBytes)}`;
+    : `${revision}\tput\t${formatBytes(keyBytes)}\t${formatListedValue(event.valueBytes, terminal)}`;
 }
