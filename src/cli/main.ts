@@ -381,7 +381,8 @@ async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<str
   const question = didYouMean(topics.map((name) => `${executable} help ${name}`));
   const query = [topic, ...words].join(" ");
   const mentions = await formatMentions(query, executable);
-  throw new UsageError(`there is no command or guide named ${quoted(query)}${question}${mentions}`);
+  if (mentions !== null) return `${mentions}${question}`;
+  throw new UsageError(`there is no command or guide named ${quoted(query)}${question}`);
 }
 
 /**

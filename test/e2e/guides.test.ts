@@ -92,10 +92,9 @@ describe("raft help", () => {
 
   /** Runs `raft help` with words that are no topic, and returns the topics that it lists. */
   async function search(fixture: ProcessFixture, words: string): Promise<string[]> {
-    const { code, stderr } = await fixture.run(["help", ...words.split(" ")]);
-    expect(stderr).toMatch(/^error: there is no command or guide named/);
-    expect(code).toBe(2);
-    return [...stderr.matchAll(/^ {4,}\S+ help (.*)$/gm)].map(([, topic]) => topic!);
+    const { code, stdout, stderr } = await fixture.run(["help", ...words.split(" ")]);
+    expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+    return [...stdout.matchAll(/^ {4,}\S+ help (.*)$/gm)].map(([, topic]) => topic!);
   }
 
   it("lists up to eight sections that mention a word, as commands that print them", async () => {
@@ -118,10 +117,14 @@ describe("raft help", () => {
     ["leader-election", "locks leader-election"],
     ["SSH", "ui over-ssh"],
     ["machine replace", "operations replace-a-machine"],
-    ["firewall banana", undefined],
-    ["(*", undefined],
   ])("lists the most relevant section first for %s", async (words, topic) => {
     expect((await search(createFixture(), words))[0]).toBe(topic);
+  });
+
+  it.each(["firewall banana", "(*"])("fails if no section mentions %s", async (words) => {
+    const { code, stderr } = await createFixture().run(["help", ...words.split(" ")]);
+    expect(stderr).toMatch(/^error: there is no command or guide named/);
+    expect(code).toBe(2);
   });
 });
 

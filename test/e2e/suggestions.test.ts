@@ -46,9 +46,6 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
   ["up --advertise-client-urls https://a:2379", "--etcd-advertise"],
   ["up --quota-backend-bytes 1000000000", "raft kv quota"],
   ["cert app", "raft key cert NAME"],
-  ["help tls", "raft help key", "raft help etcd"],
-  ["help kubernetes", "raft help etcd"],
-  ["help put", "raft help send", "raft help kv"],
   // A value without its option.
   ["trim 20", "--before 20"],
   ["ui teach2", "--cluster teach2"],
@@ -60,6 +57,14 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
 ];
 
 describe("the command line", () => {
+  it.each([
+    ["tls", /Did you mean '\S+ help key' or '\S+ help etcd'\?/],
+    ["kubernetes", /Did you mean '\S+ help etcd'\?/],
+    ["put", /Did you mean '\S+ help send' or '\S+ help kv'\?/],
+  ])("suggests a topic beside the results of a search for %s", async (word, question) => {
+    expect(await createFixture().mustRun(["help", word])).toMatch(question);
+  });
+
   it("rejects an unknown command or option with exit code 2 and suggests the right one", async () => {
     const fixture = createFixture();
     for (const [commandLine, ...suggestions] of CASES) {

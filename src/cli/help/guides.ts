@@ -134,19 +134,19 @@ const MAX_LISTED_SECTIONS = 8;
 /**
  * Lists the sections of all guides that mention `query` as commands, the most relevant one first.
  *
- * @returns Lines to append to an error message, or "" if no section mentions it.
+ * @returns The text to print, or null if no section mentions it.
  */
-export async function formatMentions(query: string, executable: string): Promise<string> {
+export async function formatMentions(query: string, executable: string): Promise<string | null> {
   const guides = new Map<string, string>();
   for (const { name, load } of GUIDES) guides.set(name, (await load()).default);
   const topics = searchSections(guides, query);
-  if (topics.length === 0) return "";
+  if (topics.length === 0) return null;
   const sentence =
     topics.length > MAX_LISTED_SECTIONS
-      ? `${topics.length} sections of the guides mention it. The most relevant are:`
-      : "The guides mention it here:";
+      ? `${topics.length} sections of the guides mention ${quoted(query)}. The most relevant are:`
+      : `The guides mention ${quoted(query)} here:`;
   const listed = topics.slice(0, MAX_LISTED_SECTIONS);
-  return `\n${advice(sentence, ...listed.map((topic) => `${executable} help ${topic}`))}`;
+  return advice(sentence, ...listed.map((topic) => `${executable} help ${topic}`));
 }
 
 /** The line width if standard output is not a terminal. */
