@@ -1,8 +1,6 @@
 # Publishes the playground with GitHub Pages when a release is published, or on request. It does not
 # follow the main branch, because a student's link needs the version that created it.
-#
-# The repository needs two settings. Under Pages, the source must be "GitHub Actions". Under
-# Environments, "github-pages" must allow the tags "v*".
+# "Publishing a release" in CONTRIBUTING.md names the settings that the repository needs.
 name: Playground
 
 on:

@@ -1,5 +1,5 @@
 # Creates the release files and runs them on Linux, macOS and Windows. For a version tag, it also
-# attaches them to a draft release, which a maintainer publishes. Nothing is published on npm.
+# attaches them to a draft release, which a maintainer publishes as CONTRIBUTING.md describes.
 name: Release
 
 on:
