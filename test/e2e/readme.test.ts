@@ -43,9 +43,9 @@ describe("the README", () => {
     expect(firstBlocks).toEqual([["npm ci && npm run demo"], ["npm ci && npm test"]]);
   });
 
-  it("shows the real output of up, send and status", async () => {
+  it("shows the real output of up, send, status, stop and log", async () => {
     const session = sessionOf(readme);
-    expect(session.map(({ args }) => args[0])).toEqual(["up", "send", "status"]);
+    expect(session.map(({ args }) => args[0])).toEqual(["up", "send", "status", "stop", "log"]);
     const [up, send, status] = [session[0]!, session[1]!, session[2]!];
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const node = fixture.start(up.args);
@@ -65,6 +65,9 @@ describe("the README", () => {
         timeout: DEFAULT_TIMEOUT_MS,
       })
       .toEqual(status.documented.map(normalize).toSorted());
+
+    for (const { args, documented } of session.slice(3))
+      expect(normalize(await fixture.mustRun(args))).toBe(normalize(documented.join("\n")));
   });
 
   it("shows only pictures that exist", () => {
