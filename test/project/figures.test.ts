@@ -40,9 +40,11 @@ describe("the published figures", () => {
   });
 
   it("quote the scoreboard's counts in the README", () => {
-    const counts = readDocument("README.md").match(/\d[\d,]* (kills|power cuts|faults)/g) ?? [];
+    const counts =
+      readDocument("README.md").match(/\d[\d,]* (kills|simulated power cuts|faults)/g) ?? [];
     expect(counts).toHaveLength(3);
-    for (const count of counts) expect(readDocument("test/SCOREBOARD.md")).toContain(`| ${count} `);
+    for (const count of counts)
+      expect(readDocument("test/SCOREBOARD.md")).toContain(`| ${count.replace("simulated ", "")} `);
   });
 
   it("have a section of the scoreboard with the current description of every campaign", () => {
