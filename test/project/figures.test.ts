@@ -1,12 +1,8 @@
 /** Checks that the published tables, chart and counts agree with the recorded results. */
 import { describe, expect, it } from "vitest";
 import { rateOf } from "../bench/against/comparison.ts";
-import {
-  formatRounded,
-  readReport,
-  readStoreReports,
-  selectWrites,
-} from "../bench/figures/recorded.ts";
+import { selectBars } from "../bench/figures/chart.ts";
+import { formatRounded, readReport, readStoreReports } from "../bench/figures/recorded.ts";
 import { renderDocuments } from "../bench/figures/tables.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { readDocument } from "../support/guides.ts";
@@ -22,13 +18,13 @@ describe("the published figures", () => {
 
   it("have a chart with the recorded rates", () => {
     const chart = readDocument(".github/performance.svg");
-    for (const samples of selectWrites(report).flatMap((writes) => writes.samples))
+    for (const samples of selectBars(report).flatMap((writes) => writes.samples))
       expect(chart).toContain(`>${formatRounded(median(samples.map(rateOf)))}<`);
   });
 
   it("have a chart that names the runtime of each client", () => {
     const chart = readDocument(".github/performance.svg");
-    for (const { label } of selectWrites(report)) {
+    for (const { label } of selectBars(report)) {
       expect(label).toMatch(/ \((Bun|Node\.js|Go) client\)$/);
       expect(chart).toContain(`>${label}<`);
     }

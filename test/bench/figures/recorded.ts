@@ -1,17 +1,18 @@
-/** Reads the recorded comparisons, and selects the measurements that the README shows. */
+/** Reads the recorded comparisons, and selects the measurements for the table and the chart. */
 import { readDocument } from "../../support/guides.ts";
 import { type Api, APIS } from "../against/plan.ts";
 import type { Sample } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
 import type { BenchReport } from "../report.ts";
 
-/** The numbers of writes in flight that the README shows. */
+/** The numbers of writes in flight that the table of writes shows. */
 export const SHOWN_IN_FLIGHT = [1, 64, 1_000] as const;
 
-/** The writes to one system through one API: a row in RESULTS.md, and bars in the chart. */
+/** The writes to one system through one API, which are a row in RESULTS.md. */
 export interface ShownWrites {
   readonly label: string;
-  readonly isRaft: boolean;
+  readonly system: string;
+  readonly api: Api;
   /** The rounds that were measured for each number in `SHOWN_IN_FLIGHT`. */
   readonly samples: readonly (readonly Sample[])[];
 }
@@ -45,7 +46,7 @@ export function selectWrites({ results, versions }: ComparisonReport): readonly 
         throw new Error(`the report has no result for "${label}" with ${outstanding} in flight`);
       return series.samples;
     });
-    return { label, isRaft: system === "raft", samples };
+    return { label, system, api, samples };
   };
   const measured = new Set(results.flatMap(({ rows }) => rows.map(({ api }) => api)));
   const apis = (Object.keys(APIS) as Api[]).filter((api) => measured.has(api));
