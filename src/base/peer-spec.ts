@@ -66,6 +66,7 @@ export function parsePeers(text: string): Parsed<readonly string[]> {
     .filter((peer) => peer !== "");
   const invalidPeer = peers.find((peer) => parsePeer(peer) === null);
   if (invalidPeer === undefined) return { ok: true, value: peers };
+  if (/\s/.test(invalidPeer)) return parseFailure("separate the peers with commas, not spaces");
   return parseFailure(
     needsZone(invalidPeer) ? NO_ZONES : `${quoted(invalidPeer)} is not ${PEER_SYNTAX}`,
   );

@@ -65,6 +65,12 @@ describe("an invalid command line", () => {
     expect(stderr).toMatch(/"12" for --mtu: /);
     expect(stderr).toMatch(/for --peers: "a\/b" is not HOST, HOST:PORT or ID=HOST:PORT/);
   });
+
+  it.each([[["a:1", "b:2"]], [["a:1 b:2"]]])("mentions commas for the peers %j", async (peers) => {
+    const { code, stderr } = await createFixture().run(["up", "--id", "1", "--peers", ...peers]);
+    expect(stderr).toContain("with commas");
+    expect(code).toBe(2);
+  });
 });
 
 describe("a command that uses a key file", () => {
