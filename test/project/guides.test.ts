@@ -15,6 +15,7 @@ import {
   raftCommandsIn,
   readDocument,
   root,
+  sectionOf,
 } from "../support/guides.ts";
 
 const MAX_GUIDE_COLUMNS = 100;
@@ -150,6 +151,26 @@ describe("the guides' listings", () => {
     expect(Object.fromEntries(listings.map(([, name, code]) => [`${name}.ts`, code]))).toEqual(
       Object.fromEntries(files.map((name) => [name, readDocument(`src/docs/examples/${name}`)])),
     );
+  });
+});
+
+describe("the library guide", () => {
+  /** Returns the methods that a file of src/client declares, except for the internal ones. */
+  function publicMethodsOf(file: string): string[] {
+    const declaration = /(@internal\s+\*\/\n)?^ {2}(static )?(?:async )?\*?(\w+)[<(]/gm;
+    return [...readDocument(`src/client/${file}`).matchAll(declaration)]
+      .filter(([, internalTag]) => internalTag === undefined)
+      .map(([, , modifier, name]) => (modifier === undefined ? name! : `RaftClient.${name}`));
+  }
+
+  it("lists exactly the public methods of the client", () => {
+    const { codeSpans } = partsOf(sectionOf(readDocument("src/docs/library.md"), "Methods"));
+    const listed = codeSpans.flatMap((span) => /^[\w.]+(?=\()/.exec(span) ?? []);
+    const declared = [
+      ...["client.ts", "admin/admin-client.ts"].flatMap(publicMethodsOf),
+      ...publicMethodsOf("kv/types.ts").map((name) => `kv.${name}`),
+    ];
+    expect(listed.toSorted()).toEqual(declared.toSorted());
   });
 });
 
