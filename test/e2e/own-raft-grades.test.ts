@@ -43,23 +43,40 @@ async function isFound(solution: Solution, edits: Edits, part: Part, maxRuns: nu
   return (await searchCommand(command, part, maxRuns)).found !== null;
 }
 
-describe.skipIf(missingPython !== null)("raft test --part", () => {
-  it("gives each stage its score with the guide's loop", { timeout: 900_000 }, async () => {
-    const fixture = createFixture();
-    const submissions = join(fixture.directory, "work", "submissions");
-    mkdirSync(submissions);
-    for (const [stage, edits] of STAGES.entries()) {
-      const [, file] = writeProgram(submissions, PLAIN, edits);
-      renameSync(file!, join(submissions, `stage-${stage}.py`));
-    }
-    const grading = sectionOf(readDocument("src/docs/own-raft.md"), "Grading");
-    const loop = partsOf(grading).codeBlocks[0]!.lines.join("\n");
-    const env = { PATH: `${dirname(fixture.executable)}:${fixture.env["PATH"]}` };
-    expect(await fixture.mustRun(["-c", loop], { program: "sh", env, timeoutMs: 900_000 })).toBe(
-      STAGES.map((_, stage) => `submissions/stage-${stage}.py ${stage}\n`).join(""),
+/** Runs the guide's loop on edited solutions, given by their paths in `submissions`. */
+function grade(submissions: Record<string, Edits>, timeoutSeconds = 600): Promise<string> {
+  const fixture = createFixture();
+  for (const [name, edits] of Object.entries(submissions)) {
+    const path = join(fixture.directory, "work", "submissions", name);
+    mkdirSync(dirname(path), { recursive: true });
+    const [, file] = writeProgram(dirname(path), PLAIN, edits);
+    renameSync(file!, path);
+  }
+  const grading = sectionOf(readDocument("src/docs/own-raft.md"), "Grading");
+  const loop = partsOf(grading)
+    .codeBlocks[0]!.lines.join("\n")
+    .replace("timeout 600", `timeout ${timeoutSeconds}`);
+  const env = { PATH: `${dirname(fixture.executable)}:${fixture.env["PATH"]}` };
+  return fixture.mustRun(["-c", loop], { program: "sh", env, timeoutMs: 900_000 });
+}
+
+describe.skipIf(missingPython !== null)("the guide's grading loop", () => {
+  it.for([1, 2, 3])("passes only a finished part %i", { timeout: 900_000 }, async (part) => {
+    const [done, unfinished] = [`part${part}/done.py`, `part${part}/unfinished.py`];
+    expect(await grade({ [done]: STAGES[part]!, [unfinished]: STAGES[part - 1]! })).toBe(
+      `submissions/${done} passed\nsubmissions/${unfinished} failed\n`,
     );
   });
 
+  it("does not grade a correct program whose search times out", async () => {
+    const slowStart: Edits = [["import sys\n", "import sys, time\ntime.sleep(20)\n"]];
+    expect(await grade({ "part1/slow.py": slowStart }, 1)).toBe(
+      "submissions/part1/slow.py not graded\n",
+    );
+  });
+});
+
+describe.skipIf(missingPython !== null)("raft test --part", () => {
   it("names the part in a pass, and counts no crashes in it", async () => {
     const options = ["--part", "1", "--seconds", "2"];
     const { stdout } = await testPlain(WITHOUT_REPLICATION, ...options);
@@ -90,7 +107,8 @@ describe.skipIf(missingPython !== null)("raft test --part", () => {
     expect(await isFound(EXTENDED, edits, 3, 1_000)).toBe(true);
   });
 
-  it.each([1, 2] as const)("raises no alarm for extended.mjs in part %i", async (part) => {
+  it.each([1, 2] as const)("raises no alarm for a full solution in part %i", async (part) => {
+    expect(await isFound(PLAIN, [], part, 300)).toBe(false);
     expect(await isFound(EXTENDED, [], part, 300)).toBe(false);
   });
 });
