@@ -55,7 +55,12 @@ describe.skipIf(missingPython !== null)("raft test", () => {
     [
       "an endless loop",
       inCommand("while True: pass"),
-      /^\d {2}Node 1 gets the command x1, and fails[^]*Look for an endless loop/m,
+      /^\d {2}Node 1 gets the command x1, and fails[^]*within 5 seconds.*\nLook for an endless loop/m,
+    ],
+    [
+      "a program that hangs while it starts",
+      [["import sys\n", "import sys, time\ntime.sleep(600)\n"]],
+      /Node 1 has not answered within 30 seconds/,
     ],
     [
       "an endless loop after which the processes start slowly, as on a busy machine",

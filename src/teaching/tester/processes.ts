@@ -81,6 +81,8 @@ export class Processes implements TestedProgram {
   #cancelWatch: () => void = () => {};
   /** The time that the program took for its very first answer. */
   #startMs = START_TIMEOUT_MS;
+  /** The longest time for which a new process has left its first input unanswered. */
+  #longestSilentStartMs = 0;
   #hasAnswered = false;
   /** The number of unanswered inputs of each kind. */
   readonly #silences = new Map<string, number>();
@@ -115,6 +117,7 @@ export class Processes implements TestedProgram {
     );
     const hasEnded = await this.#waitFor(node, startedMs + START_TIMEOUT_MS);
     this.#startMs = hasEnded ? this.#clock.monotonicMs() - startedMs : 0;
+    if (!hasEnded) this.#longestSilentStartMs = START_TIMEOUT_MS;
     this.reset();
   }
 
@@ -131,12 +134,16 @@ export class Processes implements TestedProgram {
     const isInTime = await this.#waitFor(node, startedMs + timeoutMs);
     if (isInTime) this.#hasAnswered = true;
     else this.#silences.set(key, silences + 1);
+    if (!isInTime && running === undefined)
+      this.#longestSilentStartMs = Math.max(this.#longestSilentStartMs, timeoutMs);
     if (isInTime && running !== undefined && !this.#isOutOfMemory) {
       const tookMs = this.#clock.monotonicMs() - startedMs;
       this.#slowestAnswerMs = Math.max(this.#slowestAnswerMs, tookMs);
     }
     if (isExact) await sleep(this.#clock, LATE_OUTPUT_MS);
-    const line = isInTime ? this.#takeLine(id, node) : await this.#explainSilence(id, node);
+    const line = isInTime
+      ? this.#takeLine(id, node)
+      : await this.#explainSilence(id, node, running === undefined);
     const { stderr } = node;
     node.stderr = "";
     if (typeof line !== "string") this.#end(id);
@@ -195,7 +202,7 @@ export class Processes implements TestedProgram {
   }
 
   /** Ends the input of a node that has not answered, because its reaction shows the cause. */
-  async #explainSilence(id: NodeId, node: NodeProcess): Promise<ProgramError> {
+  async #explainSilence(id: NodeId, node: NodeProcess, isNew: boolean): Promise<ProgramError> {
     const hasPartialLine = node.stdout !== "";
     node.child.stdin.end();
     await this.#waitFor(node, this.#clock.monotonicMs() + this.#shortTimeoutMs);
@@ -207,7 +214,9 @@ export class Processes implements TestedProgram {
     else if (node.exit !== null)
       cause =
         "It was waiting for the next input.\nAnswer every input, even one that changes nothing.";
-    const text = `Node ${id} has not answered within ${ANSWER_TIMEOUT_MS / 1_000} seconds. ${cause}`;
+    // Report the longest wait, because the repetitions of an unanswered input get less time.
+    const waitedMs = isNew ? this.#longestSilentStartMs : ANSWER_TIMEOUT_MS;
+    const text = `Node ${id} has not answered within ${Math.floor(waitedMs / 1_000)} seconds. ${cause}`;
     return { kind: "error", name: "silence", text };
   }
 
