@@ -19,6 +19,7 @@ import {
 } from "../support/guides.ts";
 
 const MAX_GUIDE_COLUMNS = 100;
+const INDEX_PATH = "src/docs/README.md";
 
 /**
  * Returns the reasons why raft would reject these arguments, without running the command.
@@ -59,7 +60,7 @@ function brokenLinks(path: string, markdown: string): string[] {
   });
 }
 
-describe.each(["README.md", ...guidePaths])("the document %s", (path) => {
+describe.each(["README.md", INDEX_PATH, ...guidePaths])("the document %s", (path) => {
   const markdown = readDocument(path);
 
   it("shows only command lines that the argument parser accepts", async () => {
@@ -83,11 +84,14 @@ describe.each(["README.md", ...guidePaths])("the document %s", (path) => {
 });
 
 describe("the guides", () => {
-  it("are all topics of raft help, and are all linked from the README", () => {
+  it("are all topics of raft help, and are all in the index to which the README links", () => {
     expect(GUIDE_NAMES.map((name) => `src/docs/${name}.md`).toSorted()).toEqual(
       guidePaths.toSorted(),
     );
-    expect(partsOf(readDocument("README.md")).links).toEqual(expect.arrayContaining(guidePaths));
+    expect(partsOf(readDocument("README.md")).links).toContain(INDEX_PATH);
+    expect(partsOf(readDocument(INDEX_PATH)).links).toEqual(
+      expect.arrayContaining(GUIDE_NAMES.map((name) => `${name}.md`)),
+    );
   });
 
   it(`have lines of at most ${MAX_GUIDE_COLUMNS} columns outside tables`, () => {

@@ -9,7 +9,7 @@ export const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The paths of all guides, relative to `root`. */
 export const guidePaths = readdirSync(join(root, "src/docs"))
-  .filter((name) => name.endsWith(".md"))
+  .filter((name) => name.endsWith(".md") && name !== "README.md")
   .map((name) => `src/docs/${name}`);
 
 /** Returns the text of a file, given its path relative to `root`. */

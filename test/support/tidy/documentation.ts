@@ -59,12 +59,12 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
     valid: [{ "src/README.md": "See a.ts and `*.test.ts`.", "src/a.ts": "" }],
   },
   {
-    title: "each folder of src but docs has a README",
+    title: "each folder of src has a README",
     check: checkSourceFolders,
     invalid: [{ "src/a/b/c.ts": "", "src/a/b/README.md": "" }],
     valid: [
       { "src/a/README.md": "", "src/index.ts": "" },
-      { "src/a/b/c.ts": "", "src/a/README.md": "", "src/docs/examples/a.ts": "" },
+      { "src/a/b/c.ts": "", "src/a/README.md": "" },
     ],
   },
 ];
@@ -72,7 +72,7 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
 function checkSourceFolders(files: Files): string[] {
   const folders = new Set(Object.keys(files).flatMap((path) => findAll(path, /^src\/[^/]+\//g)));
   return [...folders]
-    .filter((folder) => folder !== "src/docs/" && files[`${folder}README.md`] === undefined)
+    .filter((folder) => files[`${folder}README.md`] === undefined)
     .map((folder) => `${folder} has no README.md`);
 }
 
