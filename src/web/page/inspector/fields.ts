@@ -4,6 +4,7 @@ import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex } from "../../../base/types.ts";
 import type { SentMessage } from "../../../teaching/playground/run.ts";
 import { isCut } from "../../../teaching/trace/cuts.ts";
+import { type EntryLabel, MAX_LABEL_BYTES } from "../../../formats/trace/events.ts";
 import { formatMessage, MESSAGE_NAMES } from "../../../formats/trace/format.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { Arrow, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
@@ -37,6 +38,9 @@ export const FIELD_MEANINGS: Readonly<Record<string, string>> = {
   success: "True if the follower's log matched at prevLogIndex",
 };
 
+/** The most bytes of one character in UTF-8. A label never ends within a character. */
+const MAX_CHARACTER_BYTES = 4;
+
 const PHASES = { sent: "in flight", received: "just arrived", dropped: "lost" };
 
 /** Describes a subject as it is in `scene`, which must have the subject's node. */
@@ -51,7 +55,7 @@ export function describeSubject(
     case "node":
       return {
         title: `Node ${node.id}`,
-        status: `${formatRole(node)}${node.isLastKnown || (node.down !== null && node.down !== "paused") ? ", last known state" : ""}`,
+        status: withAge(formatRole(node), node),
         fields: nodeFields(node),
       };
     case "link": {
@@ -67,7 +71,13 @@ export function describeSubject(
   }
 }
 
-function nodeFields({ state, down }: NodeView): Field[] {
+/** Adds to a status that it is from the past, if the node may have changed since. */
+function withAge(status: string, { state, down, isLastKnown }: NodeView): string {
+  const isPast = isLastKnown || (down !== null && down !== "paused");
+  return isPast && state !== null ? `${status}, last known state` : status;
+}
+
+function nodeFields({ state, down, isLastKnown }: NodeView): Field[] {
   if (state === null) return [];
   const fields: Field[] = [
     ["currentTerm", state.term],
@@ -77,10 +87,10 @@ function nodeFields({ state, down }: NodeView): Field[] {
   ];
   if (state.role === "leader") return fields;
   fields.push(
-    ["lastLogTerm", termAt(state, state.lastIndex) ?? 0],
+    ["lastLogTerm", state.lastIndex === 0 ? 0 : (termAt(state, state.lastIndex) ?? "unknown")],
     ["leader", state.leader ?? "unknown"],
   );
-  if (state.timer !== null && down === null) {
+  if (state.timer !== null && down === null && !isLastKnown) {
     fields.push(["times out in", `${Math.max(0, Math.round(state.timer.remainingMs))} ms`]);
   }
   return fields;
@@ -107,24 +117,44 @@ function describeEntry(
   const title = `Entry ${formatNumber(index)} of node ${node.id}`;
   const currentTerm = node.state === null ? undefined : termAt(node.state, index);
   const term = currentTerm ?? overwrittenTermAt(node, index);
-  if (term === undefined) return { title, status: "not in the log at this step", fields: [] };
-  const nodesUpTo = (limit: "durableIndex" | "commitIndex") => {
-    const ids = scene.nodes
-      .filter(({ state }) => state && termAt(state, index) === term && index <= state[limit])
-      .map(({ id }) => id);
-    return ids.length === 0
-      ? "no node"
-      : `${ids.length === 1 ? "node" : "nodes"} ${ids.join(", ")}`;
-  };
-  return {
-    title,
-    status: currentTerm === undefined ? "overwritten" : statusAt(node.state!, index),
-    fields: [
-      ["index", index],
-      ["term", term],
-      ["command", formatLabel(labelOf(index, term)) || "not recorded"],
-      ["on the disk of", nodesUpTo("durableIndex")],
-      ["known as committed by", nodesUpTo("commitIndex")],
-    ],
-  };
+  if (term === undefined) {
+    const absence = isUnlisted(node, index) ? "trimmed, or too old to be listed" : "not in the log";
+    return { title, status: node.state === null ? "unknown" : withAge(absence, node), fields: [] };
+  }
+  const nodesUpTo = (limit: "durableIndex" | "commitIndex") =>
+    scene.nodes.filter(
+      ({ state }) => state && termAt(state, index) === term && index <= state[limit],
+    );
+  const fields: Field[] = [
+    ["index", index],
+    ["term", term],
+    commandField(labelOf(index, term)),
+    ["on the disk of", formatNodeList(nodesUpTo("durableIndex"))],
+    ["known as committed by", formatNodeList(nodesUpTo("commitIndex"))],
+  ];
+  const unlisted = scene.nodes.filter((other) => isUnlisted(other, index));
+  if (unlisted.length > 0) fields.push(["no information from", formatNodeList(unlisted)]);
+  const status = currentTerm === undefined ? "overwritten" : statusAt(node.state!, index);
+  return { title, status: withAge(status, node), fields };
+}
+
+/** Reports whether the page cannot tell which entry a node has at `index`, if any. */
+function isUnlisted({ state }: NodeView, index: LogIndex): boolean {
+  return state === null || (index <= state.lastIndex && termAt(state, index) === undefined);
+}
+
+/** Returns the text of an entry. A node cuts a long client entry short without marking it. */
+function commandField(label: EntryLabel | undefined): Field {
+  if (label === undefined) return ["command", "not recorded"];
+  const freeBytes = MAX_LABEL_BYTES - new TextEncoder().encode(label.text).length;
+  const mayBeCut = label.kind === "entry" && freeBytes < MAX_CHARACTER_BYTES;
+  return [mayBeCut ? "command begins with" : "command", formatLabel(label) || '""'];
+}
+
+function formatNodeList(nodes: readonly NodeView[]): string {
+  if (nodes.length === 0) return "no node";
+  const names = nodes.map(({ id, state, isLastKnown }) =>
+    isLastKnown && state !== null ? `${id} (last known)` : id,
+  );
+  return `${nodes.length === 1 ? "node" : "nodes"} ${names.join(", ")}`;
 }
