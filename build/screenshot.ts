@@ -8,6 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { chromium, type Page } from "playwright-core";
 import {
+  actOnNode,
   pressKeyOf,
   typeEntry,
   waitForRegion,
@@ -25,7 +26,8 @@ async function causeFailover(page: Page): Promise<void> {
   await waitForVerdict(page, "Healthy");
   await append(page, "hello", 3);
   await append(page, "world", 3);
-  await pressKeyOf(page, "Stop the leader");
+  const leader = await page.locator('.node[data-role="leader"]').getAttribute("data-node");
+  await actOnNode(page, Number(leader), "Stop or kill");
   await pressKeyOf(page, "Kill, like a power failure");
   await waitForVerdict(page, "Degraded");
   await append(page, "still here", 2);

@@ -41,10 +41,11 @@ export function parseAction(body: unknown): Action | null {
   if (typeof body !== "object" || body === null) return null;
   const { type, text, to, id, term, kill } = body as Record<string, unknown>;
   if (type === "append" && typeof text === "string") return { type, text };
-  if (type === "transfer" && (to === null || isIntegerUpTo(to, MAX_NODE_ID))) return { type, to };
+  if (type === "transfer" && isIntegerUpTo(to, MAX_NODE_ID)) return { type, to };
   if (type === "restart" && isIntegerUpTo(id, MAX_NODE_ID)) return { type, id };
-  const isLeader = isIntegerUpTo(id, MAX_NODE_ID) && isIntegerUpTo(term, Number.MAX_SAFE_INTEGER);
-  if (type === "stop" && isLeader && typeof kill === "boolean") return { type, id, term, kill };
+  const isTerm = term === null || isIntegerUpTo(term, Number.MAX_SAFE_INTEGER);
+  if (type === "stop" && isIntegerUpTo(id, MAX_NODE_ID) && isTerm && typeof kill === "boolean")
+    return { type, id, term, kill };
   return null;
 }
 
@@ -60,7 +61,7 @@ export async function performAction(
   const { client, collector, formatter } = dependencies;
   try {
     if (action.type === "append") return await append(action.text, dependencies);
-    if (action.type === "stop") return await stopLeader(action, dependencies);
+    if (action.type === "stop") return await stopNode(action, dependencies);
     if (action.type === "restart") return await restartNode(action.id, dependencies);
     const { id, term, wasAlreadyLeader } = await client.transferLeadership(action.to);
     const when = wasAlreadyLeader ? "already" : "now";
@@ -103,15 +104,19 @@ async function restartNode(
   return { outcome: "failed", message: `Node ${id} was not restarted: ${failure}` };
 }
 
-async function stopLeader(
+async function stopNode(
   { id, term, kill }: Extract<Action, { type: "stop" }>,
   { client, collector, formatter, localCluster }: ActionDependencies,
 ): Promise<ActionResult> {
   const status = await client.status();
-  if (status.leader !== id || status.term !== term) {
-    const message = `No node was stopped, because node ${id} is no longer the leader of term ${term}.`;
-    return { outcome: "failed", message };
-  }
+  const refuse = (reason: string): ActionResult => ({
+    outcome: "failed",
+    message: `No node was stopped, because node ${id} ${reason}.`,
+  });
+  if (!status.nodes.some((row) => row.id === id)) return refuse("is not in the cluster");
+  if (term === null && status.leader === id) return refuse("has become the leader");
+  if (term !== null && (status.leader !== id || status.term !== term))
+    return refuse(`is no longer the leader of term ${term}`);
   localCluster?.announceStop(id);
   // Address the node by its ID. `stopLeader` would stop a successor that is elected meanwhile.
   await collector.observeStop(id, kill, () => client.stopNode(id, { kill }));

@@ -3,7 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { describe, expect, it, onTestFinished } from "vitest";
 import {
   BrowserFixture,
@@ -14,6 +14,7 @@ import {
   VIEWPORTS,
 } from "../support/browser/browser-fixture.ts";
 import {
+  actOnNode,
   pressKeyOf,
   region,
   servePage,
@@ -58,6 +59,10 @@ async function expectPresentableOnPhone(page: Page): Promise<void> {
   await page.setViewportSize(VIEWPORTS.projector);
   await page.emulateMedia({ colorScheme: "light" });
   await page.locator('html[data-theme="light"]').waitFor();
+}
+
+function waitForFocus(element: Locator): Promise<void> {
+  return element.and(element.page().locator(":focus")).waitFor();
 }
 
 describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
@@ -123,14 +128,23 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await expectPresentableOnPhone(page);
 
     // A paused view keeps its picture, although the page has received the next entry.
+    await page.locator(`[data-log="${leader}"] td`, { hasText: "hello" }).click();
+    await waitForRegion(page, "Inspector", /committed.*commandhello.*disk ofnodes 1, 2, 3/);
     await pressKeyOf(page, "Pause");
     await waitForVerdict(page, "Paused");
+    await waitForRegion(page, "Inspector", "committed (not current)");
     await client.send("unseen");
     await page.waitForResponse(async (response) => (await response.text()).includes("unseen"));
     await expectPresentable(page);
     expect(await page.locator("main").innerText()).not.toContain("unseen");
     await pressKeyOf(page, "Resume");
     await waitForRegion(page, "Logs", "unseen");
+
+    // The diagram takes the focus from an entry that leaves the table.
+    await region(page, "Logs").getByRole("button").first().focus();
+    await client.send(Array.from({ length: 20 }, () => "filler"));
+    await waitForFocus(region(page, "Cluster"));
+    await waitForRegion(page, "Inspector", "commandhello");
   });
 
   it("folds the lease checkpoints of a new leader, and keeps the users' entries", async () => {
@@ -141,6 +155,11 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const { page } = await openPage(fixture);
     await waitForRegion(page, "Logs", /put owner.*my-entry.*no-op.*([3-9]|\d\d) internal/);
     expect(await page.locator("main").innerText()).not.toContain("checkpoint");
+    await page
+      .getByRole("button", { name: /the first of \d+ internal/ })
+      .last()
+      .click();
+    await waitForRegion(page, "Inspector", /^Entry \d+ of node.*checkpoint/);
     await expectPresentable(page);
     await expectPresentableOnPhone(page);
   });
@@ -151,18 +170,15 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const [first, chosen = 0] = await fixture.roles();
     await waitForRole(page, first, "leader");
     await waitForVerdict(page, "Healthy");
-    await pressKeyOf(page, "Transfer leadership");
-    await page.getByRole("dialog").waitFor();
-    await expectPresentable(page);
-    await pressKeyOf(page, `Node ${chosen}`);
+    await actOnNode(page, chosen, "Make leader");
     await waitForRegion(page, "Actions", `Done: Node ${chosen} is now the leader`);
     await waitForRole(page, chosen, "leader");
-    await pressKeyOf(page, "Transfer leadership");
-    await page.getByRole("dialog").press(String(chosen));
-    await waitForRegion(page, "Actions", `Done: Node ${chosen} is already the leader`);
+    await page.keyboard.press("l");
+    await waitForRegion(page, "Inspector", `Node ${chosen} is already the leader`);
+    await expectPresentable(page);
     const { term } = await fixture.leader(1);
 
-    const stopButton = page.getByRole("button", { name: "Stop the leader" });
+    const stopButton = page.getByRole("button", { name: "Stop or kill" });
     const placeBefore = await stopButton.boundingBox();
     const { width } = (await region(page, "Logs").boundingBox())!;
     const dialog = page.getByRole("dialog", { name: `Stop node ${chosen} on ` });
@@ -172,7 +188,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     // The focus starts on a button that does no harm.
     await page.keyboard.press("Enter");
     await dialog.waitFor({ state: "detached" });
-    await pressKeyOf(page, "Stop the leader");
+    await actOnNode(page, chosen, "Stop or kill");
     await pressKeyOf(page, "Kill, like a power failure");
     await fixture.node(chosen).exited;
     const next = await fixture.leader(term);
@@ -180,6 +196,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRole(page, next.id, "leader");
     await waitForVerdict(page, "Degraded");
     await waitForRegion(page, "Problems and remedies", `Start node ${chosen} again`);
+    await page.keyboard.press("r");
+    await waitForRegion(page, "Inspector", `This page cannot start node ${chosen}`);
     expect(await stopButton.boundingBox()).toEqual(placeBefore);
     expect(await region(page, "Logs").boundingBox()).toMatchObject({ width });
     await expectPresentable(page);
@@ -205,32 +223,84 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.locator(".sentence").innerText()).toBe(sentences[0]);
   });
 
+  it.each(["mouse", "keyboard"])(
+    "stops a follower, appends, restarts it and shows it catch up, by %s",
+    async (device) => {
+      const fixture = createFixture();
+      const demo = fixture.start(["up", "--local", "3", "--ui", ...STABLE]);
+      const page = await browser.open((await demo.waitForLine(/http:\S+#token=\w+/))[0]);
+      await waitForVerdict(page, "Healthy");
+      const id = await page
+        .locator('.node[data-role="follower"]')
+        .first()
+        .getAttribute("data-node");
+      const button = (name: string) => page.getByRole("button", { name });
+      const activate = async (target: Locator, tabKey = "Tab") => {
+        if (device === "mouse") return target.click();
+        await target.and(page.locator(':not([aria-disabled="true"])')).waitFor();
+        for (let tabs = 0; (await target.and(page.locator(":focus")).count()) === 0; tabs++) {
+          expect(tabs).toBeLessThan(12);
+          await page.keyboard.press(tabKey);
+        }
+        await page.keyboard.press("Enter");
+      };
+      const expectFocus = async (target: Locator) => {
+        if (device === "keyboard") await waitForFocus(target);
+      };
+
+      await activate(button(`Node ${id}:`));
+      await expectFocus(region(page, "Inspector"));
+      await activate(button("Stop or kill"));
+      const question = await page.getByRole("dialog").innerText();
+      expect(question).toContain("is not the leader. You can restart it");
+      expect(question).not.toMatch(/quorum|leadership|election/);
+      await activate(button("Stop gracefully"));
+      await waitForRegion(page, "Inspector", `Node ${id} stopped, last known state`);
+      await expectFocus(button("Stop or kill"));
+
+      await activate(page.getByRole("textbox"));
+      await page.keyboard.type("missed");
+      await activate(button("Append"));
+      const copies = page.locator('[data-status="committed"]', { hasText: "missed" });
+      await copies.nth(1).waitFor();
+      expect(await page.locator(`[data-log="${id}"]`).innerText()).not.toContain("missed");
+      await expectFocus(button("Append"));
+      await expectPresentable(page);
+
+      await activate(button("Restart"), "Shift+Tab");
+      await copies.nth(2).waitFor();
+      await waitForRegion(page, "Inspector", `Node ${id} follower`);
+      await waitForVerdict(page, "Healthy");
+      await expectFocus(button("Restart"));
+      await activate(button("Close the inspector"));
+      await region(page, "Locks").waitFor();
+      await expectFocus(button(`Node ${id}:`));
+    },
+  );
+
   it("restarts the nodes of a local cluster with their services, even after three kills", async () => {
     const fixture = createFixture();
     const demo = fixture.start(["up", "--local", "3", "--ui", "--etcd", "0", ...STABLE]);
     const page = await browser.open((await demo.waitForLine(/http:\S+#token=\w+/))[0]);
     await waitForVerdict(page, "Healthy");
     await fixture.mustRun(["kv", "put", "color", "blue"]);
-    await page.keyboard.press("r");
-    await waitForRegion(page, "Actions", "Every node is running");
+    await page.keyboard.type("1r");
+    await waitForRegion(page, "Inspector", "Node 1 is still running");
     for (const id of ["1", "2"]) await fixture.mustRun(["stop", id, "--kill"]);
     await waitForVerdict(page, "No leader");
     await waitForRegion(
       page,
       "Problems and remedies",
-      /^Nodes 1 and 2 are not running.*Restart a node” in the Live view/,
+      /^Nodes 1 and 2 are not running.*in the Live view, and press “Restart”/,
     );
     expect(await page.locator("main").innerText()).not.toMatch(/--local|partitioned/);
     await fixture.mustRun(["stop", "3", "--kill"]);
     await waitForVerdict(page, "Stopped");
     await expectPresentableOnPhone(page);
 
-    await page.getByRole("button", { name: "Restart a node" }).click();
     await expectPresentable(page);
-    await page.getByRole("dialog").getByRole("button", { name: "Node 3" }).click();
-    for (const id of [1, 2]) {
-      await pressKeyOf(page, "Restart a node");
-      await page.getByRole("dialog").press(String(id));
+    for (const id of [3, 1, 2]) {
+      await actOnNode(page, id, "Restart");
       await waitForRegion(page, "Actions", `Done: Restarted node ${id}`);
     }
     await waitForVerdict(page, "Healthy");
@@ -263,13 +333,13 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const [leader, follower = 0] = await fixture.roles();
     await waitForRole(page, leader, "leader");
 
-    await pressKeyOf(page, "Stop the leader");
-    await page.getByRole("dialog").getByText("The cluster will lose its quorum").waitFor();
+    await actOnNode(page, leader, "Stop or kill");
+    await page.getByRole("dialog").getByText("The cluster will have no quorum").waitFor();
     await expectPresentableOnPhone(page);
     await pressKeyOf(page, "Stop gracefully");
     await waitForRole(page, leader, "stopped");
     await waitForVerdict(page, "No leader");
-    await page.getByRole("button", { name: "Stop the leader", disabled: true }).waitFor();
+    await page.getByRole("button", { name: "Stop or kill", disabled: true }).waitFor();
     await page.getByRole("button", { name: "Append", disabled: true }).waitFor();
     await page.keyboard.type("apatient\n");
     await waitForRegion(page, "Actions", "Without a leader, the page cannot append");
@@ -332,8 +402,6 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(page.url()).toBe(`${origin}/`);
     await page.reload();
     await waitForRole(page, 1, "leader");
-    await page.getByRole("button", { name: "Transfer leadership", disabled: true }).press("Enter");
-    await waitForRegion(page, "Actions", "No other voter is running");
     await expectPresentable(page);
 
     // The response to this append never arrives.
@@ -368,7 +436,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
     await waitForVerdict(page, "Healthy");
 
-    await pressKeyOf(page, "Stop the leader");
+    await actOnNode(page, 1, "Stop or kill");
     await page.getByRole("dialog").waitFor();
     await fixture.mustRun(["stop", "all"]);
     await fixture.mustRun(["wipe", "all", "--yes"]);
@@ -382,21 +450,25 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.locator("main").innerText()).not.toContain("stale");
     await page.keyboard.press("v");
 
-    await pressKeyOf(page, "Stop the leader");
+    await actOnNode(page, 1, "Stop or kill");
     await page.getByRole("dialog").waitFor();
     await server.kill();
     await page.getByRole("dialog").waitFor({ state: "detached" });
     await waitForRegion(page, "Problems and remedies", `raft ui --cluster ${fixture.cluster}`);
   });
 
-  it("lets a client key append, but not stop the leader", async () => {
+  it("lets a client key append, but not stop a node", async () => {
     const fixture = createFixture();
     await fixture.mustRun(["key", "new", "--key-file", "raft.key"]);
     await fixture.mustRun(["key", "client", "--key-file", "raft.key"]);
     await fixture.bootstrap(1, "--key-file", "raft.key");
     const { page } = await openPage(fixture, ["--key-file", "client.key"]);
-    await waitForRegion(page, "Actions", "A client key cannot");
-    await page.getByRole("button", { name: "Stop the leader", disabled: true }).press("Enter");
+    await waitForRole(page, 1, "leader");
+    await waitForRegion(page, "Actions", "to inspect it");
+    await page.keyboard.press("1");
+    await page.getByRole("button", { name: "Stop or kill", disabled: true }).press("Enter");
+    await waitForRegion(page, "Inspector", "A client key cannot");
+    await expectPresentable(page);
     expect(await page.getByRole("dialog").count()).toBe(0);
     await typeEntry(page, "allowed");
     await waitForRegion(page, "Logs", "allowed");
@@ -445,6 +517,11 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRegion(page, "Logs", MARKUP);
     await waitForRegion(page, "Logs", String.raw`\u202eab\x1b[2J\nWWW`);
     await waitForRegion(page, "Locks", MARKUP);
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
+    expect(await page.locator("img").count()).toBe(0);
+    await page.locator("td", { hasText: "u202eab" }).click();
+    await waitForRegion(page, "Inspector", String.raw`begins with\u202eab\x1b[2J\nWWW`);
     expect(await page.locator("img").count()).toBe(0);
     expect(await page.locator("#app").innerHTML()).not.toContain("\u202E");
     await expectPresentable(page);
@@ -462,7 +539,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
       });
       const { page } = await openPage(fixture);
       await page.locator(".node-host", { hasText: "<img src=x" }).waitFor();
-      await pressKeyOf(page, "Stop the leader");
+      await actOnNode(page, 1, "Stop or kill");
       await page.getByRole("dialog", { name: String.raw`on ${MARKUP}\u202e\x1bWWW` }).waitFor();
       expect(await page.locator("img").count()).toBe(0);
       await expectPresentableOnPhone(page);
@@ -477,10 +554,11 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await page.locator("[data-log]").count()).toBe(9);
     await expectPresentable(page);
     await expectPresentableOnPhone(page);
-    const before = await fixture.leader();
-    await pressKeyOf(page, "Transfer leadership");
-    await pressKeyOf(page, "Automatic");
-    await waitForRole(page, (await fixture.leader(before.term)).id, "leader");
+    const [, follower = 0] = await fixture.roles();
+    await actOnNode(page, follower, "Make leader");
+    await waitForRegion(page, "Inspector", /leader.*matchIndex/);
+    await expectPresentable(page);
+    await expectPresentableOnPhone(page);
 
     // The leader of nine nodes has the most events per append, so it starts to sample soonest.
     const client = await fixture.client();

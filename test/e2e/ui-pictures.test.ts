@@ -34,7 +34,7 @@ const CRAMPED_ENTRIES = `
     const gaps = [left - box.left, box.right - right, top - box.top, box.bottom - bottom];
     return width > 0 && (Math.min(...gaps) < ${MIN_PADDING} || part.scrollWidth > part.clientWidth);
   });
-}).map((entry) => entry.title)`;
+}).map((entry) => entry.textContent)`;
 
 /** The distinct places of the check marks within their entries. */
 const CHECK_MARK_PLACES = `[...new Set([...document.querySelectorAll(".cell .icon")].map((icon) => {
@@ -148,8 +148,8 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
     await fixture.mustRun(["lock", "job", "--", "true"]);
     await waitForRegion(page, "Logs", /locks\/job.*revoke lease/);
     await expectLegible();
-    const revocation = page.locator(".entry", { hasText: "revoke lease" }).first();
-    expect(await revocation.getAttribute("title")).toMatch(/^revoke lease \d+, term/);
+    const revocation = page.locator("td", { hasText: "revoke lease" }).getByRole("button").first();
+    expect(await revocation.getAttribute("title")).toMatch(/^revoke lease \d+$/);
 
     await fixture.mustRun(["stop", "leader", "--kill"]);
     await waitForRegion(page, "Problems and remedies", "is not running");

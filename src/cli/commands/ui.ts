@@ -21,7 +21,7 @@ export const uiCommand: RaftCommand = {
   name: "ui",
   overview: [
     "Serves a web page to this machine until you press Ctrl-C. The nodes need no option.",
-    "The page's address contains a secret token. Anyone who has it and can reach the page can read and write data and stop the leader, as far as your key file permits.",
+    "The page's address contains a secret token. Anyone who has it and can reach the page can read and write data and stop nodes, as far as your key file permits.",
   ],
   positionals: {
     usage: "",

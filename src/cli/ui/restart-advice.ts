@@ -15,7 +15,7 @@ export function withRestartAdvice(
   if (stopped.length === 0) return health;
   const advice = [
     `${capitalize(formatNodes(stopped))} ${stopped.length === 1 ? "is" : "are"} not running.`,
-    "Press “Restart a node” in the Live view. Each node keeps its data.",
+    "Click a node in the Live view, and press “Restart”. Each node keeps its data.",
   ].map((text) => ({ text, isCommand: false }));
   if (health.level === "unreachable") {
     const summary =

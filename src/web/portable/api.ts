@@ -158,13 +158,18 @@ export type Action =
   | { readonly type: "append"; readonly text: string }
   /** Starts one of {@link LiveUpdate.localNodes} again. */
   | { readonly type: "restart"; readonly id: NodeId }
-  /** Transfers leadership to node `to`, or to a voter that the leader chooses. */
-  | { readonly type: "transfer"; readonly to: NodeId | null }
+  /** Transfers leadership to node `to`. */
+  | { readonly type: "transfer"; readonly to: NodeId }
   /**
-   * Stops the leader, provided that it is still node `id` in `term`, which the user has confirmed.
-   * With `kill`, the leader exits without transferring leadership first.
+   * Stops node `id`, provided that it is still what the user has confirmed: the leader of `term`,
+   * or not the leader if `term` is null. With `kill`, the node exits without a graceful shutdown.
    */
-  | { readonly type: "stop"; readonly id: NodeId; readonly term: Term; readonly kill: boolean };
+  | {
+      readonly type: "stop";
+      readonly id: NodeId;
+      readonly term: Term | null;
+      readonly kill: boolean;
+    };
 
 /** The response to `POST /api/action`. */
 export interface ActionResult {

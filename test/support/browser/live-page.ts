@@ -42,13 +42,20 @@ export async function typeEntry(page: Page, text: string): Promise<void> {
   await page.keyboard.press("a");
   await page.keyboard.insertText(text);
   await page.keyboard.press("Enter");
-  await page.keyboard.press("Escape");
 }
 
 /** Waits until the button with the given name is enabled, and presses the key that it names. */
 export async function pressKeyOf(page: Page, name: string): Promise<void> {
   const button = page.getByRole("button", { name, disabled: false });
   await page.keyboard.press((await button.getAttribute("aria-keyshortcuts"))!);
+}
+
+/** Opens the inspector of node `id` with the keyboard, and presses the key of one of its
+ *  buttons. */
+export async function actOnNode(page: Page, id: NodeId, button: string): Promise<void> {
+  await page.keyboard.press(String(id));
+  await waitForRegion(page, "Inspector", `Node ${id}`);
+  await pressKeyOf(page, button);
 }
 
 /** Presses a key in the replay, and returns the sentence of the step to which it leads. */

@@ -281,13 +281,35 @@ describe("performAction", () => {
     expect(node.noAdminReason).toContain("machine of a running member");
     const stop = { type: "stop", id: leader.id, term, kill: true } as const;
     expect(await lectern.perform(stop)).toMatchObject({ outcome: "failed" });
+    const stopFollower = { ...stop, id: scenario.follower().id, term: null };
+    expect((await lectern.perform(stopFollower)).message).toBe("PERMISSION_DENIED");
     for (const { noAdminReason } of (await page.poll()).nodes) expect(noAdminReason).toBeNull();
   });
 
-  it("does not stop a follower, even if the term is current", async () => {
+  it("does not stop a follower that was confirmed as the leader of the current term", async () => {
     const { scenario, page, follower, term } = await watchCluster();
     const result = await page.perform({ type: "stop", id: follower.id, term, kill: true });
     expect(result.outcome).toBe("failed");
+    expect(scenario.exits).toEqual([]);
+  });
+
+  it("stops a follower, even without a leader", async () => {
+    const { scenario, page, leader } = await watchCluster();
+    for (const machine of [...scenario.cluster.others(leader), leader]) {
+      scenario.keptDown.add(machine);
+      const result = await page.perform({ type: "stop", id: machine.id, term: null, kill: true });
+      expect(result.outcome).toBe("done");
+      await page.runFor(3_000);
+      expect(page.lifeOf(machine.id)).toEqual(["start", "killed"]);
+    }
+  });
+
+  it("stops no node if the confirmed follower has become the leader, or is unknown", async () => {
+    const { scenario, page, follower } = await watchCluster();
+    await page.perform({ type: "transfer", to: follower.id });
+    const stop = (id: number) => page.perform({ type: "stop", id, term: null, kill: true });
+    expect((await stop(follower.id)).message).toContain("has become the leader");
+    expect((await stop(9)).message).toContain("is not in the cluster");
     expect(scenario.exits).toEqual([]);
   });
 

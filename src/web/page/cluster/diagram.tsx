@@ -51,15 +51,14 @@ interface ClusterDiagramProps {
   readonly inFlight?: readonly SentMessage[];
   readonly showsClient?: boolean;
   readonly marks?: Marks | null;
-  /** The selection, if the user can select nodes and messages. */
-  readonly selection?: PictureSelection;
-  /** True if the user can also select links. */
+  readonly selection: PictureSelection;
+  /** True if the user can select links, besides nodes and messages. */
   readonly selectsLinks?: boolean;
 }
 
 interface PartProps {
   readonly layout: NodeLayout;
-  readonly selection: PictureSelection | undefined;
+  readonly selection: PictureSelection;
 }
 
 /** Draws a scene as large as its parent element allows, and describes it for screen readers. */
@@ -78,11 +77,10 @@ export function ClusterDiagram(props: ClusterDiagramProps): VNode {
     <div class="diagram">
       <svg
         viewBox={`${-width / 2} ${-height / 2} ${width} ${height}`}
-        aria-hidden={selection === undefined}
         role="group"
         aria-label="Nodes and messages"
       >
-        <Links {...{ scene, layout }} selection={props.selectsLinks ? selection : undefined} />
+        <Links {...{ scene, layout, selection }} isSelectable={props.selectsLinks === true} />
         {showsClient && <Client client={scene.client} layout={layout} />}
         <g key={stepId} class="arrows" data-has-arrival={hasArrival}>
           {arrows.map((placed, position) => (
@@ -104,17 +102,6 @@ export function ClusterDiagram(props: ClusterDiagramProps): VNode {
           />
         ))}
       </svg>
-      {selection === undefined && (
-        <ul class="visually-hidden" aria-label="Nodes and messages">
-          {[
-            ...scene.nodes.map((node) => describeNode(node, scene, hostOf(node))),
-            ...scene.cuts.map(([a, b]) => `Nodes ${a} and ${b} cannot communicate`),
-            ...scene.arrows.map(describeArrow),
-          ].map((line, position) => (
-            <li key={position}>{line}</li>
-          ))}
-        </ul>
-      )}
     </div>
   );
 }
@@ -127,7 +114,9 @@ function describeArrow({ from, to, label, phase }: Arrow): string {
  * Draws a dotted line for every cut. Faint lines connect the other nodes if the cluster is small,
  * or if the user can select them.
  */
-function Links({ scene, layout, selection }: PartProps & { scene: Scene }): VNode {
+function Links(props: PartProps & { scene: Scene; isSelectable: boolean }): VNode {
+  const { scene, layout } = props;
+  const selection = props.isSelectable ? props.selection : undefined;
   const { nodes, arrows } = scene;
   const link = (a: NodeView, b: NodeView) => {
     const [node, peer] = [a.id, b.id];
@@ -254,13 +243,11 @@ function Node(props: NodeProps): VNode {
       transform={`translate(${x} ${y}) scale(${layout.radius / NODE_RADIUS})`}
     >
       <title>{description}</title>
-      {props.selection && (
-        <circle
-          class="node-selection"
-          r={NODE_RADIUS + 6}
-          {...selectable(props.selection, { kind: "node", node: node.id }, description)}
-        />
-      )}
+      <circle
+        class="node-selection"
+        r={NODE_RADIUS + 6}
+        {...selectable(props.selection, { kind: "node", node: node.id }, description)}
+      />
       {props.isActor && mark === null && <circle class="node-halo" r={NODE_RADIUS + 7} />}
       {mark !== null && <circle class="node-mark" r={NODE_RADIUS + 2.5} />}
       <circle class="node-body" r={RING_RADIUS} pathLength={100} />
@@ -354,7 +341,7 @@ function arrowButton({ arrow, selection }: ArrowProps): ReturnType<typeof select
 
 /** Draws an arrow. If it has a label, the label is its button, and the line only takes clicks. */
 function ArrowLine(props: ArrowProps): VNode {
-  const { arrow, curve, label, selection } = props;
+  const { arrow, curve, label } = props;
   const button = arrowButton(props);
   return (
     <g
@@ -363,7 +350,7 @@ function ArrowLine(props: ArrowProps): VNode {
       data-pre-vote={arrow.isPreVote}
       {...(label === null ? button : { onClick: button.onClick })}
     >
-      {selection && <path class="target" d={pathOf(curve)} />}
+      <path class="target" d={pathOf(curve)} />
       <ArrowShape curve={curve} isLost={arrow.phase === "dropped"} />
     </g>
   );

@@ -40,8 +40,7 @@ interface LogTableProps {
   readonly highestIndex?: LogIndex;
   /** True to fold internal entries. A replay does not, because its steps name them. */
   readonly foldsInternal?: boolean;
-  /** The selection, if the user can select entries. */
-  readonly selection?: PictureSelection;
+  readonly selection: PictureSelection;
 }
 
 interface RowProps {
@@ -135,7 +134,7 @@ interface CellsProps extends RowProps {
   readonly columns: readonly LogColumn[];
   readonly comparedIndex: LogIndex | undefined;
   readonly marks: Marks | null;
-  readonly selection: PictureSelection | undefined;
+  readonly selection: PictureSelection;
 }
 
 function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: CellsProps): VNode {
@@ -147,13 +146,15 @@ function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: Cell
       </td>
     );
   }
-  const buttonAt = (index: LogIndex) => {
+  const buttonAt = (index: LogIndex, foldedCount: number) => {
     const term = termAt(node.state!, index) ?? overwrittenTermAt(node, index);
-    if (selection === undefined || term === undefined) return null;
-    const label = `Entry ${index} of node ${node.id}`;
+    if (term === undefined) return null;
+    const fold = foldedCount > 1 ? `, the first of ${foldedCount} internal entries` : "";
+    const label = `Entry ${index} of node ${node.id}${fold}`;
     return (
       <div
         class="cell-button"
+        title={fold === "" ? formatLabel(labelOf(index, term)) : label}
         {...selectable(selection, { kind: "entry", node: node.id, index }, label)}
       />
     );
@@ -166,7 +167,7 @@ function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: Cell
             <Cell {...{ node, labelOf, index, foldedCount }} />
           </div>
           {marks && <CellMark {...{ node, index, marks }} />}
-          {buttonAt(index)}
+          {buttonAt(index, foldedCount)}
         </td>
       ))}
     </>
@@ -234,12 +235,7 @@ function Entry({ label, term, status, foldedCount }: EntryProps): VNode {
   const folded = foldedCount > 0 ? `${formatNumber(foldedCount)} internal` : null;
   const isInternal = folded !== null || (label?.kind !== "entry" && !label?.text);
   return (
-    <div
-      class="entry"
-      data-status={status}
-      data-term-color={termColor(term)}
-      title={[folded ?? formatLabel(label), `term ${term}`, status].filter(Boolean).join(", ")}
-    >
+    <div class="entry" data-status={status} data-term-color={termColor(term)}>
       <span class="entry-text" data-is-internal={isInternal}>
         {folded ?? formatShortLabel(label)}
       </span>{" "}

@@ -30,7 +30,7 @@ export interface PictureSelection {
 
 /**
  * Returns the attributes that turn an element into a button that selects `subject`. It returns none
- * if the picture has no selection. SVG has no button element, so the keys are handled here.
+ * if `selection` is undefined. SVG has no button element, so the keys are handled here.
  */
 export function selectable(
   selection: PictureSelection | undefined,

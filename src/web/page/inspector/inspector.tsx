@@ -15,13 +15,16 @@ interface InspectorProps {
   readonly subject: Subject;
   readonly scene: Scene;
   readonly labelOf: Replay["labelOf"];
+  /** True if the scene is no longer the present state of a running cluster. */
+  readonly isStale?: boolean;
   readonly onClose: () => void;
   /** The actions that apply to the subject. */
   readonly children?: ComponentChildren;
 }
 
-/** Shows a subject in place of the step's context, so that it covers no part of the picture. */
-export function Inspector({ subject, scene, labelOf, onClose, children }: InspectorProps): VNode {
+/** Shows a subject in place of another panel, so that it covers no part of the picture. */
+export function Inspector(props: InspectorProps): VNode {
+  const { subject, scene, labelOf, isStale = false, onClose, children } = props;
   const { title, status, fields } = describeSubject(subject, scene, labelOf);
   const node = scene.nodes.find(({ id }) => subject.kind === "node" && id === subject.node);
   const followers = node?.state?.matchIndexes ?? [];
@@ -41,7 +44,7 @@ export function Inspector({ subject, scene, labelOf, onClose, children }: Inspec
       onClick={handleClick}
     >
       <h2 aria-live="polite">
-        {title} <span>{status}</span>
+        {title} <span>{isStale ? `${status} (not current)` : status}</span>
       </h2>
       <dl>
         {fields.map(([name, value]) => (
@@ -100,11 +103,14 @@ function useBorrowedFocus(key: object): RefObject<HTMLElement | null> {
     element.focus();
     return () => {
       if (!element.contains(document.activeElement)) return;
-      const target = opener?.isConnected
-        ? opener
-        : document.querySelector<HTMLElement>(".replay-diagram");
-      target?.focus({ preventScroll: true });
+      if (opener?.isConnected) opener.focus({ preventScroll: true });
+      else focusDiagram();
     };
   }, [key]);
   return panel;
+}
+
+/** Focuses the panel of the diagram, from which Tab reaches the nodes. */
+export function focusDiagram(): void {
+  document.querySelector(".diagram")?.closest("section")?.focus({ preventScroll: true });
 }

@@ -1,15 +1,13 @@
 /** Offers the actions of the live view, and reports their results. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { findDisabledReasons } from "./availability.ts";
-import { findLeader, type Leader } from "./cluster.ts";
-import { RestartDialog, StopDialog, TransferDialog } from "./dialogs.tsx";
+import { obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
 import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
 
@@ -22,7 +20,7 @@ const SUCCESS_SHOWN_MS = 10_000;
 const PENDING_MESSAGES = {
   append: "Appending the entry…",
   transfer: "Transferring leadership…",
-  stop: "Stopping the leader…",
+  stop: "Stopping the node…",
   restart: "Restarting the node…",
 };
 
@@ -95,16 +93,38 @@ export function adviceOf(result: Actions["result"]): readonly MessageLines[] {
   return [toLines(lines.join("\n"))];
 }
 
-/** A dialog keeps the leader that it has named. The server refuses to stop any other. */
-type OpenDialog = { type: "transfer" | "stop"; leader: Leader } | { type: "restart" };
+/**
+ * Lets disabled buttons answer a press, because a tooltip reaches neither a keyboard nor an
+ * audience. `attempt` wraps the handler of a button. `refusal` is the reason why the button that
+ * was pressed last did nothing, until that button works again.
+ *
+ * @param reasons - For each button, the reason why it is disabled, or null.
+ */
+export function useRefusal<Name extends string>(reasons: Readonly<Record<Name, string | null>>) {
+  const [refused, setRefused] = useState<Name | null>(null);
+  const refusal = refused === null ? null : reasons[refused];
+  useLayoutEffect(() => {
+    if (refusal === null) setRefused(null);
+  }, [refusal]);
+  const attempt = (name: Name, run: () => void) => () => {
+    setRefused(reasons[name] === null ? null : name);
+    if (reasons[name] === null) run();
+  };
+  return { attempt, refusal };
+}
 
-interface ActionBarProps {
-  readonly actions: Actions;
-  readonly isConnected: boolean;
+/** The properties of a component that offers actions. */
+export interface ActionProps {
   /** The latest update, even if the view is paused. */
   readonly update: LiveUpdate;
-  /** Called when the user starts an action. */
-  readonly onAction: () => void;
+  /** The reason why no action can work now, or null. */
+  readonly obstacle: string | null;
+  /** Starts an action, and resumes a paused view. */
+  readonly perform: (action: Action) => void;
+}
+
+interface ActionBarProps extends ActionProps {
+  readonly actions: Actions;
   /** Opens the replay at the latest election. Null if the page has no events of an election. */
   readonly onReplay: (() => void) | null;
   /** Notes on the replay, which go below its button. */
@@ -113,62 +133,27 @@ interface ActionBarProps {
 
 /** Shows the text field, the buttons and the result of the latest action. */
 export function ActionBar(props: ActionBarProps): VNode {
-  const { actions, isConnected, update, onReplay } = props;
-  const [dialog, setDialog] = useState<OpenDialog | null>(null);
-  useEffect(() => {
-    if (!isConnected) setDialog(null);
-  }, [isConnected]);
+  const { actions, update, obstacle, perform, onReplay } = props;
   const reasons = {
-    ...findDisabledReasons(isConnected ? update : null, actions.pending !== null),
+    append: obstacle ?? obstacleToAppend(update),
     replay: onReplay === null ? NO_ELECTION : null,
   };
-  // A tooltip reaches neither a keyboard nor an audience, so a disabled button answers a press.
-  const [refused, setRefused] = useState<keyof typeof reasons | null>(null);
-  const attempt = (name: keyof typeof reasons, run: () => void) => () => {
-    setRefused(reasons[name] === null ? null : name);
-    if (reasons[name] === null) run();
-  };
-  const open = (type: "transfer" | "stop") =>
-    attempt(type, () => setDialog({ type, leader: findLeader(update.nodes)! }));
-  const perform = (action: Action) => {
-    props.onAction();
-    actions.perform(action);
-  };
-  const handleClose = (action: Action | null) => {
-    setDialog(null);
-    if (action !== null) perform(action);
-  };
-
+  const { attempt, refusal } = useRefusal(reasons);
   const append = attempt("append", () => perform({ type: "append", text: actions.draft }));
-  const transfer = { keys: ["t"], label: "Transfer leadership", run: open("transfer") };
-  const stop = { keys: ["s"], label: "Stop the leader", run: open("stop") };
   const replay = { keys: ["e"], label: "Replay the election", run: attempt("replay", onReplay!) };
-  const openRestart = attempt("restart", () => setDialog({ type: "restart" }));
-  const restart = { keys: ["r"], label: "Restart a node", run: openRestart };
-  const isLocal = update.localNodes.length > 0;
-  useShortcuts([transfer, stop, ...(isLocal ? [restart] : []), replay]);
+  useShortcuts([replay]);
 
-  const hint = (refused && reasons[refused]) ?? (actions.result === null ? reasons.stop : null);
+  const mayStop = update.nodes.some(({ id }) => obstacleToNodeAction("stop", id, update) === null);
+  const hint = refusal ?? (actions.result === null ? reasons.append : null);
   return (
     <section class="live-actions" aria-label="Actions">
       <AppendForm actions={actions} disabledReason={reasons.append} onSubmit={append} />
-      <KeyButton shortcut={transfer} disabledReason={reasons.transfer} />
-      <KeyButton shortcut={stop} disabledReason={reasons.stop} class="live-stop" />
-      {isLocal && (
-        <KeyButton shortcut={restart} disabledReason={reasons.restart} class="live-restart" />
-      )}
-      <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary live-replay" />
+      <p class="muted">Click a node, or press its number, to inspect{mayStop && " or stop"} it.</p>
+      <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary" />
       <div class="live-messages">
         <Result actions={actions} hint={hint} />
         {props.children}
       </div>
-      {dialog?.type === "transfer" && (
-        <TransferDialog leader={dialog.leader} onClose={handleClose} />
-      )}
-      {dialog?.type === "restart" && <RestartDialog update={update} onClose={handleClose} />}
-      {dialog?.type === "stop" && (
-        <StopDialog leader={dialog.leader} update={update} onClose={handleClose} />
-      )}
     </section>
   );
 }
@@ -208,7 +193,7 @@ function AppendForm(props: {
         onInput={(event) => actions.setDraft(event.currentTarget.value)}
         onBlur={() => (isFocusedByShortcut.current = false)}
         // The other shortcuts work again once the field has lost the focus.
-        onKeyDown={(event) => event.key === "Escape" && event.currentTarget.blur()}
+        onKeyDown={(event) => event.key === "Escape" && submitButton.current?.focus()}
       />
       <button
         ref={submitButton}

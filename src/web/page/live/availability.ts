@@ -1,40 +1,47 @@
 /** Decides which actions of the live view cannot work now, and says why. */
 
+import type { NodeId } from "../../../base/types.ts";
 import type { Action, LiveUpdate } from "../../portable/api.ts";
 import { findLeader } from "./cluster.ts";
 
-/** For each action, the sentence that says why it cannot work, or null if it can. */
-export type DisabledReasons = Readonly<Record<Action["type"], string | null>>;
+/** An action that applies to one node. */
+export type NodeActionType = Exclude<Action["type"], "append">;
 
-const NO_LEADER = "Without a leader, the page cannot append, transfer leadership or stop a leader.";
+/** Returns why no action at all can work now, or null. */
+export function obstacleToActions(isConnected: boolean, isBusy: boolean): string | null {
+  if (isBusy) return "Another action is in progress.";
+  return isConnected ? null : "The actions need a connection to raft ui.";
+}
 
-/**
- * Returns the reasons for which actions are disabled.
- *
- * @param update - The latest update, or null if the page is not connected to its server.
- * @param isBusy - True while an action is in progress.
- */
-export function findDisabledReasons(
-  update: Pick<LiveUpdate, "nodes" | "health" | "localNodes"> | null,
-  isBusy: boolean,
-): DisabledReasons {
-  if (update === null || isBusy) {
-    const reason = isBusy
-      ? "Another action is in progress."
-      : "The actions need a connection to raft ui.";
-    return { append: reason, transfer: reason, stop: reason, restart: reason };
-  }
-  const { nodes, health, localNodes } = update;
-  const leader = findLeader(nodes);
+/** Returns why the cluster cannot take an entry, or null if it can. */
+export function obstacleToAppend({ nodes, health }: LiveUpdate): string | null {
   // A follower forwards an entry to a leader that this machine cannot reach.
-  const mayCommit = leader !== null || health.level === "healthy" || health.level === "degraded";
-  const noLeader = mayCommit ? "No leader responds to this machine." : NO_LEADER;
-  const stop = leader === null ? noLeader : nodes.find(({ id }) => id === leader.id)!.noAdminReason;
-  const isAlone = leader?.otherVoters.length === 0;
-  return {
-    append: mayCommit ? null : NO_LEADER,
-    transfer: stop ?? (isAlone ? "No other voter is running, so no node can take over." : null),
-    stop,
-    restart: localNodes.every(({ isRunning }) => isRunning) ? "Every node is running." : null,
-  };
+  const mayCommit =
+    findLeader(nodes) !== null || health.level === "healthy" || health.level === "degraded";
+  return mayCommit ? null : "Without a leader, the page cannot append.";
+}
+
+/** Returns why an action cannot work on node `id`, or null if it can. */
+export function obstacleToNodeAction(
+  type: NodeActionType,
+  id: NodeId,
+  { nodes, localNodes }: Pick<LiveUpdate, "nodes" | "localNodes">,
+): string | null {
+  const node = nodes.find((other) => other.id === id);
+  if (node === undefined) return `Node ${id} is no longer in the cluster.`;
+  if (type === "restart") {
+    const local = localNodes.find((other) => other.id === id);
+    if (local?.isRunning ?? node.down === null) return `Node ${id} is still running.`;
+    return local === undefined
+      ? `This page cannot start node ${id}. Repeat the “raft up” command on its machine.`
+      : null;
+  }
+  if (node.down !== null)
+    return `Node ${id} ${node.down === "unreachable" ? "does not respond" : "is not running"}.`;
+  if (type === "stop") return node.noAdminReason;
+  const leader = findLeader(nodes);
+  if (leader === null) return "Only a leader can transfer leadership, and none responds.";
+  if (leader.id === id) return `Node ${id} is already the leader.`;
+  if (!leader.voters.includes(id)) return `Node ${id} is not a voter, so it cannot lead.`;
+  return nodes.find((other) => other.id === leader.id)!.noAdminReason;
 }

@@ -9,26 +9,40 @@ import type { LiveNode } from "../../portable/api.ts";
 export interface Leader {
   readonly id: NodeId;
   readonly term: Term;
-  readonly host: string | null;
-  /** The number of voters in the leader's configuration. */
-  readonly voterCount: number;
-  /** The number of voters that form a majority. */
-  readonly quorum: number;
-  /** The other voters that are running, by ascending ID. */
-  readonly otherVoters: readonly LiveNode[];
+  /** The voters in the leader's configuration. */
+  readonly voters: readonly NodeId[];
 }
 
 /** Returns the leader, or null if no running node is one. */
 export function findLeader(nodes: readonly LiveNode[]): Leader | null {
   const latestTerm = latestLeaderTerm(nodes.map(({ state }) => state));
-  const running = nodes.filter(({ down }) => down === null);
-  for (const { id, host, state } of running) {
-    if (state?.role !== "leader" || state.term !== latestTerm) continue;
-    const otherVoters = running.filter((node) => node.id !== id && state.voters.includes(node.id));
-    const voterCount = state.voters.length;
-    return { id, term: state.term, host, voterCount, quorum: quorumOf(state), otherVoters };
+  for (const { id, state, down } of nodes) {
+    if (down === null && state?.role === "leader" && state.term === latestTerm)
+      return { id, term: state.term, voters: state.voters };
   }
   return null;
+}
+
+/** The numbers of voters in a cluster that lacks a quorum. */
+export interface QuorumShortfall {
+  readonly voterCount: number;
+  /** The number of voters that form a majority. */
+  readonly quorum: number;
+  /** The number of voters that keep running. */
+  readonly remaining: number;
+}
+
+/** Counts the voters if node `id` stops. Returns null if it is no voter, or a quorum remains. */
+export function shortfallWithout(id: NodeId, nodes: readonly LiveNode[]): QuorumShortfall | null {
+  // A follower that lags behind may have an outdated configuration.
+  const sourceId = findLeader(nodes)?.id ?? id;
+  const state = nodes.find((node) => node.id === sourceId)?.state;
+  if (!state?.voters.includes(id)) return null;
+  const remaining = nodes.filter(
+    (node) => node.id !== id && node.down === null && state.voters.includes(node.id),
+  ).length;
+  const quorum = quorumOf(state);
+  return remaining < quorum ? { voterCount: state.voters.length, quorum, remaining } : null;
 }
 
 /** Returns the picture of the nodes. It has no messages, because they are too fast to watch. */

@@ -47,7 +47,7 @@ export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" |
  * Shows text that a client or node has chosen. Control characters become visible, and right-to-left
  * text cannot reorder the words around it.
  */
-export function Untrusted({ text }: { readonly text: string }) {
+function Untrusted({ text }: { readonly text: string }) {
   const shown = printable(text);
   return <bdi title={shown}>{shown}</bdi>;
 }

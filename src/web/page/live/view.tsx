@@ -1,17 +1,21 @@
 /** Lays out the live view: the verdict, the nodes, their logs, the actions and the panels. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import type { LiveUpdate } from "../../portable/api.ts";
+import { useLayoutEffect, useState } from "preact/hooks";
+import type { Action, LiveUpdate } from "../../portable/api.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
 import { ENTRY_STATUSES } from "../cluster/log-window.ts";
 import { LogTable } from "../cluster/logs.tsx";
+import { focusDiagram, Inspector } from "../inspector/inspector.tsx";
+import { useSelection } from "../inspector/use-selection.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { ActionBar, type Actions, adviceOf } from "./actions.tsx";
+import { obstacleToActions } from "./availability.ts";
 import { Chart } from "./chart.tsx";
 import { sceneOf } from "./cluster.ts";
 import { Remedies, VerdictBanner } from "./health.tsx";
+import { NodeActions } from "./node-actions.tsx";
 import { LocksPanel, ServicesPanel } from "./panels.tsx";
 import type { LiveState } from "./use-live-updates.ts";
 import { verdictOf } from "./verdict.ts";
@@ -37,6 +41,9 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
     run: () => setPaused(paused === null && update !== null ? latest : null),
   };
   useShortcuts([pause]);
+  const scene = sceneOf(update?.nodes ?? []);
+  const selection = useSelection(scene);
+  useFocusFallback();
 
   if (update === null) {
     return (
@@ -46,10 +53,18 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
       </div>
     );
   }
-  const scene = sceneOf(update.nodes);
   const hosts = new Map(update.nodes.map(({ id, host }) => [id, host]));
   const problems = [...adviceOf(actions.result), ...verdict.problems];
-  const isConnected = latest.connection === "connected";
+  const { subject } = selection;
+  const { labelOf } = history;
+  const actionProps = {
+    update: latest.update ?? update,
+    obstacle: obstacleToActions(latest.connection === "connected", actions.pending !== null),
+    perform: (action: Action) => {
+      setPaused(null);
+      actions.perform(action);
+    },
+  };
   return (
     <div
       class="live"
@@ -60,15 +75,24 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
       <VerdictBanner verdict={verdict}>
         <KeyButton shortcut={pause} />
       </VerdictBanner>
-      <section class="panel live-diagram" aria-label="Cluster">
-        <ClusterDiagram scene={scene} hosts={hosts} />
+      <section class="panel live-diagram" aria-label="Cluster" tabIndex={-1}>
+        <ClusterDiagram {...{ scene, hosts, selection }} />
         {verdict.isStale && scene.nodes.length > 0 && <p class="live-stale">Not current</p>}
       </section>
+      {subject !== null && (
+        <Inspector
+          {...{ subject, scene, labelOf }}
+          isStale={verdict.isStale}
+          onClose={() => selection.select(null)}
+        >
+          {subject.kind === "node" && (
+            <NodeActions key={subject.node} id={subject.node} {...actionProps} />
+          )}
+        </Inspector>
+      )}
       <ActionBar
+        {...actionProps}
         actions={actions}
-        isConnected={isConnected}
-        update={latest.update ?? update}
-        onAction={() => setPaused(null)}
         onReplay={history.hasElection ? onReplay : null}
       >
         {notices}
@@ -78,12 +102,20 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         {scene.nodes.length === 0 ? (
           <p class="placeholder">No log is known yet.</p>
         ) : (
-          <LogTable scene={scene} labelOf={history.labelOf} legend={ENTRY_STATUSES} foldsInternal />
+          <LogTable {...{ scene, labelOf, selection }} legend={ENTRY_STATUSES} foldsInternal />
         )}
       </section>
-      <Panels update={update} />
+      {subject === null && <Panels update={update} />}
     </div>
   );
+}
+
+/** Focuses the diagram if an update removes the focused element, such as the oldest entry. */
+function useFocusFallback(): void {
+  const before = document.activeElement;
+  useLayoutEffect(() => {
+    if (before !== document.body && document.activeElement === document.body) focusDiagram();
+  });
 }
 
 function Panels({ update }: { readonly update: LiveUpdate }): VNode {

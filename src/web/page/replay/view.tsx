@@ -87,7 +87,7 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   const marks = isArriving ? null : (highlight?.marks ?? null);
   const focus = highlight?.marks?.entries[0]?.index ?? focusOf(previous, step.scene);
   const inFlight = simulation?.inFlight ?? [];
-  const selection = useSelection(scene, inFlight, playback.pause);
+  const selection = useSelection(scene, { inFlight, pause: playback.pause });
   const { subject } = selection;
   // The inspector would hide the panel of the highlight. The user can open it again.
   useLayoutEffect(() => {

@@ -6,7 +6,8 @@ import { findPeriods } from "../../../../../src/teaching/trace/periods.ts";
 import type { Step } from "../../../../../src/teaching/trace/steps.ts";
 import type { LiveNode } from "../../../../../src/web/portable/api.ts";
 import { formatBadge } from "../../../../../src/web/page/cluster/describe.ts";
-import { findLeader, sceneOf } from "../../../../../src/web/page/live/cluster.ts";
+import { obstacleToNodeAction } from "../../../../../src/web/page/live/availability.ts";
+import { findLeader, sceneOf, shortfallWithout } from "../../../../../src/web/page/live/cluster.ts";
 import { latestElectionStart } from "../../../../../src/web/page/live/election.ts";
 import {
   GrowingRecording,
@@ -41,17 +42,47 @@ function nodesOf(...states: Shorthand[]): LiveNode[] {
 describe("findLeader", () => {
   it("prefers the leader of the later term, and marks the other as an old leader", () => {
     const nodes = nodesOf(LEADER, NEXT_LEADER, FOLLOWER);
-    expect(findLeader(nodes)).toMatchObject({ id: 2, term: 2, voterCount: 3 });
+    expect(findLeader(nodes)).toMatchObject({ id: 2, term: 2 });
     expect(sceneOf(nodes).nodes.map((node) => node.isOldLeader)).toEqual([true, false, false]);
   });
 
   it("returns null if the leader is down", () => {
     expect(findLeader(nodesOf("killed", FOLLOWER, FOLLOWER))).toBeNull();
   });
+});
 
-  it("counts neither stopped nodes nor learners among the other voters", () => {
-    const leader = findLeader(nodesOf("killed", NEXT_LEADER, FOLLOWER, FOLLOWER));
-    expect(leader?.otherVoters.map(({ id }) => id)).toEqual([3]);
+describe("shortfallWithout", () => {
+  it("counts neither stopped nodes nor learners among the remaining voters", () => {
+    const nodes = nodesOf("killed", NEXT_LEADER, FOLLOWER, FOLLOWER);
+    expect(shortfallWithout(3, nodes)).toEqual({ voterCount: 3, quorum: 2, remaining: 1 });
+  });
+
+  it("returns null for a learner, or if the leader's configuration keeps a quorum", () => {
+    expect(shortfallWithout(4, nodesOf("killed", "killed", FOLLOWER, FOLLOWER))).toBeNull();
+    expect(shortfallWithout(2, nodesOf(LEADER, { voters: [1, 2] }, FOLLOWER))).toBeNull();
+  });
+});
+
+describe("obstacleToNodeAction", () => {
+  it.each([
+    ["transfer", 1, "Node 1 is not running."],
+    ["transfer", 3, null],
+    ["transfer", 4, "Node 4 is not a voter, so it cannot lead."],
+    ["stop", 4, null],
+    ["stop", 5, "Node 5 is no longer in the cluster."],
+    ["restart", 1, null],
+    ["restart", 3, "Node 3 is still running."],
+  ] as const)("answers a %s of node %d with %j", (type, id, reason) => {
+    const nodes = nodesOf("killed", NEXT_LEADER, FOLLOWER, FOLLOWER);
+    const localNodes = [{ id: 1, isRunning: false }];
+    expect(obstacleToNodeAction(type, id, { nodes, localNodes })).toBe(reason);
+  });
+
+  it("needs the leader's permission for a transfer, and the node's own for a stop", () => {
+    const [leader, follower] = nodesOf(LEADER, FOLLOWER);
+    const update = { nodes: [{ ...leader!, noAdminReason: "No." }, follower!], localNodes: [] };
+    expect(obstacleToNodeAction("transfer", 2, update)).toBe("No.");
+    expect([1, 2].map((id) => obstacleToNodeAction("stop", id, update))).toEqual(["No.", null]);
   });
 });
 
