@@ -97,7 +97,7 @@ const exclusive = [
   "test/e2e/availability-*.test.ts",
   // These also compile the npm packages into the same directories as package.test.ts does.
   "test/e2e/{replica-snapshots,server-package}.test.ts",
-  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-rules,ui-worker}.test.ts",
+  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-rules,ui-worker,ui-zoom}.test.ts",
 ];
 
 const benchmarks = ["test/e2e/bench.test.ts"];

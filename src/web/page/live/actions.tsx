@@ -148,7 +148,7 @@ export function ActionBar(props: ActionBarProps): VNode {
   return (
     <section class="live-actions" aria-label="Actions">
       <AppendForm actions={actions} disabledReason={reasons.append} onSubmit={append} />
-      <p class="muted">Click a node, or press its number, to inspect{mayStop && " or stop"} it.</p>
+      <p class="muted">Click a node to inspect{mayStop && " or stop"} it.</p>
       <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary" />
       <div class="live-messages">
         <Result actions={actions} hint={hint} />
