@@ -305,6 +305,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     }
     await waitForVerdict(page, "Healthy");
     expect(await fixture.mustRun(["kv", "get", "color"])).toContain("blue");
+    await page.keyboard.press("Escape");
     await waitForRegion(page, "Services", /store serving nodes 1, 2/);
     await waitForRegion(page, "Services", "ui serving node 3");
     await page.close();

@@ -51,7 +51,7 @@ const CELLS_WITHOUT_TERM = `[...document.querySelectorAll(".cell > .entry")].fil
     .map((element) => element.getBoundingClientRect());
   return term.width < 4 || digits.left < box.left || digits.right > box.right ||
     digits.bottom > box.bottom + 2;
-}).map((entry) => entry.title)`;
+}).map((entry) => entry.textContent)`;
 
 describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () => {
   const browser = new BrowserFixture();
