@@ -44,7 +44,7 @@ export function selectable(
     "aria-label": label,
     "aria-current": selection.subject !== null && isSame(selection.subject, subject),
     onClick: () => selection.select(subject),
-    onKeyDown: (event: KeyboardEvent) => {
+    onKeyDown: (event: Event & { readonly key: string }) => {
       if (event.key !== "Enter" && event.key !== " ") return;
       event.preventDefault();
       selection.select(subject);
