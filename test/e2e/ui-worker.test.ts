@@ -136,7 +136,8 @@ describe.skipIf(lacksBrowser("the playground's worker"))("Simulator", () => {
     await page.evaluate("self.stopper = new AbortController()");
     const started = page.waitForEvent("worker");
     const failure = simulateIn(page, SHORT_RUN).catch(String);
-    await Promise.all([(await started).waitForEvent("close"), stop(page)]);
+    const worker = await started;
+    await Promise.all([worker.waitForEvent("close"), stop(page)]);
     expect(await failure).toContain(message);
   });
 
