@@ -17,6 +17,7 @@ import type { ServiceReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters } from "../host/local-nodes.ts";
+import { EVENT_LEVELS } from "../output/log-events.ts";
 import { type Logger, textOf } from "../output/logger.ts";
 import { KeyWatcher } from "./key-watcher.ts";
 import { chooseFreePort, readChosenPort } from "./local-etcd-port.ts";
@@ -202,8 +203,8 @@ export function withoutDuplicates(log: Logger, clock: Pick<Clock, "monotonicMs">
   const logged = new Map<string, { readonly node: unknown; readonly atMs: number }>();
   return (record) => {
     const { event, fields = {} } = record;
-    // The repetition of this message is what shows that an entry has reached every node.
-    if (event === "log.committed") return log(record);
+    // Each node makes its own commits and decisions, so equal lines about those are no duplicates.
+    if (event === "log.committed" || EVENT_LEVELS[event] === "debug") return log(record);
     const { node, term } = fields;
     const atMs = clock.monotonicMs();
     // Treat all messages about the leader of one term as duplicates. Their texts differ, because

@@ -26,6 +26,18 @@ describe("raft up --local output", () => {
     expect(lines).toEqual(["node 2, term 1", "node 1, term 2", "node 3, term 2"]);
   });
 
+  it.each(["log.committed", "raft.state", "raft.message"] as const)(
+    "keeps the same %s of each node",
+    (event) => {
+      const nodes: unknown[] = [];
+      const log = withoutDuplicates(({ fields }) => void nodes.push(fields?.["node"]), {
+        monotonicMs: () => 0,
+      });
+      for (const node of [2, 3]) log({ event, message: "the same text", fields: { node } });
+      expect(nodes).toEqual([2, 3]);
+    },
+  );
+
   it("prints startup messages about the whole cluster instead of about individual nodes", () => {
     const startedEvent = (id: number) =>
       ({
