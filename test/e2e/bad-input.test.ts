@@ -66,8 +66,12 @@ describe("an invalid command line", () => {
     expect(stderr).toMatch(/for --peers: "a\/b" is not HOST, HOST:PORT or ID=HOST:PORT/);
   });
 
-  it.each([[["a:1", "b:2"]], [["a:1 b:2"]]])("mentions commas for the peers %j", async (peers) => {
-    const { code, stderr } = await createFixture().run(["up", "--id", "1", "--peers", ...peers]);
+  it.each([
+    ["up --id 1", ["a:1", "b:2"]],
+    ["up --id 1", ["a:1 b:2"]],
+    ["kv get color", ["a:1", "b:2"]],
+  ])("mentions commas if %s has the peers %j", async (line, peers) => {
+    const { code, stderr } = await createFixture().run([...line.split(" "), "--peers", ...peers]);
     expect(stderr).toContain("with commas");
     expect(code).toBe(2);
   });

@@ -233,7 +233,8 @@ function checkPositionals(
   const extra = positionals[max];
   if (extra === undefined) return null;
   const guess = suggestFor?.(extra) ?? null;
-  const hint = formatCommaHint(extra, argv, command) ?? didYouMean(guess === null ? [] : [guess]);
+  const hint =
+    formatCommaHint(extra, argv, command.args) ?? didYouMean(guess === null ? [] : [guess]);
   return `unexpected argument ${quoted(extra)}${hint}`;
 }
 
@@ -241,10 +242,10 @@ function checkPositionals(
  * Returns a line about commas if `argument` follows the value of an option that takes a list, as in
  * `--peers lab1 lab2`. Returns null otherwise.
  */
-function formatCommaHint(
+export function formatCommaHint(
   argument: string,
   argv: readonly string[],
-  { args }: CommandSyntax,
+  args: CommandSyntax["args"],
 ): string | null {
   for (const [index, text] of argv.entries()) {
     const [option] = text.startsWith("--") ? (parseOptionNames(text, args) ?? []) : [];

@@ -11,7 +11,8 @@ import {
   MIN_QUOTA_BYTES,
 } from "../../formats/kv/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import type { FLAGS } from "../args/options.ts";
+import { FLAGS } from "../args/options.ts";
+import { formatCommaHint } from "../args/parser.ts";
 import type { CommandContext } from "../command.ts";
 
 /** The arguments that follow each subcommand. */
@@ -112,7 +113,7 @@ export function readKvRequest(
   const literals = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
   const [first, key = "", value = ""] = args.positionals;
   const action = first as Action;
-  checkPositionals(args, action, literals, executable);
+  checkPositionals(args, action, literals, { argv, executable });
   for (const [flag, actions] of ACTIONS_BY_FLAG) {
     if (!args.isSpecified(flag) || actions.includes(action)) continue;
     const commands = actions.map((each) => `'kv ${each}'`);
@@ -160,7 +161,7 @@ function checkPositionals(
   args: ArgumentReader,
   action: Action,
   literals: readonly string[],
-  executable: string,
+  { argv, executable }: Pick<CommandContext, "argv" | "executable">,
 ): void {
   const names: readonly string[] = KV_ARGUMENTS[action];
   const given = args.positionals.slice(1);
@@ -173,7 +174,7 @@ function checkPositionals(
     const isLateOption = /^--?[a-z]/.test(extra) && literals.includes(extra);
     const hint = isLateOption
       ? '\nOptions must come before "--".'
-      : (EXTRA_ARGUMENT_HINTS[action] ?? "");
+      : (formatCommaHint(extra, argv, FLAGS) ?? EXTRA_ARGUMENT_HINTS[action] ?? "");
     args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
   } else if (action === "import") {
     if (!key) args.problems.push(`missing file\n${usage}`);
