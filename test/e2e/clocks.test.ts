@@ -16,6 +16,11 @@ import { freePort } from "../support/sockets.ts";
 
 const HOUR_MS = 3_600_000;
 const HOURS_PER_YEAR = 8_766;
+
+/** Returns the offset in hours that sets a clock to the middle of a year. */
+function hoursUntil(year: number): number {
+  return Math.round((Date.UTC(year, 6) - Date.now()) / 3_600_000);
+}
 const IDS = [1, 2, 3];
 const library = findLibrary();
 if (library === null) console.warn("skipped: clocks that jump (needs libfaketime: faketime)");
@@ -56,7 +61,7 @@ describe("a cluster with wrong wall clocks", () => {
     "keeps working while the nodes' clocks differ by decades and jump by hours",
     async () => {
       // Simulate a machine without a clock battery, a correct clock, and a mistyped year.
-      const hours = [-56, 0, 99].map((years) => years * HOURS_PER_YEAR);
+      const hours = [hoursUntil(1970), 0, hoursUntil(2125)];
       const fixture = createFixture();
       for (const id of IDS) {
         const clock = fakeClockEnv(fixture, id, hours[id - 1]!);
@@ -66,7 +71,7 @@ describe("a cluster with wrong wall clocks", () => {
       }
       await fixture.ready();
       expect(fixture.node(1).lines[0]).toMatch(/^1970-/);
-      expect(fixture.node(3).lines[0]).toMatch(/^212\d-/);
+      expect(fixture.node(3).lines[0]).toMatch(/^2125-/);
       for (const id of IDS) {
         await fixture.runUntil(["transfer-leader", String(id)], 0);
         const leader = await fixture.leader();
@@ -104,7 +109,7 @@ describe.skipIf(library === null || Bun.which("curl") === null)("a node with a w
     const port = await freePort();
     fixture.env["RAFT_KEY_FILE"] = join(fixture.directory, "raft.key");
     await fixture.mustRun(["key", "new"]);
-    const options = withClock(fixture, -56 * HOURS_PER_YEAR);
+    const options = withClock(fixture, hoursUntil(1970));
     await fixture.mustRun(["key", "cert", "app", "--out", fixture.directory]);
     await fixture.mustRun(["key", "cert", "early", "--out", fixture.directory], options);
     fixture.start(["up", "--id", "1", "--size", "1", "--etcd", `0.0.0.0:${port}`], options);
