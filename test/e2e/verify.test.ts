@@ -3,6 +3,7 @@
 import { cpSync, mkdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { STATE_MACHINES_WARNING } from "../../src/diagnostics/request-failures.ts";
 import { encodeCommand } from "../../src/formats/kv/commands.ts";
 import { EMPTY_IMPORT, IMPORT_STEP } from "../../src/formats/kv/import.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -94,7 +95,9 @@ describe("an incomplete backup", () => {
     });
     const restore = ["restore", backup, "--id", "2", "--cluster", "second"];
     const refusal = await expectFailure(fixture, restore, 8, reason);
-    expect(`${verified.stdout}${refusal}`).not.toMatch(/state.machine|replica/i);
+    // The messages may speak of the user's state machines, but must not call the store one.
+    const messages = `${verified.stdout}${refusal}`.replaceAll(STATE_MACHINES_WARNING, "");
+    expect(messages).not.toMatch(/state.machine|replica/i);
     const forced = await fixture.run([...restore, "--ignore-incomplete"]);
     expect(forced).toMatchObject({ code: 0, stderr: expect.stringMatching(reason) });
 
