@@ -131,6 +131,8 @@ class Year {
       expect(await sim.wait(Array.fromAsync(this.#client.log({ node })))).toEqual(this.entries);
     const { entries } = await sim.wait(this.#client.kv.list({ prefix: "" }));
     expect(new Map(entries.map(({ key, value }) => [key, value]))).toEqual(this.values);
+    // These small disks can be full between a snapshot and the cleaning that follows it.
+    await sim.runFor(2_000);
     const { failureTolerance, reports } = await sim.wait(this.#client.status());
     expect([failureTolerance, reports.flatMap(({ warnings }) => warnings)]).toEqual([1, []]);
     expect(verifyDisk(this.backup).ok).toBe(true);
