@@ -164,7 +164,9 @@ export class StateMachineWorkload {
       }
       for (const name of REGISTER_MACHINE_NAMES) {
         waitingFor = `a new replica of "${name}" starts`;
-        const program = this.#addProgram();
+        // A first start includes a save, whose many writes each have the timeout of the client. On
+        // links that still lose packets, the short timeouts of the other programs rarely suffice.
+        const program = cluster.addClient({ timeoutMs });
         const client = await program.connect();
         const hasSnapshots = this.#servers !== null;
         const plan = { name, hasSnapshots, host: program.host, timeoutMs, unknownRegister: null };
