@@ -50,7 +50,8 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "web/actions.ts: raft up --local can start a node",
     "web/page/keys/details.tsx: raft kv put",
     "web/page/keys/editor.tsx: raft kv put",
-    "web/page/live/dialogs.tsx: raft up",
+    "web/page/live/availability.ts: raft up",
+    "web/page/live/stop-dialog.tsx: raft up",
     "tools/http/append-route.ts: raft send",
   ],
   "the record of a command that has already run": [
