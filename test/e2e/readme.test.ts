@@ -66,8 +66,12 @@ describe("the README", () => {
       })
       .toEqual(status.documented.map(normalize).toSorted());
 
-    for (const { args, documented } of session.slice(3))
-      expect(normalize(await fixture.mustRun(args))).toBe(normalize(documented.join("\n")));
+    for (const { args, documented } of session.slice(3)) {
+      const { code, stdout, stderr } = await fixture.run(args);
+      expect(code, stderr).toBe(0);
+      // `raft stop` reports on standard error.
+      expect(normalize(stdout || stderr)).toBe(normalize(documented.join("\n")));
+    }
   });
 
   it("shows only pictures that exist", () => {
