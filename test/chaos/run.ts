@@ -46,7 +46,10 @@ import {
 } from "../support/command-line.ts";
 
 const HOUR_MINUTES = 60;
-/** The time after which a campaign without a time limit is considered to hang. */
+/**
+ * How much longer than its share of an hour a campaign without a time limit may take, before it is
+ * considered to hang.
+ */
 const HANG_TIMEOUT_SECONDS = 1_200;
 /**
  * The time that a campaign gets after its time limit to finish the trials in progress. A campaign
@@ -261,7 +264,7 @@ class CampaignRunner {
     ]);
     this.#running.add(child);
     const result = await child.waitForResult(
-      hasBudget ? seconds + MAX_OVERRUN_SECONDS : HANG_TIMEOUT_SECONDS,
+      hasBudget ? seconds + MAX_OVERRUN_SECONDS : campaign.minutes * 60 + HANG_TIMEOUT_SECONDS,
     );
     this.#running.delete(child);
     if (typeof result !== "string") return result;

@@ -74,7 +74,7 @@ export const kvCampaign: Campaign = {
   targets: { ci: FAULTS.length, hour: 1_000 },
   requirement:
     "Every history is linearizable. Watches lose, repeat, reorder and split nothing. A lease lasts for its TTL after each acknowledged renewal, and an abandoned lease expires.",
-  minutes: 28,
+  minutes: 15,
   isEndToEnd: true,
   skipReason: () => noLanReason,
   run: checkHistories,

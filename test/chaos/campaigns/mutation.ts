@@ -17,7 +17,7 @@ export const mutationCampaign: Campaign = {
   unit: "bugs",
   targets: { ci: BUGS.length, hour: BUGS.length },
   requirement: "Each bug is detected by every suite that is listed for it.",
-  minutes: 13,
+  minutes: 26,
   run: async ({ seconds, progress }) => {
     const results = await testBugs(BUGS, seconds, (result) =>
       progress(() => formatBugResult(result).slice(0, 100)),
