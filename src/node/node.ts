@@ -144,7 +144,11 @@ export class RaftNode implements NodeHandle {
     return this.#replica !== null && isStoreUsed(committedStoreOf(this.#replica));
   }
 
-  /** Fetches the revoked certificates for the etcd port. Resolves with null if they are unknown. */
+  /**
+   * Fetches the revoked certificates for the etcd port. Resolves with null if they are unknown.
+   *
+   * @param known - The version of the list that the caller has, if any.
+   */
   revocations(known: LogPoint | null): Promise<RevocationReport | null> {
     const { router, shutdown, scheduler } = this.#components;
     return new Promise((resolve) => {
