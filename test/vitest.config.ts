@@ -88,8 +88,8 @@ const quickSimulations = [
 const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
 
 /**
- * End-to-end tests that keep both cores busy, and therefore run one file at a time. Next to them,
- * other tests miss deadlines that cannot be extended, such as Patroni's.
+ * End-to-end tests that run one file at a time. Most keep both cores busy, so that other tests
+ * would miss deadlines that cannot be extended, such as Patroni's.
  */
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
@@ -98,6 +98,8 @@ const exclusive = [
   // These also compile the npm packages into the same directories as package.test.ts does.
   "test/e2e/{replica-snapshots,server-package}.test.ts",
   "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-replay,ui-rules,ui-worker,ui-zoom}.test.ts",
+  // These run several nodes under a default cluster name. See test/README.md.
+  "test/e2e/{bootstrap,data-dir,other-data,package}.test.ts",
 ];
 
 const benchmarks = ["test/e2e/bench.test.ts"];

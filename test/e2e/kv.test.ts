@@ -349,7 +349,8 @@ describe("the first put of a cluster", () => {
 describe("raft kv with raft up --local", () => {
   it("needs no options, and leaves the log unchanged until it is used", async () => {
     const fixture = createFixture({ env: { ...PATIENT, RAFT_CLUSTER: "" } });
-    const demo = fixture.start(["up", "--local", "3"]);
+    const up = ["up", "--local", "3", "--cluster", fixture.cluster];
+    const demo = fixture.start(up);
     await demo.ready();
     expect(await fixture.mustRun(["send", "hello"])).toMatch(/^2 /);
     expect(await fixture.mustRun(["status", "--json"])).toContain('"storeLog":null');
@@ -358,7 +359,7 @@ describe("raft kv with raft up --local", () => {
     expect(await demo.stop("SIGINT")).toBe(130);
 
     // The existing store is loaded without a request, so that its leases expire.
-    await fixture.start(["up", "--local", "3"]).waitForLine(/kv\.serving/);
+    await fixture.start(up).waitForLine(/kv\.serving/);
   });
 });
 

@@ -48,8 +48,8 @@ describe("the README", () => {
     expect(session.map(({ args }) => args[0])).toEqual(["up", "send", "status", "stop", "log"]);
     const [up, send, status] = [session[0]!, session[1]!, session[2]!];
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const node = fixture.start(up.args);
-    for (const id of [2, 3]) fixture.up(id);
+    const node = fixture.start([...up.args, "--cluster", fixture.cluster]);
+    for (const id of [2, 3]) fixture.up(id, "--cluster", fixture.cluster);
     await fixture.ready();
 
     // The README shows only some lines of the node's log, with dots in place of their prefix.
@@ -95,7 +95,8 @@ describe("the README", () => {
     expect(demo).toBe("up --local 3 --ui");
     // A reader of the README sets no cluster name, so the commands must work without one.
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const nodes = fixture.start(demo.split(" "));
+    // Only the nodes get a name, which keeps them apart from a demo that the reader has started.
+    const nodes = fixture.start([...demo.split(" "), "--cluster", fixture.cluster]);
     await nodes.waitForLine(/node\.ready.* send .*"hello"/, 90_000);
     await nodes.waitForLine(/node\.ready.* http:\/\/127\.0\.0\.1:\d+\/#token=\w+$/);
     const session = sessionOf(readDocument("src/docs/getting-started.md"));
