@@ -81,13 +81,15 @@ describe("a node that has lost data", () => {
     const [leader, id = 0, third = 0] = await fixture.roles();
     const olderCopy = join(fixture.directory, "older");
     const isLog = (name: string) => /\.log$|^hardstate$/.test(name);
-    cpSync(fixture.dataDirOf(id), olderCopy, { recursive: true });
+    // The node is running, so its temporary files can disappear during the copy.
+    for (const name of readdirSync(fixture.dataDirOf(id)).filter(isLog))
+      cpSync(join(fixture.dataDirOf(id), name), join(olderCopy, name));
     // While the third node is stopped, an entry can commit only if node `id` acknowledges it.
     await fixture.node(third).stop();
     await fixture.mustRun(["send", "three", "four"]);
     await fixture.restart(third).ready();
     await fixture.node(id).kill();
-    for (const name of readdirSync(olderCopy).filter(isLog))
+    for (const name of readdirSync(olderCopy))
       cpSync(join(olderCopy, name), join(fixture.dataDirOf(id), name));
 
     const restarted = fixture.restart(id);

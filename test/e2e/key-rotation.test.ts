@@ -138,7 +138,11 @@ describe.skipIf(!isRoot)("commands run as root", () => {
     const run = async (...args: string[]): Promise<void> => {
       await fixture.mustRun(args);
       const names = fs.readdirSync(home, { recursive: true, encoding: "utf8" });
-      const others = names.filter((name) => fs.statSync(join(home, name)).uid !== OTHER_UID);
+      const others = names.filter((name) => {
+        // A running node may have renamed a temporary file by now.
+        const stats = fs.statSync(join(home, name), { throwIfNoEntry: false });
+        return stats !== undefined && stats.uid !== OTHER_UID;
+      });
       expect(others, args.join(" ")).toEqual([]);
     };
     await run("key", "new", "--key-file", join(home, "raft.key"));

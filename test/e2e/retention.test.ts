@@ -35,7 +35,7 @@ describe("raft retention", () => {
     const first = await until("every node has trimmed its log", commonFirstIndex);
     const sizes = (): number[] =>
       readdirSync(fixture.dataDirOf(1)).map(
-        (name) => statSync(join(fixture.dataDirOf(1), name)).size,
+        (name) => statSync(join(fixture.dataDirOf(1), name), { throwIfNoEntry: false })?.size ?? 0,
       );
     await until("the disk space is freed", () => sizes().reduce((sum, size) => sum + size) < 18e6);
 
