@@ -34,7 +34,10 @@ describe.skipIf(missingPython !== null)("raft test", () => {
     ],
     [
       "a print after the answer",
-      withPrint(`${PRINT_ANSWER}\n        print("done", file=answers, flush=True)`),
+      // Flush both lines together. A busy machine can delay a second write until a later step.
+      withPrint(
+        'print(json.dumps(node.handle(event)), "done", sep="\\n", file=answers, flush=True)',
+      ),
       /^1 {2}Node 1 starts[^]*printed more after its answer:\n +done\n/,
     ],
     [
