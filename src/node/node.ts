@@ -36,7 +36,7 @@ import type { NodeMetrics, NodeStats, NodeHandle, NodeOptions, StoreConnection }
 export class RaftNode implements NodeHandle {
   /** The receiver of all network input. */
   readonly dispatcher: Dispatcher;
-  /** The loop that acts on the input and drives the replica. */
+  /** The loop that acts on network input and timers, and drives the replica. */
   readonly loop: EventLoop;
   /** The options that all components share. They must read `key` on each use, as it can change. */
   readonly #options: NodeOptions & { key: ClusterKey };
@@ -212,7 +212,10 @@ export class RaftNode implements NodeHandle {
     });
   }
 
-  /** Makes the election timer expire now, for the simulator. Returns false if it is not running. */
+  /**
+   * Makes the election timer expire now, for the simulator. Returns false if the timer is not
+   * running.
+   */
   expireElectionTimer(nowMs: MonotonicMs): boolean {
     const { replica } = this;
     if (replica === null) return false;
