@@ -155,6 +155,40 @@ describe("a retention policy", () => {
   });
 });
 
+describe("a save on a full disk", () => {
+  const DISK_FULL = { code: "DISK_FULL" };
+
+  it("is accepted, unlike other keys and leases, and lets the policy free the space", async () => {
+    await startCluster(DISK_BYTES + 12e6);
+    (await runProgram()).program.kill();
+    await wait(admin.setRetention({ bytes: LIMIT_BYTES, ageMs: null }));
+    await expect(sendEntries(2_000)).rejects.toMatchObject(DISK_FULL);
+    const mixed = { success: [HEAD, "other"].map((put) => ({ put, value: "" })) };
+    await expect(wait(admin.kv.transaction(mixed))).rejects.toMatchObject(DISK_FULL);
+    await expect(wait(admin.kv.put("snapshots/vm/7", ""))).rejects.toMatchObject(DISK_FULL);
+    await expect(wait(admin.kv.grantLease(5_000))).rejects.toMatchObject(DISK_FULL);
+    await runProgram();
+    await sendEntries(100);
+    await runProgram();
+  });
+
+  it("is refused if it is too large, and leaves space for the store and for deletions", async () => {
+    await startCluster(DISK_BYTES + 2e6);
+    let padding = "";
+    const snapshot = (state: Journal) => JSON.stringify(state) + padding;
+    const replica = await wait(admin.replicate("journal", { ...DEFINITION, snapshot }));
+    await wait(admin.setRetention({ bytes: LIMIT_BYTES, ageMs: null }));
+    await expect(sendEntries(2_000)).rejects.toMatchObject(DISK_FULL);
+    padding = " ".repeat(1.2e6);
+    for (let attempt = 0; attempt < 3; attempt++)
+      await expect(wait(replica.saveSnapshot())).rejects.toMatchObject(DISK_FULL);
+    await wait(admin.kv.defragment());
+    replica.close();
+    await wait(admin.kv.delete({ prefix: "snapshots/journal/" }));
+    await sendEntries(20);
+  });
+});
+
 describe("a trim", () => {
   it("succeeds up to the head directly after a save, and is refused beyond it", async () => {
     await startCluster();

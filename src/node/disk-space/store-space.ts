@@ -28,6 +28,8 @@ export const MIN_CLEANING_FACTOR = 2;
 const MIN_URGENT_CLEANING_FACTOR = 1.25;
 /** The part of the headroom that does not depend on earlier snapshots. It covers the first one. */
 const BASE_HEADROOM_BYTES = 128e6;
+/** The share of that part that the save of a state machine leaves for deletions and new files. */
+const SAVE_MARGIN_FRACTION = 0.25;
 /**
  * The factor by which the store can grow between two snapshots. Its service writes one once the
  * commands are four times as large as the last, and all of those commands may add to the store.
@@ -46,6 +48,8 @@ const MAX_GRACE_MS = 600_000;
 const SLOW_BYTES_PER_MS = 5_000;
 
 type Log = Pick<DiskLog, "state" | "closedSegments" | "recordBytes" | "copiedBytes">;
+/** The parts of a log that tell how much of it the store and the user entries take. */
+export type SizedLog = Log & Pick<DiskLog, "clientBytes">;
 
 /** Describes the part of the log that the store keeps from being trimmed. Null if it is unused. */
 export function storeRetentionOf(
@@ -69,6 +73,13 @@ export function bytesFrom(firstEntry: LogIndex, log: Log): number {
     .reduce((bytes, { recordBytes }) => bytes - recordBytes, log.recordBytes);
 }
 
+/** Returns the part of {@link bytesFrom} that is in user entries. Copies do not count. */
+export function clientBytesFrom(firstEntry: LogIndex, log: SizedLog): number {
+  return log.closedSegments
+    .filter(({ lastIndex }) => lastIndex < firstEntry)
+    .reduce((bytes, { clientBytes }) => bytes - clientBytes, log.clientBytes);
+}
+
 /**
  * Returns the disk space that only snapshots, the copies of a cleaning and the commands that shrink
  * the key-value store may use, in bytes. It is 0 while the store is unused.
@@ -79,6 +90,21 @@ export function bytesFrom(firstEntry: LogIndex, log: Log): number {
 export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): number {
   if (!isStoreUsed(log.state.summary.store)) return 0;
   return Math.min(log.recordBytes, BASE_HEADROOM_BYTES + MAX_STATE_GROWTH * snapshotBytesOf(log));
+}
+
+/**
+ * Returns the free space that a request needs if it saves a part of a state machine's snapshot in
+ * the headroom. The store's own snapshot must still fit afterward, and includes what was saved.
+ *
+ * A node does not know the size of the store. It uses the size of the latest snapshot and of the
+ * commands since, which is too high if those commands have replaced keys.
+ */
+export function minFreeBytesForSave(log: SizedLog, requestBytes: number): number {
+  const first = lastIncludedIndexOf(log.state.summary.store) + 1;
+  const userBytes = clientBytesFrom(first, log) + copiedBytesAfterSnapshot(log);
+  const storeBytes = Math.max(bytesFrom(first, log) - userBytes, snapshotBytesOf(log));
+  const marginBytes = SAVE_MARGIN_FRACTION * Math.min(log.recordBytes, BASE_HEADROOM_BYTES);
+  return requestBytes + CHUNK_OVERHEAD_FACTOR * (storeBytes + requestBytes) + marginBytes;
 }
 
 /**

@@ -37,7 +37,7 @@ import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { type Respond, rejection } from "../responses.ts";
 import type { LoopScheduler } from "../scheduler.ts";
-import { mayUseHeadroom, validateAppend } from "./append-validation.ts";
+import { isPartOfSave, mayUseHeadroom, validateAppend } from "./append-validation.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { DiskQuorum } from "../disk-space/disk-quorum.ts";
 import { findOriginalRecord, hasSamePayloads } from "./duplicate-lookup.ts";
@@ -109,7 +109,7 @@ export interface AppendQueueDependencies {
     | "isRetainedReadPending"
   >;
   readonly reads: Pick<ReadQueue, "handleRequest">;
-  readonly diskQuorum: Pick<DiskQuorum, "isFull">;
+  readonly diskQuorum: Pick<DiskQuorum, "isFull" | "hasSpaceForSave">;
   readonly clusterClock: Pick<ClusterClock, "timeMs">;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Pick<LoopScheduler, "schedule">;
@@ -308,7 +308,7 @@ export class AppendQueue {
    * @param isHoldExpired - True if the request has been held until its deadline.
    */
   #decide(request: EstimatedRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
-    const { core, log, diskQuorum } = this.#deps;
+    const { core, log } = this.#deps;
     const session = log.state.sessions.get(request.clientId);
     const sequence = checkSequence(request, session, log.state.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
@@ -327,8 +327,7 @@ export class AppendQueue {
       );
     }
     if (sequence === "early") return "hold";
-    if (!log.acceptsEntries || diskQuorum.isFull(true)) return rejection("disk full");
-    if (diskQuorum.isFull() && !mayUseHeadroom(request)) return rejection("disk full");
+    if (!this.#hasDiskSpaceFor(request)) return rejection("disk full");
     // Limit the unwritten records, because the followers can keep committing faster than the
     // leader's own disk writes.
     const isBusy =
@@ -343,6 +342,14 @@ export class AppendQueue {
       return "hold";
     if (request.ifLast === null) return "append";
     return this.#decideIfLast(request.ifLast, readIndex);
+  }
+
+  /** Reports whether the disks have space for a request, which depends on its purpose. */
+  #hasDiskSpaceFor(request: EstimatedRequest): boolean {
+    const { log, diskQuorum } = this.#deps;
+    if (!log.acceptsEntries || diskQuorum.isFull(true)) return false;
+    if (!diskQuorum.isFull() || mayUseHeadroom(request)) return true;
+    return isPartOfSave(request) && diskQuorum.hasSpaceForSave(request.payloads.length);
   }
 
   /** Reports whether a request has commands for which the store service has no room yet. */

@@ -2,7 +2,7 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { decodeControlCommand, hasControlCommand } from "../../formats/control-command.ts";
-import { isShrinkingPayload } from "../../formats/kv/shrinking-commands.ts";
+import { isSavePayload, isShrinkingPayload } from "../../formats/kv/headroom-commands.ts";
 import { checkPayloads, firstPayloadOf, RECORD_KIND, payloadsIn } from "../../formats/record.ts";
 import { appendKindOf, type AppendRequest } from "../../formats/requests.ts";
 
@@ -28,4 +28,9 @@ export function mayUseHeadroom(request: AppendRequest): boolean {
   const kind = appendKindOf(request);
   if (kind !== "command") return kind !== "client";
   return payloadsIn(request.payloads).every(isShrinkingPayload);
+}
+
+/** Reports whether a valid request has only commands that save a state machine's snapshot. */
+export function isPartOfSave(request: AppendRequest): boolean {
+  return appendKindOf(request) === "command" && payloadsIn(request.payloads).every(isSavePayload);
 }

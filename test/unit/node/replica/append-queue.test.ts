@@ -278,7 +278,7 @@ function createLeader(disk = new FakeDisk(), firstIndex = 1) {
       entries,
     }),
   };
-  const diskQuorum = { isFull: () => false };
+  const diskQuorum = { isFull: () => false, hasSpaceForSave: () => true };
   const clusterClock = { timeMs: () => 1 };
   const queue = new AppendQueue(
     stub<AppendQueueDependencies>({
