@@ -7,10 +7,11 @@ import { diskReserveBytes } from "../base/limits.ts";
 import type { RetentionPolicy, WallMs } from "../base/types.ts";
 import type { ClosedSegment } from "../storage/types.ts";
 import type { Diagnostic } from "./diagnostics.ts";
+import { type DiskRemedy, SMALL_LOG_REMEDY } from "./disk-remedies.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
 import type { DiskFullDiagnostic } from "./messages/storage.ts";
-import type { StateMachineRetention, StoreRetention } from "./request-failures.ts";
+import type { StoreRetention } from "./request-failures.ts";
 
 /** The recent period over which the growth rate of the log is measured. */
 const GROWTH_WINDOW_MS = 7 * DAY_MS;
@@ -47,11 +48,16 @@ export interface DiskUsage {
     | undefined;
 }
 
-type PeerDiskUsage = DiskUsage & { readonly peer: PeerName };
+interface PeerDiskUsage extends DiskUsage {
+  readonly peer: PeerName;
+  /** The node's own advice, if it has found that a size limit would not free its disk. */
+  readonly remedy?: DiskRemedy | undefined;
+}
 
 /**
  * Returns up to two diagnostics for the nodes whose disks are full. One lists the nodes for which
- * trimming the log would free enough space, and the other lists the remaining nodes.
+ * trimming the log would free enough space, and the other lists the remaining nodes. The larger
+ * group comes first, because a quorum is more likely to depend on it.
  *
  * @param stateMachine - The name of a state machine that stops the trims, so that no policy helps.
  */
@@ -61,10 +67,15 @@ export function diagnoseFullDisks(
 ): readonly Diagnostic[] {
   const canTrimmingHelp = (usage: DiskUsage): boolean => suggestSizeLimit(usage) !== null;
   const groups = [full.filter(canTrimmingHelp), full.filter((usage) => !canTrimmingHelp(usage))];
+  groups.sort((a, b) => b.length - a.length);
   return groups.flatMap((usages): Diagnostic | readonly Diagnostic[] => {
     const [first] = usages;
     if (first === undefined) return [];
     const limits = usages.flatMap((usage) => suggestSizeLimit(usage) ?? []);
+    // The remedy of the node with the least space is enough for the others too.
+    const [remedy] = usages
+      .toSorted((a, b) => writableLogBytes(a) - writableLogBytes(b))
+      .flatMap((usage) => usage.remedy ?? []);
     return {
       type: "disk full",
       peers: usages.map(({ peer }) => peer),
@@ -76,18 +87,22 @@ export function diagnoseFullDisks(
       ...chooseRemedies(first, limits.length === 0 ? null : Math.min(...limits)),
       ...(stateMachine !== undefined &&
         limits.length > 0 && { suggestedLimitBytes: null, stateMachine }),
+      ...(remedy !== undefined && { suggestedLimitBytes: null, remedy }),
+      ...(limits.length === 0 && first.diskBytes > 0 && { remedy: SMALL_LOG_REMEDY }),
     };
   });
 }
 
-/** Reports whether a trim would free enough of a full disk, if a state machine did not stop it. */
-export function keepsDiskFull(
-  { retainedBytes, userBytes }: StateMachineRetention,
-  usage: DiskUsage,
-): boolean {
-  // A size limit still trims up to the snapshot, and cleans the rest if that has few user entries.
-  const retainsMost = retainedBytes > MAX_RETAINED_FRACTION * usage.logBytes;
-  return retainsMost && 2 * userBytes > (suggestSizeLimit(usage) ?? Infinity);
+/** Returns the size below which the log must fall before a full disk accepts entries again. */
+export function writableLogBytes({ freeBytes, diskBytes, logBytes, store }: DiskUsage): number {
+  const usableBytes = logBytes + freeBytes - diskReserveBytes(diskBytes);
+  // The headroom is never larger than the log, so half of the space always leaves enough of it.
+  return Math.min(logBytes, Math.max(usableBytes - (store?.headroomBytes ?? 0), usableBytes / 2));
+}
+
+/** Returns the largest size of the log after a trim that is worth its deletions, in bytes. */
+export function maxRetainedBytes(usage: DiskUsage): number {
+  return Math.min(MAX_RETAINED_FRACTION * usage.logBytes, writableLogBytes(usage));
 }
 
 /**
@@ -96,15 +111,16 @@ export function keepsDiskFull(
  * @param fittingBytes - A size limit that would free enough space, or null if there is none.
  */
 function chooseRemedies(
-  { store, logBytes }: DiskUsage,
+  usage: DiskUsage,
   fittingBytes: number | null,
 ): Pick<DiskFullDiagnostic, "suggestedLimitBytes" | "headroomBytes" | "store"> {
+  const { store } = usage;
   if (store === undefined) return { suggestedLimitBytes: fittingBytes };
   const { headroomBytes, limitBytes, retention } = store;
   if (fittingBytes === null) return { suggestedLimitBytes: null, headroomBytes };
   const targetBytes = Math.min(fittingBytes, limitBytes);
   // No limit deletes what the store retains. It would only cost the older user entries.
-  const canTrim = retention.retainedBytes <= MAX_RETAINED_FRACTION * logBytes;
+  const canTrim = retention.retainedBytes <= maxRetainedBytes(usage);
   return {
     suggestedLimitBytes: canTrim && targetBytes < limitBytes ? fittingBytes : null,
     headroomBytes,
@@ -138,16 +154,23 @@ export function diagnoseFillingDisk(
 }
 
 /**
- * Suggests a size limit for the log, in bytes, that trims at least a quarter of the log and leaves
- * twice the disk reserve and the headroom for snapshots free. Returns null if trimming would not
- * help, because the log is too small a part of what fills the disk.
+ * Returns a size for the log, in bytes, that trims at least a quarter of the log and leaves twice
+ * the disk reserve and the headroom for snapshots free.
  */
-function suggestSizeLimit({ freeBytes, diskBytes, logBytes, store }: DiskUsage): number | null {
+export function targetLogBytes({ freeBytes, diskBytes, logBytes, store }: DiskUsage): number {
   const usableBytes = logBytes + freeBytes - 2 * diskReserveBytes(diskBytes);
   // The headroom shrinks with the log, so a third of the space always leaves enough of it.
   const fittingBytes = Math.max(usableBytes - (store?.headroomBytes ?? 0), usableBytes / 3);
-  const limitBytes = Math.min(MAX_RETAINED_FRACTION * logBytes, fittingBytes);
-  if (diskBytes === 0 || limitBytes < 0.25 * logBytes || limitBytes < 1e6) return null;
+  return Math.min(MAX_RETAINED_FRACTION * logBytes, fittingBytes);
+}
+
+/**
+ * Suggests a size limit of at most {@link targetLogBytes}. Returns null if trimming would not help,
+ * because the log is too small a part of what fills the disk.
+ */
+export function suggestSizeLimit(usage: DiskUsage): number | null {
+  const limitBytes = targetLogBytes(usage);
+  if (usage.diskBytes === 0 || limitBytes < 0.25 * usage.logBytes || limitBytes < 1e6) return null;
   // Round down to one significant digit, so that the limit is easy to type.
   return Number(String(Math.floor(limitBytes)).replaceAll(/\B\d/g, "0"));
 }

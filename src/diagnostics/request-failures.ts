@@ -38,6 +38,8 @@ export interface StateMachineRetention {
   readonly retainedBytes: number;
   /** The estimated size of the user entries in those files. A cleaning can delete the rest. */
   readonly userBytes: number;
+  /** True if a replica holds the lock for a save. On a full disk, that lock never expires. */
+  readonly isLocked: boolean;
 }
 
 /** Says why the store's hold on the log cannot end by itself. Returns false if it can. */
@@ -94,8 +96,9 @@ export const SAVE_SNAPSHOT_ADVICE =
 export function giveUpStateMachineAdvice(
   name: string,
   suggestions: CommandSuggestions,
-  sentence = "If it is no longer needed, stop its replicas, and permanently delete its state:",
+  condition = "If it is no longer needed",
 ): string {
+  const sentence = `${condition}, stop its replicas, and permanently delete its state:`;
   return advice(sentence, suggestions.command(`kv delete --prefix ${snapshotPrefix(name)}`));
 }
 

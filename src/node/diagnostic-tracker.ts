@@ -59,6 +59,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "headroomBytes",
   "retainedBytes",
   "userBytes",
+  "isLocked",
   "firstIndex",
   "dataBytes",
   "diskLimitBytes",
@@ -162,8 +163,6 @@ export class DiagnosticTracker {
 }
 
 function reportDelayMs(type: Diagnostic["type"]): number {
-  // `raft status` sees a full disk immediately, and suggests a policy unless it has this warning.
-  if (type === "retention blocked") return 0;
   return DELAYED_TYPES.has(type) ? LONG_REPORT_DELAY_MS : REPORT_DELAY_MS;
 }
 

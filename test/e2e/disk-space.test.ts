@@ -230,10 +230,51 @@ describe.skipIf(!canMount)("a full disk", () => {
       /cannot tolerate a failure\n.*\n\nNode 1 has too little free disk space/,
     );
     expect(checked.stdout).toMatch(full);
+    expect(checked.stdout).toContain("Deleting old entries would free too little space.");
     await fixture.mustRun(["send", "small"]);
     rmSync(join(disk, "filling"));
     await fixture.waitUntilHealthy();
     await fixture.node(1).waitForLine(/node 1 has enough free disk space again/);
+  });
+});
+
+describe.skipIf(!canMount)("a cleaned log that a state machine holds on a full disk", () => {
+  it("becomes writable by the steps that raft status advises, and keeps the state", async () => {
+    const { fixture, dataDirFlag } = createSmallDisk(200);
+    await fixture.bootstrap(1, ...dataDirFlag);
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    const openCounter = () =>
+      client.replicate("counter", {
+        initial: () => ({ value: 0 }),
+        apply: (state, amount: number) => (state.value += amount),
+        snapshot: ({ value }) => String(value),
+        restore: (text: string) => ({ value: Number(text) }),
+      });
+    const counter = await openCounter();
+    await counter.propose(42);
+    counter.close();
+    const megabyte = "x".repeat(1e6);
+    for (let count = 0; count < 50; count++) await client.send(megabyte);
+    const { lastIndex } = await client.retention();
+    await until("a cleaning", async () => {
+      await client.kv.transaction({ success: [], failure: [{ put: "never", value: megabyte }] });
+      await client.kv.defragment();
+      return (await client.retention()).cleanedBefore > lastIndex;
+    });
+    const send = () => fixture.run(["send", "-q", "--timeout", "3s", "-"], { stdin: megabyte });
+    let sent = await send();
+    while (sent.code !== 4) sent = await send();
+    expect(sent.stderr).toMatch(/"counter".*Run its program[^]*enlarge the disk[^]*kv delete/);
+
+    (await openCounter()).close();
+    await until("the advised trim", async () => {
+      const { stdout } = await fixture.run(["status"]);
+      if (stdout.includes("kv defrag")) await fixture.mustRun(["kv", "defrag"]);
+      const [trim] = /trim --before \d+/.exec(stdout) ?? [];
+      if (trim !== undefined) await fixture.mustRun([...trim.split(" "), "--yes"]);
+      return trim !== undefined;
+    });
+    expect(await (await openCounter()).propose(1)).toBe(43);
   });
 });
 

@@ -137,7 +137,7 @@ describe("a retention policy", () => {
     (await runProgram()).program.kill();
     await expect(sendEntries(2_000)).rejects.toMatchObject({ code: "DISK_FULL" });
     expect(await diskFull()).toMatchObject({ suggestedLimitBytes: null, stateMachine: "journal" });
-    expect(await warnings()).toMatch(/"journal" keeps[^]*Free some disk space[^]*kv delete/);
+    expect(await warnings()).toMatch(/"journal" keeps[^]*run its program[^]*kv delete/);
     await wait(admin.kv.delete({ prefix: "snapshots/journal/" }));
     await wait(admin.kv.defragment());
     await fixture.runSeconds(3);

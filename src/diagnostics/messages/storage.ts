@@ -4,6 +4,7 @@ import { diskReserveBytes } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
+import type { DiskRemedy } from "../disk-remedies.ts";
 import { formatDuration } from "../durations.ts";
 import {
   formatCount,
@@ -58,7 +59,7 @@ export type RetentionBlockedDiagnostic =
   | {
       readonly type: "retention blocked";
       readonly stateMachine: StateMachineRetention;
-      /** True if the cluster has no space for a snapshot. */
+      /** True if even the headroom is used up, so that saves and deletions of keys are refused. */
       readonly isDiskFull: boolean;
     };
 
@@ -101,6 +102,8 @@ export interface DiskFullDiagnostic {
   readonly store?: StoreRetention;
   /** The name of a state machine that keeps the log from being trimmed far enough. */
   readonly stateMachine?: string;
+  /** The advice that replaces a size limit, because no limit would free enough space. */
+  readonly remedy?: DiskRemedy;
 }
 
 /** Reports a disk that will soon be full if the log keeps growing at its current rate. */
@@ -172,9 +175,8 @@ export const STORAGE_MESSAGES: MessageTable<StorageDiagnostic> = {
       `state machine "${name}" keeps the log from being trimmed`,
       `It needs the entries from index ${firstIndex} on, and so retains ${formatSize(retainedBytes)} of the log.`,
       diagnostic.isDiskFull
-        ? "No replica can save a newer snapshot on a full disk. Free some disk space, and then run its program."
-        : SAVE_SNAPSHOT_ADVICE,
-      giveUpStateMachineAdvice(name, suggestions),
+        ? "The disks have no space for a newer snapshot. Free some, and then run its program."
+        : lines(SAVE_SNAPSHOT_ADVICE, giveUpStateMachineAdvice(name, suggestions)),
     );
   },
 
@@ -262,24 +264,34 @@ function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
     `${nodes} ${has} too little free disk space to store new entries`,
     diskBytes > 0 &&
       `The log uses ${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk${retained}. At most ${formatSize(freeBytes)} is free, and a node needs up to ${formatSize(neededBytes)}.`,
-    `Free some disk space${onHosts(peers)}. No restart is needed.`,
   );
 }
 
-/** Says how to let the log shrink on a full disk. Returns false if that would not help. */
-function diskFullAdvice(
-  { suggestedLimitBytes, store, stateMachine }: DiskFullDiagnostic,
+/** Says how to make a full disk writable. Steps that lose no data come first. */
+function diskFullAdvice(diagnostic: DiskFullDiagnostic, suggestions: CommandSuggestions): string {
+  const { peers, stateMachine, remedy } = diagnostic;
+  if (stateMachine === undefined || remedy !== undefined)
+    return lines(
+      `Free some disk space${onHosts(peers)}. No restart is needed.`,
+      shrinkLogAdvice(diagnostic, suggestions),
+    );
+  return lines(
+    `State machine "${stateMachine}" blocks all trims. Run its program, then check again.`,
+    `If it cannot save a snapshot, enlarge the disk or free space${onHosts(peers)}.`,
+    giveUpStateMachineAdvice(stateMachine, suggestions, "As the last resort"),
+  );
+}
+
+/** Says how to let the log shrink on a full disk. Returns false if it will shrink by itself. */
+function shrinkLogAdvice(
+  { suggestedLimitBytes, store, remedy }: DiskFullDiagnostic,
   suggestions: CommandSuggestions,
 ): string | false {
   if (suggestedLimitBytes !== null) return retentionAdvice(suggestedLimitBytes, suggestions);
-  if (stateMachine !== undefined)
-    return giveUpStateMachineAdvice(
-      stateMachine,
-      suggestions,
-      `State machine "${stateMachine}" blocks all trims until it has space to save. If it is no longer needed, permanently delete its state:`,
-    );
-  if (store === undefined) return false;
-  return `If you cannot, see ${guide(suggestions, "if-a-disk-is-full", "operations")}.`;
+  if (remedy?.subcommand) return suggestions.adminAdvice(remedy.text, remedy.subcommand);
+  if (store === undefined) return remedy?.text ?? false;
+  const section = guide(suggestions, "if-a-disk-is-full", "operations");
+  return remedy === undefined ? `If you cannot, see ${section}.` : `${remedy.text} See ${section}.`;
 }
 
 /** Offers a size limit for the log as an alternative to freeing disk space. */

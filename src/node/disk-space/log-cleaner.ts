@@ -35,7 +35,7 @@ const READS_PER_STEP = 4;
  * The size up to which copies may use the space that a node reserves for a trim. A log with few
  * user entries can therefore be cleaned even if the disks are full.
  */
-const MAX_RESERVED_BYTES = 64 << 10;
+export const MAX_RESERVED_BYTES = 64 << 10;
 
 /** The dependencies of `LogCleaner`. */
 export interface LogCleanerDependencies {

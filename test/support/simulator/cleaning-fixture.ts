@@ -37,8 +37,9 @@ export class CleaningFixture {
   static async start(
     invariants?: readonly Invariant[],
     diskBytes = DISK_BYTES,
+    nodes = 3,
   ): Promise<CleaningFixture> {
-    const plan = { limits: LOG_LIMITS, store: true };
+    const plan = { limits: LOG_LIMITS, store: true, nodes };
     const scenario = await ScenarioFixture.bootstrapped(plan, invariants);
     for (const { disk } of scenario.cluster.machines.values()) disk.capacityBytes = diskBytes;
     const client = await scenario.connectClient(scenario.machine(1).host);

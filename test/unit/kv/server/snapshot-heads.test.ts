@@ -17,7 +17,11 @@ describe("SnapshotHeads", () => {
       fixture.put(`snapshots/${name}/0/00000`, headAt(10));
       fixture.put(`snapshots/${name}/head`, headAt(name === oldest ? 11 : 12));
     }
-    expect(new SnapshotHeads(fixture.store).findOldest(QUERY)).toEqual({ name: oldest, index: 11 });
+    expect(new SnapshotHeads(fixture.store).findOldest(QUERY)).toEqual({
+      name: oldest,
+      index: 11,
+      isLocked: false,
+    });
   });
 
   it.each([
@@ -33,6 +37,10 @@ describe("SnapshotHeads", () => {
     const fixture = new StoreFixture();
     fixture.put(key, value);
     fixture.put("snapshots/b/head", headAt(30));
-    expect(new SnapshotHeads(fixture.store).findOldest(QUERY)).toEqual({ name: "b", index: 30 });
+    expect(new SnapshotHeads(fixture.store).findOldest(QUERY)).toEqual({
+      name: "b",
+      index: 30,
+      isLocked: false,
+    });
   });
 });
