@@ -61,7 +61,7 @@ groups:
           severity: critical
         annotations:
           summary: The cluster rejects appends because too many disks are full.
-          description: Free disk space, or set a retention policy with 'raft retention'.
+          description: Run 'raft status -v' to see what fills the disk and what to do.
 
       - alert: RaftDiskFillingUp
         expr: predict_linear(raft_disk_free_bytes[6h], 24 * 3600) < 0
@@ -70,7 +70,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within a day.
-          description: Free disk space, or set a retention policy with 'raft retention'.
+          description: Run 'raft status -v' to see what fills the disk and what to do.
 
       # The threshold suits a nightly backup. A negative age means that the clock has gone back.
       - alert: RaftBackupOld
