@@ -249,3 +249,43 @@ describe("raft recover --discard-corrupt", () => {
     expect(await readCounter(successor)).toBe(5);
   });
 });
+
+describe("a backup with state machines", () => {
+  const replicate = (client: RaftClient, name: string) =>
+    client.replicate(name, {
+      initial: () => ({ value: 0 }),
+      apply: (state, amount: number) => (state.value += amount),
+      snapshot: (state) => String(state.value),
+      restore: (snapshot) => ({ value: Number(snapshot) }),
+    });
+
+  it("fails verification for each one that a pruning has lost, and restores the others", async () => {
+    const { fixture, client, backup } = await startSingleNode();
+    const [lost, saved] = [await replicate(client, "lost"), await replicate(client, "saved")];
+    await Promise.all([lost.propose(1), saved.propose(42)]);
+    await fixture.mustRun(["backup", backup]);
+    await add(client, 7);
+    await client.kv.defragment();
+    await fixture.mustRun(["backup", backup]);
+    await fixture.mustRun(["verify", backup]);
+    rmSync(join(backup, FIRST_FILE));
+    expect(await fixture.run(["verify", "-q", backup])).toMatchObject({
+      code: 7,
+      stdout: expect.stringMatching(/"lost" could not[^]*put them back[^]*"saved" could not/),
+    });
+
+    await saved.saveSnapshot();
+    await fixture.mustRun(["backup", backup]);
+    expect(JSON.parse((await fixture.run(["verify", "--json", backup])).stdout)).toMatchObject({
+      ok: false,
+      directories: [{ lostStateMachines: [{ name: "lost", code: "TRIMMED" }] }],
+    });
+    const restored = await restore(fixture, backup);
+    expect(restored.stderr).toContain('warning: state machine "lost" will fail with TRIMMED');
+    expect(await (await replicate(restored.client, "saved")).propose(0)).toBe(42);
+    await fixture.node(2).stop();
+    expect(await fixture.mustRun(["verify", fixture.dataDirOf(2)])).toContain(
+      'warning: state machine "lost"',
+    );
+  });
+});

@@ -54,7 +54,7 @@ export const backupCommand: RaftCommand = {
   notes: [
     "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store if that is more. Copy DIR only while no backup is running.",
     "The command exits with code 7 if the backup lacks a part of the key-value store. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
-    "To drop old user entries, delete the oldest files in DIR. The store needs the files from its latest snapshot on, so move old files elsewhere and run `raft verify DIR` first.",
+    "To drop old user entries, delete the oldest files in DIR. The store and each state machine need the files from their latest snapshots on, so move old files elsewhere and run `raft verify DIR` first.",
     "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
