@@ -87,5 +87,40 @@ describe.skipIf(noLanReason !== null)("a cluster beside a neighbor with the same
     const restore = ["restore", backup, "--id", "4"];
     for (const machine of [mine, spare])
       await expectFailure(machine, restore, 8, /already running[^]*the key file/);
+    await shareNewKey([spare], "outdated.key");
+    await expectFailure(spare, restore, 8, /already running[^]*the key file/);
+  });
+
+  it("tells a restored or recovered cluster from neighbors that have the same log", async () => {
+    const lan = createLan(4);
+    const [origin, mine, sibling, spare] = lan as [LanHost, LanHost, LanHost, LanHost];
+    await Promise.all(lan.map((machine) => shareNewKey([machine])));
+    const backUp = async (machine: LanHost, name: string) => {
+      const backup = join(machine.directory, name);
+      await machine.mustRun(["backup", backup]);
+      return ["restore", backup, "--id", "1"];
+    };
+    await origin.bootstrap(1);
+    await origin.mustRun(["send", "trimmed", "retained"]);
+    await origin.mustRun(["trim", "--before", "3", "--yes"]);
+    const restoreOrigin = await backUp(origin, "backup");
+    await origin.node(1).stop();
+    for (const machine of [sibling, mine]) {
+      await machine.mustRun(restoreOrigin);
+      await machine.up(1).ready();
+    }
+    await expectFailure(spare, await backUp(mine, "restored"), 8, "already running");
+
+    await mine.node(1).stop();
+    await mine.mustRun(["recover", "--yes"]);
+    await mine.up(1).ready();
+    const restoreMine = await backUp(mine, "recovered");
+    await expectFailure(spare, restoreMine, 8, "already running");
+
+    await mine.node(1).stop();
+    await origin.up(1).ready();
+    const { code, stderr } = await spare.run(restoreMine);
+    expect(code, stderr).toBe(0);
+    expect(stderr.match(/ignoring the running cluster/g)).toHaveLength(2);
   });
 });
