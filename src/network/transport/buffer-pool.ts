@@ -32,7 +32,7 @@ const MAX_POOLED_BYTES_PER_SIZE = 4 << 20;
 /**
  * The smallest buffer that is freed explicitly. The garbage collector is cheaper for smaller ones.
  */
-const MIN_FREED_BYTES = 4_096;
+export const MIN_FREED_BYTES = 4_096;
 /**
  * The most that the runtime allocates beyond the requested size. If an `ArrayBuffer` exceeds its
  * view by more than this, it also holds other data and must not be freed.

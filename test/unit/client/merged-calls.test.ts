@@ -21,6 +21,33 @@ import {
 /** A timeout that is longer than any outage in this file. */
 const LONG_TIMEOUT_MS = 60_000;
 
+describe("RaftClient.send with a reused buffer and array", () => {
+  it.each([{}, { requestId: "order-17" }, { ifLast: 2 }])(
+    "appends what they held at the call (options: %j)",
+    async (options) => {
+      const { cluster, client } = await createClientWithEntry("first");
+      const buffer = Buffer.from("abc");
+      const entries = [buffer.subarray(1), "text", buffer];
+      const array = client.send(entries, options);
+      entries.length = 0;
+      const single = client.send(buffer.fill("d"));
+      buffer.fill("x");
+      await cluster.settled(Promise.all([array, single]));
+      expect(cluster.committed()).toEqual(["first", "bc", "text", "abc", "ddd"]);
+    },
+  );
+
+  it("frees only its own copy of a large buffer", async () => {
+    const { cluster, client } = await createClientWithEntry("first");
+    const buffer = Buffer.alloc(10_000);
+    await cluster.settled(
+      Promise.all([client.send(buffer.fill("a")), client.send([buffer.fill("b")])]),
+    );
+    expect(cluster.committed()).toEqual(["first", "a".repeat(10_000), "b".repeat(10_000)]);
+    expect(buffer).toHaveLength(10_000);
+  });
+});
+
 describe("RaftClient.send with two calls batched into one request", () => {
   it("still appends the second call's entry if the first call times out and is retried alone", async () => {
     const { cluster, client } = await createClientWithEntry("first");
