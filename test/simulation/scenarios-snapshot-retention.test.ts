@@ -172,6 +172,15 @@ describe("a save on a full disk", () => {
     await runProgram();
   });
 
+  it("is accepted if it is small, although a large store has just used the headroom", async () => {
+    await startCluster(5e6);
+    const { replica } = await runProgram();
+    for (let key = 0; key < 50; key++) await wait(admin.kv.put(`${key}`, "x".repeat(20_000)));
+    await expect(sendEntries(2_000)).rejects.toMatchObject(DISK_FULL);
+    expect(fixture.log.state.summary.store.snapshot?.bytes).toBeGreaterThan(1e6);
+    await wait(replica.saveSnapshot());
+  });
+
   it("is refused if it is too large, and leaves space for the store and for deletions", async () => {
     await startCluster(DISK_BYTES + 2e6);
     let padding = "";

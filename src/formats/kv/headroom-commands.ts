@@ -28,7 +28,7 @@ export function isShrinkingPayload(payload: Uint8Array): boolean {
 export function isSavePayload(payload: Uint8Array): boolean {
   const command = tryDecodeCommand(payload);
   if (command === null) return false;
-  // A grant does not name its lock, but the leases of locks are those without a grace period.
+  // A grant does not name its lock, so accept every lease that, like a lock's, has no grace period.
   if (command.type === "grant") return command.noGrace === true;
   if (command.type !== "put" && command.type !== "txn") return isShrinking(command);
   const puts = command.type === "put" ? [command.request] : putsOf(command.request);

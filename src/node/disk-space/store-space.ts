@@ -30,6 +30,8 @@ const MIN_URGENT_CLEANING_FACTOR = 1.25;
 const BASE_HEADROOM_BYTES = 128e6;
 /** The share of that part that the save of a state machine leaves for deletions and new files. */
 const SAVE_MARGIN_FRACTION = 0.25;
+/** The size of a request of a save that is too small to matter to the store's next snapshot. */
+const MAX_SMALL_SAVE_BYTES = 65_536;
 /**
  * The factor by which the store can grow between two snapshots. Its service writes one once the
  * commands are four times as large as the last, and all of those commands may add to the store.
@@ -98,12 +100,17 @@ export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): 
  *
  * A node does not know the size of the store. It uses the size of the latest snapshot and of the
  * commands since, which is too high if those commands have replaced keys.
+ *
+ * The store may have just used its part of the headroom. If that snapshot releases half of the log,
+ * no further one is needed, so a small request leaves only the margin.
  */
 export function minFreeBytesForSave(log: SizedLog, requestBytes: number): number {
   const first = lastIncludedIndexOf(log.state.summary.store) + 1;
   const userBytes = clientBytesFrom(first, log) + copiedBytesAfterSnapshot(log);
   const storeBytes = Math.max(bytesFrom(first, log) - userBytes, snapshotBytesOf(log));
   const marginBytes = SAVE_MARGIN_FRACTION * Math.min(log.recordBytes, BASE_HEADROOM_BYTES);
+  const isReleased = bytesFrom(first, log) <= log.recordBytes / 2;
+  if (isReleased && requestBytes <= MAX_SMALL_SAVE_BYTES) return requestBytes + marginBytes;
   return requestBytes + CHUNK_OVERHEAD_FACTOR * (storeBytes + requestBytes) + marginBytes;
 }
 
