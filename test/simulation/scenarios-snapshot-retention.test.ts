@@ -189,8 +189,13 @@ describe("a save on a full disk", () => {
     await wait(admin.setRetention({ bytes: LIMIT_BYTES, ageMs: null }));
     await expect(sendEntries(2_000)).rejects.toMatchObject(DISK_FULL);
     padding = " ".repeat(1.2e6);
-    for (let attempt = 0; attempt < 3; attempt++)
-      await expect(wait(replica.saveSnapshot())).rejects.toMatchObject(DISK_FULL);
+    await expect(wait(replica.saveSnapshot())).rejects.toMatchObject(DISK_FULL);
+    expect((await wait(admin.kv.quota())).dataBytes).toBeLessThan(10_000);
+    const flood = async (): Promise<void> => {
+      for (let chunk = 0; chunk < 50; chunk++)
+        await wait(admin.kv.put(`snapshots/journal/1/${chunk}`, " ".repeat(70_000)));
+    };
+    await expect(flood()).rejects.toMatchObject(DISK_FULL);
     await wait(admin.kv.defragment());
     replica.close();
     await wait(admin.kv.delete({ prefix: "snapshots/journal/" }));
