@@ -199,6 +199,8 @@ describe("an incomplete store", () => {
     await expectFailure(fixture, ["restore", backup, "--id", "2"], 8, INCOMPLETE);
     const restored = await restore(fixture, backup, "--ignore-incomplete");
     expect(restored.stderr).toMatch(INCOMPLETE);
+    // `raft recover` does nothing if the node has written no entry since the restore.
+    await restored.client.send("first");
     await fixture.node(2).stop();
     await expectIncomplete(fixture, fixture.dataDirOf(2));
     const recovered = await recover(fixture, 2);
