@@ -7,7 +7,7 @@ import { diskReserveBytes } from "../base/limits.ts";
 import type { RetentionPolicy, WallMs } from "../base/types.ts";
 import type { ClosedSegment } from "../storage/types.ts";
 import type { Diagnostic } from "./diagnostics.ts";
-import { type DiskRemedy, SMALL_LOG_REMEDY } from "./disk-remedies.ts";
+import type { DiskRemedy } from "./disk-remedies.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
 import type { DiskFullDiagnostic } from "./messages/storage.ts";
@@ -21,7 +21,9 @@ const GROWTH_WINDOW_MS = 7 * DAY_MS;
  */
 const WARNING_HORIZON_MS = 30 * DAY_MS;
 /** The largest share of the log that a suggested size limit retains. */
-const MAX_RETAINED_FRACTION = 0.75;
+export const MAX_RETAINED_FRACTION = 0.75;
+/** The share of the log's space that may go to the new files that a node creates after a trim. */
+const PREALLOCATED_FRACTION = 0.1;
 
 /** The usage of the disk that holds a node's data directory. */
 export interface DiskUsage {
@@ -65,7 +67,10 @@ export function diagnoseFullDisks(
   full: readonly PeerDiskUsage[],
   stateMachine?: string,
 ): readonly Diagnostic[] {
-  const canTrimmingHelp = (usage: DiskUsage): boolean => suggestSizeLimit(usage) !== null;
+  const canTrimmingHelp = (usage: PeerDiskUsage): boolean =>
+    usage.remedy === undefined
+      ? suggestSizeLimit(usage) !== null
+      : usage.remedy.subcommand !== null;
   const groups = [full.filter(canTrimmingHelp), full.filter((usage) => !canTrimmingHelp(usage))];
   groups.sort((a, b) => b.length - a.length);
   return groups.flatMap((usages): Diagnostic | readonly Diagnostic[] => {
@@ -85,10 +90,8 @@ export function diagnoseFullDisks(
       logBytes: first.logBytes,
       diskBytes: first.diskBytes,
       ...chooseRemedies(first, limits.length === 0 ? null : Math.min(...limits)),
-      ...(stateMachine !== undefined &&
-        limits.length > 0 && { suggestedLimitBytes: null, stateMachine }),
+      ...(stateMachine !== undefined && { suggestedLimitBytes: null, stateMachine }),
       ...(remedy !== undefined && { suggestedLimitBytes: null, remedy }),
-      ...(limits.length === 0 && first.diskBytes > 0 && { remedy: SMALL_LOG_REMEDY }),
     };
   });
 }
@@ -97,7 +100,8 @@ export function diagnoseFullDisks(
 export function writableLogBytes({ freeBytes, diskBytes, logBytes, store }: DiskUsage): number {
   const usableBytes = logBytes + freeBytes - diskReserveBytes(diskBytes);
   // The headroom is never larger than the log, so half of the space always leaves enough of it.
-  return Math.min(logBytes, Math.max(usableBytes - (store?.headroomBytes ?? 0), usableBytes / 2));
+  const fittingBytes = Math.max(usableBytes - (store?.headroomBytes ?? 0), usableBytes / 2);
+  return (1 - PREALLOCATED_FRACTION) * Math.min(logBytes, fittingBytes);
 }
 
 /** Returns the largest size of the log after a trim that is worth its deletions, in bytes. */
@@ -154,23 +158,21 @@ export function diagnoseFillingDisk(
 }
 
 /**
- * Returns a size for the log, in bytes, that trims at least a quarter of the log and leaves twice
- * the disk reserve and the headroom for snapshots free.
+ * Suggests a size limit for the log, in bytes, that trims at least a quarter of the log and leaves
+ * twice the disk reserve and the headroom for snapshots free. Returns null if trimming would not
+ * help, because the log is too small a part of what fills the disk.
  */
-export function targetLogBytes({ freeBytes, diskBytes, logBytes, store }: DiskUsage): number {
+export function suggestSizeLimit({
+  freeBytes,
+  diskBytes,
+  logBytes,
+  store,
+}: DiskUsage): number | null {
   const usableBytes = logBytes + freeBytes - 2 * diskReserveBytes(diskBytes);
   // The headroom shrinks with the log, so a third of the space always leaves enough of it.
   const fittingBytes = Math.max(usableBytes - (store?.headroomBytes ?? 0), usableBytes / 3);
-  return Math.min(MAX_RETAINED_FRACTION * logBytes, fittingBytes);
-}
-
-/**
- * Suggests a size limit of at most {@link targetLogBytes}. Returns null if trimming would not help,
- * because the log is too small a part of what fills the disk.
- */
-export function suggestSizeLimit(usage: DiskUsage): number | null {
-  const limitBytes = targetLogBytes(usage);
-  if (usage.diskBytes === 0 || limitBytes < 0.25 * usage.logBytes || limitBytes < 1e6) return null;
+  const limitBytes = Math.min(MAX_RETAINED_FRACTION * logBytes, fittingBytes);
+  if (diskBytes === 0 || limitBytes < 0.25 * logBytes || limitBytes < 1e6) return null;
   // Round down to one significant digit, so that the limit is easy to type.
   return Number(String(Math.floor(limitBytes)).replaceAll(/\B\d/g, "0"));
 }

@@ -60,6 +60,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "retainedBytes",
   "userBytes",
   "isLocked",
+  "remedy",
   "firstIndex",
   "dataBytes",
   "diskLimitBytes",

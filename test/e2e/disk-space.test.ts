@@ -262,9 +262,15 @@ describe.skipIf(!canMount)("a cleaned log that a state machine holds on a full d
       return (await client.retention()).cleanedBefore > lastIndex;
     });
     const send = () => fixture.run(["send", "-q", "--timeout", "3s", "-"], { stdin: megabyte });
-    let sent = await send();
-    while (sent.code !== 4) sent = await send();
-    expect(sent.stderr).toMatch(/"counter".*Run its program[^]*enlarge the disk[^]*kv delete/);
+    const refusal = await until(
+      "a full disk",
+      async () => {
+        const { stderr } = await send();
+        return stderr.includes('"counter"') && stderr;
+      },
+      120_000,
+    );
+    expect(refusal).toMatch(/Run its program[^]*enlarge the disk[^]*kv delete/);
 
     (await openCounter()).close();
     await until("the advised trim", async () => {

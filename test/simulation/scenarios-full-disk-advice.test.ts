@@ -105,11 +105,14 @@ async function follow(advice: string): Promise<boolean> {
     firstIndex = await wait(client.trim(Number(argument)));
     const [, amount, unit] = /about ([\d.]+) (k|M)B/.exec(advice)!;
     const deletedBytes = indexes.filter((index) => index < firstIndex).length * ENTRY.length;
-    expect((Number(amount) * (unit === "M" ? 1e6 : 1e3)) / deletedBytes).toBeCloseTo(1, 0.5);
+    const announcedBytes = Number(amount) * (unit === "M" ? 1e6 : 1e3);
+    expect(Math.abs(announcedBytes - deletedBytes)).toBeLessThan(0.15 * deletedBytes);
   } else {
     expect(step).toMatch(/^retention [\d.]+MB$/);
     const policy = { bytes: Number.parseFloat(argument) * 1e6, ageMs: null };
     firstIndex = await wait(client.setRetention(policy));
+    const keptBytes = indexes.filter((index) => index >= firstIndex).length * ENTRY.length;
+    expect(keptBytes).toBeGreaterThan(policy.bytes / 3);
   }
   indexes = indexes.filter((index) => index >= firstIndex);
   return firstIndex > 0;
@@ -184,5 +187,39 @@ describe.each([1, 3])("the advice for full disks in a cluster of %i", (nodes) =>
     await expect(deletion).rejects.not.toThrow(/raft kv/);
     expect(await readAdvice()).not.toMatch(/raft (kv|trim|retention)/);
     expect(await readAdvice()).toContain("Trimming would not help");
+  });
+});
+
+describe("the advice for a full disk", () => {
+  it("names a trim if other files leave too little space for any size limit", async () => {
+    await fillDisks(1, ["a busy store"]);
+    await addOtherFiles(900_000);
+    expect(await readAdvice()).toMatch(/raft trim/);
+    await expectRecovery([]);
+  });
+
+  it("names a trim and its amount if a size limit would keep only snapshots", async () => {
+    fixture = await CleaningFixture.start([], DISK_BYTES, 1);
+    indexes = [];
+    await wait(fixture.client.setRetention({ bytes: DISK_BYTES, ageMs: null }));
+    await wait(fixture.client.kv.put("large", "x".repeat(900_000)));
+    while (await isAccepted(send()));
+    await wait(fixture.client.kv.defragment());
+    expect(await readAdvice()).toMatch(/raft trim/);
+    await expectRecovery([]);
+  });
+
+  it("ignores the old snapshots of a follower that receives no more entries", async () => {
+    fixture = await CleaningFixture.start([], 6 * DISK_BYTES);
+    indexes = [];
+    fixture.scenario.follower().disk.capacityBytes = 4e6;
+    const { replica } = await startProgram(0);
+    await wait(replica.propose("unsaved"));
+    await send(330);
+    await fixture.runSeconds(3);
+    await wait(replica.saveSnapshot());
+    await wait(fixture.client.kv.defragment());
+    expect(await readAdvice()).toMatch(/raft retention/);
+    await expectRecovery(["an idle head"]);
   });
 });

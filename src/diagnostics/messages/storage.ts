@@ -276,8 +276,8 @@ function diskFullAdvice(diagnostic: DiskFullDiagnostic, suggestions: CommandSugg
       shrinkLogAdvice(diagnostic, suggestions),
     );
   return lines(
-    `State machine "${stateMachine}" blocks all trims. Run its program, then check again.`,
-    `If it cannot save a snapshot, enlarge the disk or free space${onHosts(peers)}.`,
+    `State machine "${stateMachine}" holds the log. Run its program, then check again.`,
+    `If it saves no snapshot within 10 minutes, enlarge the disk${onHosts(peers)}.`,
     giveUpStateMachineAdvice(stateMachine, suggestions, "As the last resort"),
   );
 }

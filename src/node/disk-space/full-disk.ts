@@ -16,9 +16,9 @@ import {
 } from "../../diagnostics/disk-remedies.ts";
 import {
   type DiskUsage,
+  MAX_RETAINED_FRACTION,
   maxRetainedBytes,
   suggestSizeLimit,
-  targetLogBytes,
   writableLogBytes,
 } from "../../diagnostics/disk-usage.ts";
 import type { StateMachineRetention } from "../../diagnostics/request-failures.ts";
@@ -50,33 +50,40 @@ export interface FullDiskFindings {
 /** Returns the next step toward a writable disk. Steps that delete nothing come first. */
 export function examineFullDisk(disk: FullDisk): FullDiskFindings {
   const { log, usage, head, quorumBytes } = disk;
-  const limitBytes = suggestSizeLimit(usage);
-  if (limitBytes === null || usage.store?.retention.isIncomplete === true) return {};
+  if (usage.diskBytes === 0 || usage.store?.retention.isIncomplete === true) return {};
   const freesEnough = (firstEntry: LogIndex): boolean =>
     bytesFrom(firstEntry, log) <= maxRetainedBytes(usage);
-  const needsTrim = !isLimitEffective(limitBytes, disk);
+  if (!freesEnough(Infinity)) return { remedy: SMALL_LOG_REMEDY };
+  const limitBytes = suggestSizeLimit(usage);
+  const needsTrim = limitBytes === null || !isLimitAdvisable(limitBytes, disk);
+
+  // If a quorum continues without this member, it does not learn of newer snapshots. The leader
+  // then names any snapshot that is in the way.
+  if (!log.acceptsEntries && quorumBytes > 0)
+    return needsTrim ? { remedy: chooseTrim(Infinity, disk) } : {};
 
   if (head !== null && !freesEnough(head.firstIndex)) {
     // A size limit still trims up to the head, and cleans the rest if that has few user entries.
-    const isCleaned =
-      MIN_CLEANING_FACTOR * head.userBytes <= limitBytes && canCopy(head.userBytes, disk);
-    if (needsTrim || !isCleaned) return examineStateMachine(head, disk);
+    const { userBytes } = head;
+    if (needsTrim || MIN_CLEANING_FACTOR * userBytes > limitBytes || !canCopy(userBytes, disk))
+      return examineStateMachine(head, disk);
   }
-  if (usage.store !== undefined && !freesEnough(firstNeededByStore(log)))
+  if (!freesEnough(firstNeededByStore(log)))
     return { remedy: quorumBytes > 0 ? STORE_SNAPSHOT_REMEDY : noSpaceRemedy(null) };
-  return needsTrim ? { remedy: chooseTrim(disk) } : {};
+  const firstNeeded = Math.min(firstNeededByStore(log), head?.firstIndex ?? Infinity);
+  return needsTrim ? { remedy: chooseTrim(firstNeeded, disk) } : {};
 }
 
-/** Chooses the smallest trim that reaches the target size, or the largest that snapshots allow. */
-function chooseTrim({ core, log, usage, head }: FullDisk): DiskRemedy {
-  const limit = Math.min(core.commitIndex, firstNeededByStore(log), head?.firstIndex ?? Infinity);
+/** Chooses the smallest trim that leaves room for the log to grow, but not beyond `firstNeeded`. */
+function chooseTrim(firstNeeded: LogIndex, { core, log, usage }: FullDisk): DiskRemedy {
+  const targetBytes = MAX_RETAINED_FRACTION * writableLogBytes(usage);
   let [before, retainedBytes] = [0, log.recordBytes];
   for (const { lastIndex, recordBytes } of log.closedSegments) {
-    if (lastIndex >= limit || retainedBytes <= targetLogBytes(usage)) break;
+    if (lastIndex >= Math.min(firstNeeded, core.commitIndex) || retainedBytes <= targetBytes) break;
     before = lastIndex + 1;
     retainedBytes -= recordBytes;
   }
-  if (retainedBytes > maxRetainedBytes(usage)) return SMALL_LOG_REMEDY;
+  if (retainedBytes >= writableLogBytes(usage)) return SMALL_LOG_REMEDY;
   const userBytes = log.copiedBytes + log.clientBytes;
   return trimRemedy(before, userBytes - clientBytesFrom(before, log), userBytes);
 }
@@ -92,17 +99,22 @@ function examineStateMachine(
 
 /**
  * Reports whether the suggested size limit, or a lower one that already applies, would make the
- * disk writable if no snapshot were in the way.
+ * disk writable if no snapshot were in the way, and would delete about as much as users expect.
  */
-function isLimitEffective(suggestedBytes: number, disk: FullDisk): boolean {
+function isLimitAdvisable(suggestedBytes: number, disk: FullDisk): boolean {
   const { core, log, usage } = disk;
   const policyBytes = log.state.summary.retention.policy.bytes;
   // The default size limit works by a cleaning.
   if (policyBytes === null && (usage.store?.limitBytes ?? Infinity) <= suggestedBytes)
     return canCopy(userBytesOf(log), disk);
+  const bytes = Math.min(suggestedBytes, policyBytes ?? Infinity);
+  const firstEntry = firstRetainedBySize({ bytes, ageMs: null }, log, core);
   // A trim that ends within the cleaned range only hides copies, and deletes no segment.
-  const policy = { bytes: Math.min(suggestedBytes, policyBytes ?? Infinity), ageMs: null };
-  return bytesFrom(firstRetainedBySize(policy, log, core), log) < writableLogBytes(usage);
+  if (bytesFrom(firstEntry, log) >= writableLogBytes(usage)) return false;
+  if (bytes === policyBytes) return true;
+  // If the log ends in snapshots or copies, a limit keeps those instead of the user entries.
+  const expectedBytes = ((log.copiedBytes + log.clientBytes) * bytes) / log.recordBytes;
+  return clientBytesFrom(firstEntry, log) >= expectedBytes / 2;
 }
 
 function canCopy(userBytes: number, { quorumBytes }: FullDisk): boolean {

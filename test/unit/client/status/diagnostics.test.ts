@@ -147,7 +147,6 @@ describe("diagnoseCluster", () => {
         logBytes: 16e6,
         diskBytes: 250e9,
         suggestedLimitBytes: null,
-        remedy: { text: "Deleting old entries would free too little space.", subcommand: null },
       },
     ]);
   });
