@@ -99,6 +99,7 @@ class JsonChannel implements Channel {
   readonly input: IncomingMessage;
   readonly output: ServerResponse;
   readonly reader = new JsonReader();
+  readonly hasWindow = false;
   readonly isLenient = true;
   readonly connection: Socket;
   readonly writesLines: boolean;
