@@ -75,6 +75,17 @@ describe("a leader with a link of 10 Mbit/s", () => {
     expect(await fixture.put(load)).toMatchObject({ elections: 0, failures: 0 });
   });
 
+  it.each([3, 5])("keeps leading %i nodes if the delay of other traffic ends", async (nodes) => {
+    const fixture = await SlowLinkFixture.start({ nodes, linkQuality: slowLink(10) });
+    for (const delayMs of [40, 80]) {
+      fixture.setLinks({ ...slowLink(10), minDelayMs: delayMs, maxDelayMs: delayMs });
+      await fixture.sim.runFor(2_000);
+    }
+    fixture.setLinks(slowLink(10));
+    const load = { writers: [0], valueBytes: 1e6, durationMs: 6_000, pauseMs: 700 };
+    expect(await fixture.put(load)).toMatchObject({ elections: 0, failures: 0 });
+  });
+
   it("uses the bandwidth again after the path has become longer", async () => {
     const fixture = await SlowLinkFixture.start({ linkQuality: slowLink(10) });
     fixture.setLinks({ ...slowLink(10), minDelayMs: 40, maxDelayMs: 40 });
@@ -82,5 +93,31 @@ describe("a leader with a link of 10 Mbit/s", () => {
     await fixture.put({ ...load, durationMs: 6_000 });
     const { puts, elapsedMs } = await fixture.put({ ...load, durationMs: 3_000 });
     expect((2 * puts * load.valueBytes) / elapsedMs).toBeGreaterThan(0.7 * slowLink(10).bytesPerMs);
+  });
+});
+
+describe("a leader with a link of 50 Mbit/s", () => {
+  const LARGE_PUT = { writers: [0], valueBytes: 1e6, durationMs: 0 };
+
+  it.each([
+    { when: "before", waitMs: 2_000 },
+    { when: "with", waitMs: 0 },
+  ])("commits 1 MB soon if a delay of 120 ms begins $when the write", async ({ waitMs }) => {
+    const fixture = await SlowLinkFixture.start({ linkQuality: slowLink(50) });
+    fixture.setLinks({ ...slowLink(50), minDelayMs: 60, maxDelayMs: 60 });
+    await fixture.sim.runFor(waitMs);
+    const result = await fixture.put(LARGE_PUT);
+    expect(result).toMatchObject({ elections: 0, failures: 0 });
+    expect(result.slowestMs).toBeLessThan(2_000);
+  });
+
+  it("commits 1 MB soon if the round trip wanders between 40 and 120 ms", async () => {
+    const fixture = await SlowLinkFixture.start({ linkQuality: slowLink(50) });
+    const { cluster } = fixture.sim.scenario;
+    cluster.network.interceptor = () => 40 + 20 * Math.sin(cluster.nowMs / 100);
+    await fixture.sim.runFor(2_000);
+    const result = await fixture.put(LARGE_PUT);
+    expect(result).toMatchObject({ elections: 0, failures: 0 });
+    expect(result.slowestMs).toBeLessThan(2_000);
   });
 });
