@@ -93,7 +93,7 @@ export interface RaftTimings {
 
 /** The limits that a leader applies to replication and to new proposals. */
 export interface RaftLimits {
-  /** The maximum number of unacknowledged bytes per follower. */
+  /** The maximum number of unacknowledged bytes per follower. A lagging one gets 50% more. */
   readonly maxInflightBytes: number;
   /** The maximum size of the records in one AppendEntries message, unless one record is larger. */
   readonly maxAppendBytes: number;

@@ -28,6 +28,11 @@ export const FINISHED_STREAM_WINDOW = 64;
  * send a frame of this size without waiting for an acknowledgment.
  */
 export const MIN_CONGESTION_WINDOW_BYTES = 9_600;
+/**
+ * The factor by which low-priority streams may use more of the receiver's buffer. If the buffers
+ * pace the commits, a lagging follower with the same share as the others would never gain.
+ */
+export const BACKGROUND_WINDOW_FACTOR = 2;
 
 /**
  * The `base` value that acknowledges an entire stream. The receiver uses it for finished streams,
