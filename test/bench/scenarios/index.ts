@@ -2,7 +2,7 @@
  * Lists the benchmark scenarios. Add a new scenario here to make it available to `npm run bench`.
  */
 import type { Scenario } from "../scenario.ts";
-import { catchUpScenario } from "./catch-up.ts";
+import { catchUpScenario, largeCatchUpScenario } from "./catch-up.ts";
 import { floodScenario } from "./flood.ts";
 import { idleScenarios } from "./idle.ts";
 import { kvScenarios } from "./kv.ts";
@@ -14,6 +14,7 @@ import { throughputScenarios } from "./throughput.ts";
 export const SCENARIOS: readonly Scenario[] = [
   ...throughputScenarios,
   catchUpScenario,
+  largeCatchUpScenario,
   startScenario,
   ...idleScenarios,
   floodScenario,
