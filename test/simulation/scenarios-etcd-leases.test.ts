@@ -65,7 +65,7 @@ describe("a lease", () => {
   });
 
   it("survives while its server writes a snapshot that takes longer than the TTL", async () => {
-    for (let batch = 0; batch < 10; batch++) {
+    for (let batch = 0; batch < 30; batch++) {
       const puts = Array.from({ length: 100 }, (_, at) => op.put(`${batch}/${at}`, ".".repeat(50)));
       await etcd.sim.wait(server.api.txn(txnRequest(puts), DEFAULT_CALL));
     }
