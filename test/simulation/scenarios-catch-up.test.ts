@@ -25,6 +25,7 @@ interface Case {
   readonly lagging: string;
   readonly entryBytes: number;
   readonly nodes?: number;
+  readonly hasSessions?: boolean;
   /** The duration of a disk sync on every node. */
   readonly syncMs?: number;
   readonly receiveBufferBytes?: number;
@@ -40,6 +41,7 @@ describe("a busy leader", () => {
     { lagging: "two followers", nodes: 5, entryBytes: 10_000 },
     { lagging: "a new member", nodes: 1, entryBytes: 100_000 },
     // In these cases, the windows limit the follower that is up to date too.
+    { lagging: "a distant follower", entryBytes: 10_000, delayMs: 40, hasSessions: true },
     ...[100_000, 1_000_000].map((entryBytes) => ({
       lagging: "a follower with a small buffer",
       entryBytes,
@@ -53,7 +55,14 @@ describe("a busy leader", () => {
       syncMs: 100,
     },
   ])("lets $lagging catch up under entries of $entryBytes bytes", async (options) => {
-    const { entryBytes, nodes = 3, receiveBufferBytes = 8 << 20, delayMs = 0, syncMs } = options;
+    const {
+      entryBytes,
+      nodes = 3,
+      receiveBufferBytes = 8 << 20,
+      delayMs = 0,
+      syncMs,
+      hasSessions,
+    } = options;
     const sim = await JournalFixture.start({ ...PLAN, nodes, receiveBufferBytes }, []);
     const { scenario } = sim;
     const leader = scenario.leader()!;
@@ -73,7 +82,9 @@ describe("a busy leader", () => {
     for (const machine of lagging) machine.kill();
     const done = new AbortController();
     const writers = Array.from({ length: LOAD_BYTES / entryBytes }, async () => {
-      while (!done.signal.aborted) await client.send(new Uint8Array(entryBytes));
+      // In a session of its own, each entry becomes one record.
+      const session = hasSessions ? client.session() : client;
+      while (!done.signal.aborted) await session.send(new Uint8Array(entryBytes));
     });
     await sim.until("a lag", () => logBytes() > LAG_BYTES);
     if (nodes === 1) lagging.push(scenario.machine(scenario.cluster.addMachine(2).id));
@@ -83,8 +94,14 @@ describe("a busy leader", () => {
 
     const endBytes = logBytes() + MAX_GROWTH_BYTES;
     const lagBytes = () => logBytes() - Math.min(...lagging.map((each) => logBytes(each)));
-    await sim.until("the end of the test", () => lagBytes() < LOAD_BYTES || logBytes() > endBytes);
-    expect(lagBytes()).toBeLessThan(LOAD_BYTES);
+    // The uncommitted entries, and the committed ones that are in flight, are no lag.
+    const currentBytes = 2 * LOAD_BYTES;
+    expect(lagBytes()).toBeGreaterThan(currentBytes);
+    await sim.until(
+      "the end of the test",
+      () => lagBytes() < currentBytes || logBytes() > endBytes,
+    );
+    expect(lagBytes()).toBeLessThan(currentBytes);
     done.abort();
     await sim.wait(Promise.all([...writers, added]));
   });

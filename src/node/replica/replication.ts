@@ -17,6 +17,7 @@ import { termOf, verifyRecords, type RecordHeader } from "../../formats/record.t
 import type { Core } from "../../raft/core.ts";
 import type { AppendEntries, RecordMetadata } from "../../raft/messages.ts";
 import type { SendAction } from "../../raft/ready.ts";
+import { CATCH_UP_INFLIGHT_FACTOR } from "../../raft/replication.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { Connection } from "../../network/transport/types.ts";
@@ -108,7 +109,10 @@ export class Replication {
     const isBackground = isCatchUp(action);
     const datagramBytes =
       connection === undefined ? 0 : maxDatagramBytes(connection.remote.address);
-    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, TARGET_APPEND_BYTES);
+    // The transport limits the number of messages in flight, so a lagging follower needs larger
+    // ones in order to gain.
+    const targetBytes = (isBackground ? CATCH_UP_INFLIGHT_FACTOR : 1) * TARGET_APPEND_BYTES;
+    const appendBytes = Math.max(datagramBytes - APPEND_OVERHEAD_BYTES, targetBytes);
     const limitBytes = Math.min(action.maxBytes, appendBytes);
     // Send single records to a follower that is too old for the log. It then rejects the format
     // entry, which names the release that it needs, and not a later record of an unknown kind.
@@ -232,7 +236,8 @@ export class Replication {
     if (message.term !== this.#earlyTerm) this.#clearEarly(message.term);
     const { bytes = EMPTY } = frame;
     const isOverCountLimit = this.#early.size >= MAX_EARLY_APPENDS;
-    const isOverByteLimit = this.#earlyBytes + bytes.length > DEFAULT_LIMITS.maxInflightBytes;
+    const isOverByteLimit =
+      this.#earlyBytes + bytes.length > CATCH_UP_INFLIGHT_FACTOR * DEFAULT_LIMITS.maxInflightBytes;
     if (
       this.#early.has(message.prevLogIndex) ||
       isOverCountLimit ||

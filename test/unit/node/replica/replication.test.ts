@@ -297,7 +297,7 @@ describe("Replication.sendAppendEntries", () => {
       "sends committed entries to a lagging follower at background priority",
       2,
       1_200,
-      32_768,
+      49_152,
       true,
     ],
     [
