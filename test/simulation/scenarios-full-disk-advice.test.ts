@@ -203,10 +203,23 @@ describe("the advice for a full disk", () => {
     indexes = [];
     await wait(fixture.client.setRetention({ bytes: DISK_BYTES, ageMs: null }));
     await wait(fixture.client.kv.put("large", "x".repeat(900_000)));
-    while (await isAccepted(send()));
+    expect(await isAccepted(send(1_000))).toBe(false);
     await wait(fixture.client.kv.defragment());
     expect(await readAdvice()).toMatch(/raft trim/);
     await expectRecovery([]);
+  });
+
+  it("is not defeated by a cleaning whose copies barely fit", async () => {
+    fixture = await CleaningFixture.start([], 10 * DISK_BYTES, 1);
+    indexes = [];
+    const { program, replica } = await startProgram(0);
+    await wait(replica.propose("unsaved"));
+    program.kill();
+    await send(150);
+    await fixture.write(150);
+    await addOtherFiles(2_650_000);
+    expect(await readAdvice()).toMatch(/Run its program/);
+    await expectRecovery(["an idle head"]);
   });
 
   it("ignores the old snapshots of a follower that receives no more entries", async () => {

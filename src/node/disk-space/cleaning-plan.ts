@@ -7,7 +7,7 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
-import type { LogCleanerDependencies } from "./log-cleaner.ts";
+import { type LogCleanerDependencies, MAX_RESERVED_BYTES } from "./log-cleaner.ts";
 import {
   defaultLimitBytes,
   isCleaningUrgent,
@@ -17,6 +17,11 @@ import {
 import { firstRetainedBySegment } from "./trim-points.ts";
 
 type Dependencies = Pick<LogCleanerDependencies, "core" | "log" | "diskQuorum">;
+
+/** The space that a cleaning must leave beside a state machine, as a share of its copies. */
+const SPARE_FRACTION = 1 / 3;
+/** The limit of that space, which is enough for two log files. */
+const MAX_SPARE_BYTES = 64e6;
 
 /** A cleaning that is worth its cost. */
 export interface CleaningPlan {
@@ -38,6 +43,19 @@ export function userBytesOf({ closedSegments, copiedBytes }: DiskLog, from: LogI
   return closedSegments
     .filter(({ lastIndex }) => lastIndex >= from)
     .reduce((sum, { clientBytes }) => sum + clientBytes, copiedBytes);
+}
+
+/**
+ * Reports whether the leader has the space to begin a cleaning.
+ *
+ * Copies that barely fit can fail for lack of a new log file, and have then used up the headroom.
+ * A trim ends that state, unless a state machine must save first.
+ *
+ * @param hasHead - Whether the snapshot of a state machine limits the trims.
+ */
+export function canCopy(copyBytes: number, availableBytes: number, hasHead: boolean): boolean {
+  const spareBytes = hasHead ? Math.min(SPARE_FRACTION * copyBytes, MAX_SPARE_BYTES) : 0;
+  return copyBytes <= MAX_RESERVED_BYTES || copyBytes + spareBytes < availableBytes;
 }
 
 /**

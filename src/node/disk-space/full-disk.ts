@@ -24,8 +24,7 @@ import {
 import type { StateMachineRetention } from "../../diagnostics/request-failures.ts";
 import type { Core } from "../../raft/core.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
-import { userBytesOf } from "./cleaning-plan.ts";
-import { MAX_RESERVED_BYTES } from "./log-cleaner.ts";
+import { canCopy, userBytesOf } from "./cleaning-plan.ts";
 import { bytesFrom, clientBytesFrom, MIN_CLEANING_FACTOR } from "./store-space.ts";
 import { firstNeededByStore, firstRetainedBySize } from "./trim-points.ts";
 
@@ -65,7 +64,7 @@ export function examineFullDisk(disk: FullDisk): FullDiskFindings {
   if (head !== null && !freesEnough(head.firstIndex)) {
     // A size limit still trims up to the head, and cleans the rest if that has few user entries.
     const { userBytes } = head;
-    if (needsTrim || MIN_CLEANING_FACTOR * userBytes > limitBytes || !canCopy(userBytes, disk))
+    if (needsTrim || MIN_CLEANING_FACTOR * userBytes > limitBytes || !fitsCopies(userBytes, disk))
       return examineStateMachine(head, disk);
   }
   if (!freesEnough(firstNeededByStore(log)))
@@ -106,7 +105,7 @@ function isLimitAdvisable(suggestedBytes: number, disk: FullDisk): boolean {
   const policyBytes = log.state.summary.retention.policy.bytes;
   // The default size limit works by a cleaning.
   if (policyBytes === null && (usage.store?.limitBytes ?? Infinity) <= suggestedBytes)
-    return canCopy(userBytesOf(log), disk);
+    return fitsCopies(userBytesOf(log), disk);
   const bytes = Math.min(suggestedBytes, policyBytes ?? Infinity);
   const firstEntry = firstRetainedBySize({ bytes, ageMs: null }, log, core);
   // A trim that ends within the cleaned range only hides copies, and deletes no segment.
@@ -117,6 +116,6 @@ function isLimitAdvisable(suggestedBytes: number, disk: FullDisk): boolean {
   return clientBytesFrom(firstEntry, log) >= expectedBytes / 2;
 }
 
-function canCopy(userBytes: number, { quorumBytes }: FullDisk): boolean {
-  return userBytes <= Math.max(MAX_RESERVED_BYTES, quorumBytes);
+function fitsCopies(userBytes: number, { quorumBytes, head }: FullDisk): boolean {
+  return canCopy(userBytes, quorumBytes, head !== null);
 }

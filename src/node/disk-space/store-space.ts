@@ -101,8 +101,8 @@ export function snapshotHeadroomBytes(log: Pick<Log, "state" | "recordBytes">): 
  * A node does not know the size of the store. It uses the size of the latest snapshot and of the
  * commands since, which is too high if those commands have replaced keys.
  *
- * The store may have just used its part of the headroom. If that snapshot releases half of the log,
- * no further one is needed, so a small request leaves only the margin.
+ * The store may have just used its part of the headroom. If its latest snapshot allows trimming
+ * half of the log, it needs no further one, so a small request must leave only the margin.
  */
 export function minFreeBytesForSave(log: SizedLog, requestBytes: number): number {
   const first = lastIncludedIndexOf(log.state.summary.store) + 1;
