@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isRaftError } from "../../src/client/errors.ts";
 import { diagnoseStatus } from "../../src/client/status/diagnosis.ts";
 import { commandMessageContext } from "../../src/diagnostics/message-context.ts";
+import { LogCleaner } from "../../src/node/disk-space/log-cleaner.ts";
 import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
 import { JOURNAL, type Journal } from "../support/simulator/journal-fixture.ts";
 
@@ -220,6 +221,31 @@ describe("the advice for a full disk", () => {
     await addOtherFiles(2_650_000);
     expect(await readAdvice()).toMatch(/Run its program/);
     await expectRecovery(["an idle head"]);
+  });
+
+  it("names no deletion while a cleaning is about to free the disk", async () => {
+    fixture = await CleaningFixture.start([], 10 * DISK_BYTES, 1);
+    indexes = [];
+    await send(60);
+    await fixture.write(300);
+    const stalled = vi.spyOn(LogCleaner.prototype, "step").mockReturnValue();
+    onTestFinished(() => stalled.mockRestore());
+    await addOtherFiles(2e6);
+    expect(await readAdvice()).toMatch(/again in a minute\.$/);
+    stalled.mockRestore();
+    await send();
+  });
+
+  it("names no deletion if a follower has no space for the file that a trim needs", async () => {
+    fixture = await CleaningFixture.start([], 10 * DISK_BYTES);
+    indexes = [];
+    await send(300);
+    await wait(fixture.client.kv.defragment());
+    const { disk } = fixture.scenario.follower();
+    disk.capacityBytes = disk.usedBytes();
+    await send(20);
+    await fixture.runSeconds(3);
+    expect(await readAdvice()).toMatch(/Even a trim needs/);
   });
 
   it("ignores the old snapshots of a follower that receives no more entries", async () => {

@@ -4,7 +4,7 @@ import { diskReserveBytes } from "../../base/limits.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
 import type { CommandSuggestions } from "../command-suggestions.ts";
-import type { DiskRemedy } from "../disk-remedies.ts";
+import { type DiskRemedy, STORE_SNAPSHOT_REMEDY } from "../disk-remedies.ts";
 import { formatDuration } from "../durations.ts";
 import {
   formatCount,
@@ -259,7 +259,7 @@ function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   const retained =
     store === undefined
       ? ""
-      : `, of which the key-value store retains ${formatSize(store.retainedBytes)}`;
+      : `, of which the key-value store retains ${formatSize(Math.min(store.retainedBytes, logBytes))}`;
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
     diskBytes > 0 &&
@@ -284,10 +284,11 @@ function diskFullAdvice(diagnostic: DiskFullDiagnostic, suggestions: CommandSugg
 
 /** Says how to let the log shrink on a full disk. Returns false if it will shrink by itself. */
 function shrinkLogAdvice(
-  { suggestedLimitBytes, store, remedy }: DiskFullDiagnostic,
+  { suggestedLimitBytes, store, remedy: reported }: DiskFullDiagnostic,
   suggestions: CommandSuggestions,
 ): string | false {
   if (suggestedLimitBytes !== null) return retentionAdvice(suggestedLimitBytes, suggestions);
+  const remedy = reported ?? (store?.isIncomplete === false ? STORE_SNAPSHOT_REMEDY : undefined);
   if (remedy?.subcommand) return suggestions.adminAdvice(remedy.text, remedy.subcommand);
   if (store === undefined) return remedy?.text ?? false;
   const section = guide(suggestions, "if-a-disk-is-full", "operations");

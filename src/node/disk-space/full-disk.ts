@@ -7,7 +7,9 @@
 
 import type { LogIndex } from "../../base/types.ts";
 import {
+  CLEANING_REMEDY,
   type DiskRemedy,
+  NO_FILE_REMEDY,
   noSpaceRemedy,
   SMALL_LOG_REMEDY,
   STORE_SNAPSHOT_REMEDY,
@@ -24,13 +26,13 @@ import {
 import type { StateMachineRetention } from "../../diagnostics/request-failures.ts";
 import type { Core } from "../../raft/core.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
-import { canCopy, userBytesOf } from "./cleaning-plan.ts";
+import { canCopy, cleaningLimitBytes, planCleaning, userBytesOf } from "./cleaning-plan.ts";
 import { bytesFrom, clientBytesFrom, MIN_CLEANING_FACTOR } from "./store-space.ts";
 import { firstNeededByStore, firstRetainedBySize } from "./trim-points.ts";
 
 /** The state of a member whose disk is full. */
 export interface FullDisk {
-  readonly core: Pick<Core, "commitIndex">;
+  readonly core: Core;
   readonly log: DiskLog;
   readonly usage: DiskUsage;
   /** The part of the log that the oldest head retains, or null if there is no head. */
@@ -53,14 +55,17 @@ export function examineFullDisk(disk: FullDisk): FullDiskFindings {
   const freesEnough = (firstEntry: LogIndex): boolean =>
     bytesFrom(firstEntry, log) <= maxRetainedBytes(usage);
   if (!freesEnough(Infinity)) return { remedy: SMALL_LOG_REMEDY };
+  if (!log.acceptsEntries && usage.freeBytes < log.limits.minSegmentBytes)
+    return { remedy: NO_FILE_REMEDY };
   const limitBytes = suggestSizeLimit(usage);
   const needsTrim = limitBytes === null || !isLimitAdvisable(limitBytes, disk);
 
-  // If a quorum continues without this member, it does not learn of newer snapshots. The leader
-  // then names any snapshot that is in the way.
+  // If a quorum continues without this member, it does not learn of newer snapshots. If one is in
+  // the way, the leader refuses the trim, or warns once the log is far beyond the limit.
   if (!log.acceptsEntries && quorumBytes > 0)
     return needsTrim ? { remedy: chooseTrim(Infinity, disk) } : {};
 
+  if (isCleaningDue(disk)) return { remedy: CLEANING_REMEDY };
   if (head !== null && !freesEnough(head.firstIndex)) {
     // A size limit still trims up to the head, and cleans the rest if that has few user entries.
     const { userBytes } = head;
@@ -114,6 +119,13 @@ function isLimitAdvisable(suggestedBytes: number, disk: FullDisk): boolean {
   // If the log ends in snapshots or copies, a limit keeps those instead of the user entries.
   const expectedBytes = ((log.copiedBytes + log.clientBytes) * bytes) / log.recordBytes;
   return clientBytesFrom(firstEntry, log) >= expectedBytes / 2;
+}
+
+function isCleaningDue(disk: FullDisk): boolean {
+  const { core, log, quorumBytes } = disk;
+  const deps = { core, log, diskQuorum: { availableBytes: () => quorumBytes } };
+  const plan = planCleaning(deps, cleaningLimitBytes(deps), firstNeededByStore(log), false);
+  return plan !== null && fitsCopies(plan.copyBytes, disk);
 }
 
 function fitsCopies(userBytes: number, { quorumBytes, head }: FullDisk): boolean {
