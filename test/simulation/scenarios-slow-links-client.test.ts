@@ -111,9 +111,8 @@ describe("a reader behind a link of 1 Mbit/s", () => {
     const elapsedMs = cluster.nowMs - startMs;
     expect(error.isRetryable).toBe(true);
     expect(elapsedMs).toBeGreaterThan(4_000);
-    // The link's queue drains for one round trip, which is up to 250 ms during the download. The
-    // reader then waits for 500 ms and two round trips, and asks the leader for one timeout.
-    expect(elapsedMs).toBeLessThan(4_000 + 3 * 250 + 500 + 2_000);
+    // The reader gives up the page within a second, and then asks the leader for one timeout.
+    expect(elapsedMs).toBeLessThan(7_000);
   });
 });
 
