@@ -35,6 +35,11 @@ class Uploader {
   #streamId = -1;
   #received = Buffer.alloc(0);
   #nowMs = 0;
+  readonly #rttMs: number;
+
+  constructor(rttMs = 80) {
+    this.#rttMs = rttMs;
+  }
 
   async start(hasTls: boolean): Promise<this> {
     const tls = hasTls
@@ -61,7 +66,7 @@ class Uploader {
     return this;
   }
 
-  /** Puts 1 MB over a link with a round trip of 80 ms, and returns the number of round trips. */
+  /** Puts 1 MB, and returns the number of round trips. */
   async put(bytesPerRoundTrip = Infinity): Promise<number> {
     this.#streamId += 2;
     this.#streamWindow = this.#initialStreamWindow;
@@ -76,7 +81,7 @@ class Uploader {
       this.connectionWindow -= bytes.length;
       this.#streamWindow -= bytes.length;
       await this.#waitForWindows();
-      this.#nowMs += 80;
+      this.#nowMs += this.#rttMs;
     }
     this.#send(FRAME.data, 1, this.#streamId);
     await vi.waitUntil(() => this.#api.calls.pop(), WAIT);
@@ -114,6 +119,7 @@ class Uploader {
       for (let at = 0; at < payload.length; at += 6)
         if (payload.readUInt16BE(at) === INITIAL_WINDOW_SETTING)
           this.#initialStreamWindow = payload.readUInt32BE(at + 2);
+      this.#nowMs += this.#rttMs;
       this.#send(FRAME.settings, 1, 0);
     }
   }
@@ -128,6 +134,12 @@ describe.each([
     expect(await client.put()).toBeLessThan(9);
     for (let count = 0; count < 6; count++) await client.put();
     expect(await client.put()).toBe(1);
+  });
+
+  it("stay small on a LAN of 1 Gbit/s, whose link may slow down later", async () => {
+    const client = await new Uploader(0.25).start(hasTls);
+    await client.put(30_000);
+    expect(client.connectionWindow).toBeLessThan(250_000);
   });
 
   it("let less than a second of input queue on a link of 2 Mbit/s", async () => {
