@@ -6,13 +6,15 @@
  * would also install its native addon, which we never load. The server imports `RaftError` from the
  * client, and repeats whatever else it needs, because keys and options are plain data.
  *
- * The bundle is CommonJS, because Jest and Node.js before 20.19 cannot require an ES module. The ES
- * modules only re-export it, and the entry points share their common code. `RaftError` is therefore
- * one class, however a program loads it.
+ * The client exists twice. `require` gets CommonJS, because Jest and Node.js before 20.19 cannot
+ * require an ES module. `import` gets ES modules, and so do bundlers, which apply the export
+ * condition "module" to both `import` and `require`. If esbuild put the CommonJS code into an ES
+ * module, that module would fail at its first `require("node:...")`.
  *
- * Bundlers get a second copy of the client that consists of ES modules, through the export
- * condition "module", which they apply to both `import` and `require`. If esbuild put the CommonJS
- * code into an ES module, that module would fail at its first `require("node:...")`.
+ * "module" and "import" must name the same file, because Nuxt ships the former, and Node.js then
+ * loads the latter. A program can load both copies, so `RaftError` recognizes the errors of either.
+ *
+ * The server is CommonJS, with an ES module that only re-exports it.
  *
  * The declarations are bundled too. This leaves only the types that the public API mentions, and
  * none of the internal ones that need the types of Bun or Node.js.
@@ -31,7 +33,7 @@ const SERVER_DIRECTORY = join(root, "build", "out", "server-package");
 
 /** The names of the entry points that package.json exports. Each has the source `src/NAME.ts`. */
 const ENTRY_NAMES = Object.values(manifest.exports).flatMap((target) =>
-  typeof target === "string" ? [] : basename(target.import, ".js"),
+  typeof target === "string" ? [] : basename(target.import, ".mjs"),
 );
 
 const OUTPUT = {
@@ -72,7 +74,10 @@ export async function bundleClient(dir: string): Promise<void> {
 
 async function bundleServer(): Promise<void> {
   const input = { ...INPUT, input: entryFiles(["server"], ".ts") };
-  await bundleCommonJs({ ...input, plugins: [importErrorsFromClient] }, SERVER_DIRECTORY);
+  const plugins = [importErrorsFromClient];
+  const [server] = await bundleCommonJs({ ...input, plugins }, SERVER_DIRECTORY);
+  const esModule = `export { ${server!.exports.join(", ")} } from "./server.cjs";\n`;
+  writeFileSync(join(SERVER_DIRECTORY, "server.js"), esModule);
   // The command is a bundle of its own, because it starts sooner without the client.
   const file = join(SERVER_DIRECTORY, "raft.cjs");
   await build({
@@ -82,25 +87,18 @@ async function bundleServer(): Promise<void> {
   });
 }
 
-/** Writes the CommonJS bundle, its ES modules, and the licenses of the libraries in it. */
-async function bundleCommonJs(input: InputOptions, dir: string): Promise<void> {
+/** Writes the CommonJS bundle and the licenses of the libraries in it. Returns its entry points. */
+async function bundleCommonJs(input: InputOptions, dir: string): Promise<OutputChunk[]> {
   const built = await build({ ...input, output: { ...OUTPUT, dir, format: "cjs", strict: true } });
   const chunks = built.output.filter((file) => file.type === "chunk");
-  for (const chunk of chunks) if (chunk.isEntry) writeEsModule(chunk, dir);
   const licenses = readLicenses(chunks.flatMap(({ moduleIds }) => moduleIds));
   writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), formatLicenses(licenses));
+  return chunks.filter(({ isEntry }) => isEntry);
 }
 
 /** Returns the path of each entry point's file with the given extension, by the entry's name. */
 function entryFiles(names: readonly string[], extension: string): Record<string, string> {
   return Object.fromEntries(names.map((name) => [name, `src/${name}${extension}`]));
-}
-
-/** Writes the ES module that re-exports a CommonJS entry point, and that module's declarations. */
-function writeEsModule({ name, exports }: OutputChunk, directory: string): void {
-  const source = `from "./${name}.cjs";\n`;
-  writeFileSync(join(directory, `${name}.js`), `export { ${exports.join(", ")} } ${source}`);
-  writeFileSync(join(directory, `${name}.d.ts`), `export * ${source}`);
 }
 
 /** Generates the declarations without the members that are marked as internal, and bundles them. */
@@ -110,14 +108,22 @@ async function generateDeclarations(): Promise<void> {
     const tsc = [process.execPath, "run", "tsc", "-p", "build/tsconfig.package.json"];
     const run = Bun.spawnSync([...tsc, "--outDir", directory], { cwd: root });
     if (run.exitCode !== 0) throw new Error(`tsc failed:\n${run.stdout}${run.stderr}`);
-    await bundleDeclarations(directory, ENTRY_NAMES, CLIENT_DIRECTORY);
-    await bundleDeclarations(directory, ["server"], SERVER_DIRECTORY);
+    await bundleDeclarations(directory, ENTRY_NAMES, CLIENT_DIRECTORY, ".d.mts");
+    await bundleDeclarations(directory, ["server"], SERVER_DIRECTORY, ".d.ts");
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-async function bundleDeclarations(cwd: string, names: readonly string[], dir: string) {
+/** Writes the declarations for CommonJS, and re-exports them in files for the ES modules. */
+async function bundleDeclarations(
+  cwd: string,
+  names: readonly string[],
+  dir: string,
+  esModuleExtension: string,
+) {
+  for (const name of names)
+    writeFileSync(join(dir, name + esModuleExtension), `export * from "./${name}.cjs";\n`);
   await build({
     cwd,
     input: entryFiles(names, ".d.ts"),

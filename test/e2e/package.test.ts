@@ -65,7 +65,7 @@ describe("the npm package", () => {
     const otherFiles = readdirSync(installed, { recursive: true, withFileTypes: true })
       .filter((file) => file.isFile())
       .filter(
-        ({ name, parentPath }) => parentPath !== compiled || !/\.([cm]?js|d\.c?ts)$/.test(name),
+        ({ name, parentPath }) => parentPath !== compiled || !/\.([cm]?js|d\.[cm]ts)$/.test(name),
       )
       .map(({ name }) => name);
     expect(otherFiles.toSorted()).toEqual([
@@ -190,17 +190,39 @@ describe("a CommonJS project", () => {
 });
 
 describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) => {
-  it("gets the same classes and functions from import and require", async () => {
+  it("gets the same exports from import and require", async () => {
     project.write("both", {
       "main.cjs": `
         for (const name of process.argv.slice(2))
           import(name).then((imported) => {
-            require("node:assert").deepStrictEqual({ ...imported }, { ...require(name) });
+            const required = Object.keys(require(name)).sort();
+            require("node:assert").deepStrictEqual(Object.keys(imported).sort(), required);
             console.log(name);
           });`,
     });
     const output = await outputOf(project.start(runtime, ["both/main.cjs", ...ENTRY_POINTS], {}));
     expect(output.split("\n").toSorted()).toEqual(ENTRY_POINTS.toSorted());
+  });
+
+  it("can mix errors and the test cluster from import and require", async () => {
+    project.write("mixed", {
+      "main.mjs": `
+        import { createRequire } from "node:module";
+        const loaders = [createRequire(import.meta.url), (name) => import(name)];
+        for (const [load, loadOtherCopy] of [loaders, loaders.toReversed()]) {
+          const { withTestCluster } = await load("raft-lan/testing");
+          const { RaftError, isRaftError } = await loadOtherCopy("raft-lan");
+          await withTestCluster(async (cluster) => {
+            const client = await cluster.connect();
+            await client.kv.put("color", "red");
+            await client.close();
+            const error = await client.send("x").catch((error) => error);
+            console.log(error instanceof RaftError, isRaftError(error, "CLOSED"));
+          });
+        }`,
+    });
+    const program = project.start(runtime, ["mixed/main.mjs"], {});
+    expect(await outputOf(program)).toBe("true true\ntrue true");
   });
 
   it("finds the cluster and its key, loses no entry when the leader is killed, and exits", async () => {
@@ -249,6 +271,13 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
 });
 
 describe("the npm package under frameworks and process managers", () => {
+  it.each(ENTRY_POINTS)("gives Node.js the file of %s that a Nuxt build ships", async (name) => {
+    project.write("resolved", { "main.mjs": `console.log(import.meta.resolve("${name}"));` });
+    const resolve = (...flags: string[]) =>
+      outputOf(project.start("node", [...flags, "resolved/main.mjs"], {}));
+    expect(await resolve()).toBe(await resolve("--conditions=module"));
+  });
+
   it("loads if its static fields are compiled into assignments, as by Next.js", async () => {
     const rewrite = (name: string) =>
       readFileSync(join(compiled, name), "utf8").replaceAll(

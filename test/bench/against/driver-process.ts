@@ -53,7 +53,7 @@ const DRIVER = join(import.meta.dirname, "driver.ts");
 const NODE_DIRECTORY = join(import.meta.dirname, "../../../build/out/bench-node");
 const NODE_DRIVER = join(NODE_DIRECTORY, "driver.js");
 /** The same library as the npm package has it. `buildNodeDriver` creates this file. */
-export const PACKAGED_LIBRARY = join(NODE_DIRECTORY, "index.js");
+export const PACKAGED_LIBRARY = join(NODE_DIRECTORY, "index.mjs");
 
 const GO_DRIVER = join(import.meta.dirname, "../../../build/out/bench-driver");
 /** The time that a step may take in addition to its `seconds`. */
