@@ -18,6 +18,31 @@ const LOOKUP_SECONDS = 30;
 const SEND_TIMEOUT = "15s";
 /** How long the test sends entries while the nodes try to resolve the address of a stopped node. */
 const SEND_DURATION_MS = 5_000;
+/** Ends a process that waits for a dropped query, whether to connect or to exit. */
+const timeoutMs = (LOOKUP_SECONDS - 5) * 1_000;
+
+/** A statement after which a program cannot start a child process. */
+const ENLARGE_ENVIRONMENT = `process.env.LARGE = "x".repeat(2_000_000);`;
+
+/**
+ * Bundles a user's program, and returns its path. The program can use `RaftClient`,
+ * `systemResolve`, the `lookup` of Node.js, and `children`, which lists its child processes.
+ */
+function bundleProgram(body: string): string {
+  const cwd = temporaryDirectory("program");
+  const source = (path: string) => JSON.stringify(join(import.meta.dirname, "../../src", path));
+  const program = `import { subscribe } from "node:diagnostics_channel";
+    import { lookup } from "node:dns/promises";
+    import { RaftClient } from ${source("index.ts")};
+    import { systemResolve } from ${source("network/discovery/resolver.ts")};
+    const children = [];
+    subscribe("child_process", (message) => children.push(message.process));
+    ${body}`;
+  writeFileSync(join(cwd, "main.ts"), program);
+  const build = ["build", "--target=node", "--outfile=main.mjs", "main.ts"];
+  execFileSync(process.execPath, build, { cwd });
+  return join(cwd, "main.mjs");
+}
 
 describe.skipIf(noLanReason !== null)("host names in --peers", () => {
   it("do not delay appends if the DNS server does not respond", async () => {
@@ -85,9 +110,6 @@ describe.skipIf(noLanReason !== null).each([
   { dropped: "AAAA", family: "IPv4" },
   { dropped: "A", family: "IPv6" },
 ] as const)("a name server that drops $dropped queries", ({ family }) => {
-  /** Ends a process that waits for the dropped query, whether to connect or to exit. */
-  const timeoutMs = (LOOKUP_SECONDS - 5) * 1_000;
-
   /** Starts a cluster of one node, which the other machine can find only by name. */
   async function setUp() {
     const [server, other] = createLan(2, onTestFinished, family) as [LanHost, LanHost];
@@ -113,23 +135,62 @@ describe.skipIf(noLanReason !== null).each([
     { runtime: process.execPath, waitsForExit: true },
   ])("does not keep a program on $runtime from the cluster", async ({ runtime, waitsForExit }) => {
     const { other } = await setUp();
-    const cwd = temporaryDirectory("program");
-    const library = join(import.meta.dirname, "../../src/index.ts");
-    const program = `import { RaftClient } from ${JSON.stringify(library)};
+    const program = `
       const client = await RaftClient.connect({ peers: ["a.example", "b.example", "c.example"] });
       await client.send("x", { timeoutMs: 15_000 });
       // The dropped queries of the first client must not hold up the lookups of another.
       const second = await RaftClient.connect({ peers: ["d.example"] });
       await second.send("y");
+      // Node.js runs only two lookups at a time, so the program's own could wait for those of raft.
+      await lookup("own.example", { family: ${family.at(-1)} });
       await Promise.all([client.close(), second.close()]);
       console.log("closed");`;
-    writeFileSync(join(cwd, "main.ts"), program);
-    execFileSync(process.execPath, ["build", "--target=node", "--outfile=main.mjs", "main.ts"], {
-      cwd,
-    });
-    const args = [join(cwd, "main.mjs")];
+    const args = [bundleProgram(program)];
     if (waitsForExit) await other.mustRun(args, { program: runtime, timeoutMs });
     else await other.start(args, { program: runtime }).waitForLine(/^closed$/, timeoutMs);
+  });
+
+  const help = execFileSync("node", ["--help"], { encoding: "utf8" });
+  const permissionFlags = [
+    /--(experimental-)?permission/.exec(help)![0],
+    "--allow-fs-read=*",
+    ...(/--allow-net/.exec(help) ?? []),
+  ];
+
+  it.each([
+    ["its environment is too large", [], ENLARGE_ENVIRONMENT],
+    ["it has no permission", permissionFlags, ""],
+    [
+      "it has Node.js built in",
+      [],
+      `process.execPath = "/opt/app"; subscribe("child_process", () => process.exit(1));`,
+    ],
+  ])("does not hold up a program that starts no child because %s", async (_, flags, preamble) => {
+    const { other } = await setUp();
+    const path = bundleProgram(`${preamble}
+      const { signal } = new AbortController();
+      for (const name of ["a.example", "b.example", "c.example"])
+        await new Promise((resolve) => systemResolve(name, signal, resolve));
+      console.log("resolved");`);
+    await other.start([...flags, path], { program: "node" }).waitForLine(/^resolved$/, timeoutMs);
+  });
+
+  it("makes the callers on Node.js share one child, until the last of them aborts", async () => {
+    const { other } = await setUp();
+    const path = bundleProgram(`
+      const resolveFor = ({ signal }) =>
+        new Promise((resolve) => systemResolve("lab.example", signal, resolve));
+      const [first, second, late] = [1, 2, 3].map(() => new AbortController());
+      await Promise.all([first, second].map(resolveFor));
+      while (children.length === 0) await new Promise((resolve) => setTimeout(resolve, 10));
+      await resolveFor(late);
+      const states = [first, second, late].map((caller) => {
+        caller.abort();
+        return children.map(({ killed }) => (killed ? "killed" : "running"));
+      });
+      console.log(states.join(" "));`);
+    const program = other.start([path], { program: "node" });
+    await program.waitForLine(/^running running killed$/, timeoutMs);
   });
 });
 
@@ -147,19 +208,32 @@ describe("a user's program that Bun has compiled with the library", () => {
 });
 
 describe("a user's program on Node.js", () => {
-  it("resolves host names without a child process", () => {
-    const cwd = temporaryDirectory("program");
-    const resolver = join(import.meta.dirname, "../../src/network/discovery/resolver.ts");
-    const program = `import { systemResolve } from ${JSON.stringify(resolver)};
-      import { subscribe } from "node:diagnostics_channel";
-      subscribe("child_process", () => process.exit(1));
-      await systemResolve("localhost", new AbortController().signal, ([ip]) => console.log(ip));`;
-    writeFileSync(join(cwd, "main.ts"), program);
-    const build = ["build", "--target=node", "--outfile=main.mjs", "main.ts"];
-    execFileSync(process.execPath, build, { cwd });
-    const output = execFileSync("node", ["main.mjs"], { cwd, stdio: "pipe" });
-    expect(output.toString()).toMatch(/^127\.0\.0\.1$/m);
+  it.each([
+    ["is idle", ""],
+    ["is busy meanwhile", "for (const endMs = Date.now() + 600; Date.now() < endMs; );"],
+  ])("resolves a quick host name without a child process if it %s", (_, work) => {
+    const path = bundleProgram(`setImmediate(() => { ${work} });
+      await systemResolve("localhost", new AbortController().signal, ([ip]) => console.log(ip));
+      process.exitCode = children.length;`);
+    expect(execFileSync("node", [path], { encoding: "utf8" })).toMatch(/^127\.0\.0\.1$/m);
   });
+
+  it.skipIf(noLanReason !== null).each([[["dead", "lab"]], [["lab", "dead"]]])(
+    "reaches the cluster and resolves its own names if one of %j gets no response",
+    async (peers) => {
+      const [server, other] = createLan(2) as [LanHost, LanHost];
+      for (const machine of [server, other]) machine.dropMulticastAndBroadcast();
+      other.setHostNames({ lab: server.address, database: server.address }, LOOKUP_SECONDS);
+      await server.bootstrap(1);
+      const path = bundleProgram(`
+        const client = await RaftClient.connect({ peers: ${JSON.stringify(peers)} });
+        await client.send("x", { timeoutMs: 15_000 });
+        await lookup("database", { family: 4 });
+        console.log("done");
+        await client.close();`);
+      await other.start([path], { program: "node" }).waitForLine(/^done$/, timeoutMs);
+    },
+  );
 });
 
 describe("a host name in --listen", () => {
