@@ -16,7 +16,7 @@ import {
   WITHOUT_IPV6_SOCKETS,
 } from "../support/e2e/lan-fixture.ts";
 import { waitForLeader } from "../support/e2e/process-fixture.ts";
-import { readDocument } from "../support/guides.ts";
+import { readDocument, root } from "../support/guides.ts";
 import {
   sampleModules,
   samplesInDeclarations,
@@ -27,7 +27,7 @@ import {
   runInCommonJsProject,
 } from "../support/package/commonjs-project.ts";
 import { exerciseTitles, runExercise } from "../support/package/lab-fixture.ts";
-import { outputOf, ProjectFixture, RUNTIMES } from "../support/package/project-fixture.ts";
+import { outputOf, ProjectFixture, RUNTIMES, runTool } from "../support/package/project-fixture.ts";
 import { TutorialFixture } from "../support/package/tutorial-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -320,6 +320,54 @@ describe("the npm package under frameworks and process managers", () => {
     const args = ["manager/main.mjs", join(project.directory, "managed/main.mjs")];
     const env = { HOME: temporaryDirectory("home"), RAFT_LOOPBACK: "1" };
     expect(await outputOf(project.start("node", args, env))).toBe("locked\nlocked\nlocked");
+  });
+});
+
+describe.each([
+  { moment: "after", isFakeAtImport: false },
+  { moment: "before", isFakeAtImport: true },
+])("a real client with timers that become fake $moment the import", ({ isFakeAtImport }) => {
+  const testFile = (runner: string, load: string) => ({
+    "timers.test.js": `const runner = ${runner};
+      if (${isFakeAtImport}) runner.useFakeTimers();
+      const { RaftClient } = ${load}("raft-lan");
+      ${readDocument("test/support/consumer/fake-timers.spec.js")}`,
+  });
+  let env: Record<string, string>;
+  beforeEach(async () => {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    ({ env } = fixture);
+  });
+
+  it("works under Vitest", () => {
+    project.write("fake-timers", testFile("vi", "await import"));
+    const args = ["run", "--globals", "--testTimeout=30000", "--dir=fake-timers"];
+    runTool(join(root, "node_modules", ".bin", "vitest"), args, project.directory, env);
+  });
+
+  it("works under Jest", ({ skip }) => {
+    skip(noConsumerToolsReason !== null, noConsumerToolsReason ?? "");
+    const files = testFile("jest", "require");
+    runInCommonJsProject(project, ["jest", "--testTimeout=30000"], files, env);
+  });
+
+  it("works after node:test has restored the timers", async () => {
+    project.write("mock-timers", {
+      "main.mjs": `
+        import { mock } from "node:test";
+        if (${isFakeAtImport}) mock.timers.enable();
+        const { RaftClient } = await import("raft-lan");
+        mock.timers.reset();
+        const client = await RaftClient.connect({ timeoutMs: 30_000 });
+        if (!${isFakeAtImport}) mock.timers.enable();
+        await client.kv.put("color", "red");
+        mock.timers.reset();
+        console.log((await client.kv.get("color")).value);
+        await client.close();`,
+    });
+    const program = project.start("node", ["--no-warnings", "mock-timers/main.mjs"], env);
+    expect(await outputOf(program)).toBe("red");
   });
 });
 

@@ -77,16 +77,44 @@ export function sleepAwareClock(clock: Pick<Clock, "monotonicMs" | "wallMs">): (
 /** The longest delay of `setTimeout`, about 25 days. With a longer one, it fires after 1 ms. */
 const MAX_TIMER_DELAY_MS = 2 ** 31 - 1;
 
+/** The globals that `systemClock` uses, and that the fake timers of a user's test replace. */
+const TIME_GLOBALS = ["Date", "performance", "setTimeout", "clearTimeout", "setImmediate"] as const;
+type TimeGlobals = Pick<typeof globalThis, (typeof TIME_GLOBALS)[number]>;
+
+/**
+ * Returns the runtime's own timers and clocks. A client must keep using them under fake timers,
+ * because the cluster runs in real time. Besides, a test discards the pending fake timers when it
+ * ends, so the client would wait for them forever.
+ */
+function captureTimeGlobals(): TimeGlobals {
+  const captured = TIME_GLOBALS.map((name) => {
+    // The timers may be fake already. Vitest and Jest use @sinonjs/fake-timers, which keeps each
+    // original in a property such as `setTimeout.clock._setTimeout`.
+    const current = globalThis[name] as { clock?: Record<string, unknown> } | undefined;
+    return [name, current?.clock?.[`_${name}`] ?? current] as const;
+  });
+  // Other fakes hide the original, but have another function name. Keeping one would break the
+  // client even after the test, so the clock then follows the globals.
+  const areOriginals = captured.every(
+    ([name, value]) =>
+      name === "performance" || (typeof value === "function" && value.name === name),
+  );
+  return areOriginals ? (Object.fromEntries(captured) as TimeGlobals) : globalThis;
+}
+
+const timeGlobals = captureTimeGlobals();
+
 /** The real clock of the operating system. */
 export const systemClock: Clock = {
-  monotonicMs: () => performance.now(),
-  wallMs: () => Date.now(),
+  monotonicMs: () => timeGlobals.performance.now(),
+  wallMs: () => timeGlobals.Date.now(),
   after(delayMs, run) {
+    const { setTimeout, clearTimeout } = timeGlobals;
     const timer = setTimeout(run, Math.min(Math.max(0, delayMs), MAX_TIMER_DELAY_MS));
     return () => clearTimeout(timer);
   },
   defer(run) {
-    setImmediate(run);
+    timeGlobals.setImmediate(run);
   },
 };
 
