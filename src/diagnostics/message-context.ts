@@ -15,6 +15,11 @@ export interface MessageContext {
    * be read on another machine.
    */
   readonly machine: string;
+  /**
+   * True if the message explains why a program that uses the library cannot reach the cluster. A
+   * program has options instead of flags, and needs neither the executable nor the cluster key.
+   */
+  readonly isProgram?: boolean;
 }
 
 /**

@@ -238,6 +238,28 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     expect(await outputOf(program)).toBe(`appending\ndone on ${runtime}`);
   });
 
+  it("connects after the user has followed the advice for a missing key", async () => {
+    const fixture = createFixture();
+    const keyDirectory = join(fixture.env["XDG_CONFIG_HOME"] ?? "", "raft");
+    mkdirSync(keyDirectory, { recursive: true });
+    await fixture.mustRun(["key", "new", "--key-file", join(keyDirectory, "raft.key")]);
+    await fixture.bootstrap(1);
+    project.write("keyless", {
+      "main.mjs": `
+        import { RaftClient } from "raft-lan";
+        const client = await RaftClient.connect({ timeoutMs: Number(process.argv[2]) });
+        console.log(await client.send("x").then(() => "appended", (error) => error.message));
+        await client.close();`,
+    });
+    const env = { ...fixture.env, XDG_CONFIG_HOME: temporaryDirectory("config") };
+    const message = await outputOf(project.start(runtime, ["keyless/main.mjs", "3000"], env));
+    expect(message).toMatch(/client\.key.* RAFT_KEY_FILE/);
+    await fixture.mustRun(/^ +raft (.*)$/m.exec(message)![1]!.split(" "));
+    const withKey = { ...env, RAFT_KEY_FILE: join(keyDirectory, "client.key") };
+    const program = project.start(runtime, ["keyless/main.mjs", "30000"], withKey);
+    expect(await outputOf(program)).toBe("appended");
+  });
+
   it("runs the first example of the guide on the only local cluster, without multicast", async () => {
     const fixture = createFixture();
     await fixture.bootstrap(3);

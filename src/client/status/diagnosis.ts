@@ -90,9 +90,13 @@ export function diagnoseUnreachable(
   local: readonly Diagnosis[] | null = null,
 ): Diagnosis {
   const { cluster, unrelatedClusterId, seconds, diagnostics } = details;
+  const isProgram = local === null;
   const option = (flag: string, name: string): string =>
-    local === null ? `connect with the option ${name}` : `add ${flag}`;
-  const diagnoses = [...diagnostics.map((each) => toDiagnosis(each, context)), ...(local ?? [])];
+    isProgram ? `connect with the option ${name}` : `add ${flag}`;
+  const diagnoses = [
+    ...diagnostics.map((each) => toDiagnosis(each, { ...context, isProgram })),
+    ...(local ?? []),
+  ];
   // The nodes may well be running if the timeout was shorter than one round of discovery.
   if (seconds * 1_000 < MIN_DISCOVERY_MS) {
     const longer = option(

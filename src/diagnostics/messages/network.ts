@@ -8,8 +8,8 @@ import type { ClusterId, NodeId } from "../../base/types.ts";
 import type { RelativeVersion } from "../../network/discovery/beacon.ts";
 import { formatDuration } from "../durations.ts";
 import { formatKeyLocation } from "../command-suggestions.ts";
-import { formatRemoteName, lines } from "../format.ts";
-import type { MessageTable } from "../message-context.ts";
+import { advice, formatRemoteName, lines } from "../format.ts";
+import type { MessageContext, MessageTable } from "../message-context.ts";
 import { guide, wordsFor } from "../remedies.ts";
 import { formatKeyCopyAdvice } from "./keys.ts";
 
@@ -169,13 +169,18 @@ export const IPV6_REMEDY =
 
 /** The function that formats the message of each network diagnostic. */
 export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
-  "version mismatch": ({ host, version }) =>
+  "version mismatch": ({ host, version }, { isProgram }) =>
     lines(
       `the node at ${host} runs ${version === "older" ? "an older" : "a newer"} version of raft with an incompatible network protocol`,
-      "Use the same executable as it does. Before you replace the executable of a node that has data, read the change log of the newer version.",
+      isProgram === true
+        ? `Install the version of the library that 'raft version' prints on ${host}.`
+        : "Use the same executable as it does. Before you replace the executable of a node that has data, read the change log of the newer version.",
     ),
 
-  "key mismatch": ({ host, cause, keys }, { self, cluster, suggestions, machine }) => {
+  "key mismatch": (diagnostic, context) => {
+    if (context.isProgram === true) return formatProgramKeyMismatch(diagnostic, context);
+    const { host, cause, keys } = diagnostic;
+    const { self, cluster, suggestions, machine } = context;
     const node = `the node at ${host}`;
     const directions = { local: { from: machine, to: host }, remote: { from: host, to: machine } };
     switch (cause) {
@@ -225,14 +230,21 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
           "Every node needs --listen ::. Without multicast, also name an IPv6 address of another node in --peers.",
         ),
 
-  "multicast blocked": ({ interface: address, suggestedHost }, { machine, self, suggestions }) =>
-    lines(
+  "multicast blocked": ({ interface: address, suggestedHost }, context) => {
+    const { machine, self, suggestions, isProgram } = context;
+    const host = suggestedHost ?? "HOST";
+    const addPeer =
+      isProgram === true
+        ? `use the option peers: ["${host}"]`
+        : `add --peers ${host} to the command`;
+    return lines(
       `${machine} does not receive its own multicast packets on ${address}`,
       "Its firewall is probably dropping them, which prevents the automatic discovery of nodes.",
       self === 0
-        ? `Allow ${PORTS} in the firewall, or add --peers ${suggestedHost ?? "HOST"} to the command to contact another machine directly.`
+        ? `Allow ${PORTS} in the firewall, or ${addPeer} to contact another machine directly.`
         : `Allow ${PORTS} in the firewall. If you may not, use --peers as described in ${guide(suggestions, FIREWALL_SECTION, "getting-started")}.`,
-    ),
+    );
+  },
 
   "discovery failed": ({ text }) => text,
 
@@ -294,3 +306,40 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       NEVER_MET_ADVICE,
     ),
 };
+
+/**
+ * Formats a key mismatch for a program. The remedy is a client key, because the cluster key would
+ * also let the program's machine run a node and change the cluster. The message does not name the
+ * program's current key file, because the key may come from the option `key`.
+ */
+function formatProgramKeyMismatch(
+  { host, cause, keys }: KeyMismatchDiagnostic,
+  { cluster, suggestions }: MessageContext,
+): string {
+  const node = `the node at ${host}`;
+  const clientKeyAdvice = advice(
+    `If that node is yours, run this command on its machine, copy the resulting client.key to this machine, and set the option keyFile or RAFT_KEY_FILE to its path:`,
+    suggestions.command("key client"),
+  );
+  switch (cause) {
+    case "no local key":
+      return lines(
+        `${node} requires a key for "${cluster}", but this program has none`,
+        clientKeyAdvice,
+      );
+    case "client key rejected":
+      return lines(`${node} does not accept this program's client key`, clientKeyAdvice);
+    case "different keys":
+      return lines(
+        `${node} uses a different cluster key for "${cluster}"`,
+        keys !== undefined &&
+          `Its key has the fingerprint ${keys.remote}, and this program's key has ${keys.local}.`,
+        clientKeyAdvice,
+      );
+    case "no remote key":
+      return lines(
+        `${node} runs cluster "${cluster}" with no authentication, but this program uses a key`,
+        `Only if the cluster should have no key, connect with the option key: unauthenticatedKey("${cluster}"), and without keyFile. The client then ignores RAFT_PEERS, so list any peers in the option peers.`,
+      );
+  }
+}
