@@ -69,7 +69,6 @@ export const DEFAULT_SETUP: Required<Setup> = {
 export const GROWTH_STEPS: readonly Partial<Setup & Pick<Load, "call">>[] = [
   {},
   { nodes: 5 },
-  { nodes: 9 },
   { watchers: 1_000 },
   { watchers: 1_000, keys: 1 },
   { keys: 1_000_000 },

@@ -27,7 +27,7 @@
  *     --versions N        Write each key N times before the load (default: 1)
  *     --watchers N        Watchers, spread over the keys. Only puts through the etcd API are
  *                         then measured, each until all of its events have arrived.
- *     --growth            Measure 3, 5 and 9 nodes, 1,000 watchers, a million keys, values of
+ *     --growth            Measure 3 and 5 nodes, 1,000 watchers, a million keys, values of
  *                         100 kB, and ranges with and without a long history in turn, by default
  *                         with 64 calls in flight, 3 rounds and no Node.js (etcd only)
  *     --size B            Size of an entry or value, 16 to 2097152 bytes (default: 100). At most
