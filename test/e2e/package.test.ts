@@ -254,7 +254,8 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     const env = { ...fixture.env, XDG_CONFIG_HOME: temporaryDirectory("config") };
     const message = await outputOf(project.start(runtime, ["keyless/main.mjs", "3000"], env));
     expect(message).toMatch(/client\.key.* RAFT_KEY_FILE/);
-    await fixture.mustRun(/^ +raft (.*)$/m.exec(message)![1]!.split(" "));
+    const created = await fixture.run(/^ +raft (.*)$/m.exec(message)![1]!.split(" "));
+    expect(created).toMatchObject({ code: 0, stderr: expect.stringContaining("RAFT_KEY_FILE") });
     const withKey = { ...env, RAFT_KEY_FILE: join(keyDirectory, "client.key") };
     const program = project.start(runtime, ["keyless/main.mjs", "30000"], withKey);
     expect(await outputOf(program)).toBe("appended");

@@ -346,7 +346,7 @@ async function createClientKey(
           "On Linux, install the copy (FILE) as the user who runs the client:",
           "install -D -m 600 FILE ~/.config/raft/raft.key",
         )
-      : "Name the copy raft.key, and put it in the same directory as the raft executable.";
+      : "Name the copy raft.key, and put it in the same directory as the raft executable. For a program that uses the library, set RAFT_KEY_FILE to the copy's path instead.";
   await terminal.writeOutput(`${path}\n`);
   terminal.printMessage(
     `${outcome} for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. ${destination}`,
