@@ -352,8 +352,9 @@ describe.each([
 ])("a real client with timers that become fake $moment the import", ({ isFakeAtImport }) => {
   const testFile = (runner: string, load: string) => ({
     "timers.test.js": `const runner = ${runner};
-      if (${isFakeAtImport}) runner.useFakeTimers();
+      if (${isFakeAtImport}) runner.useFakeTimers().spyOn(globalThis, "setTimeout");
       const { RaftClient } = ${load}("raft-lan");
+      runner.restoreAllMocks();
       ${readDocument("test/support/consumer/fake-timers.spec.js")}`,
   });
   let env: Record<string, string>;

@@ -87,12 +87,14 @@ type TimeGlobals = Pick<typeof globalThis, (typeof TIME_GLOBALS)[number]>;
  * ends, so the client would wait for them forever.
  */
 function captureTimeGlobals(): TimeGlobals {
-  const captured = TIME_GLOBALS.map((name) => {
-    // The timers may be fake already. Vitest and Jest use @sinonjs/fake-timers, which keeps each
-    // original in a property such as `setTimeout.clock._setTimeout`.
-    const current = globalThis[name] as { clock?: Record<string, unknown> } | undefined;
-    return [name, current?.clock?.[`_${name}`] ?? current] as const;
-  });
+  // The timers may be fake already. Vitest and Jest use @sinonjs/fake-timers, which keeps each
+  // original in a property such as `Date.clock._setTimeout`. A spy can hide one global's `clock`.
+  const fakeClock = TIME_GLOBALS.map(
+    (name) => (globalThis[name] as { clock?: Record<string, unknown> } | undefined)?.clock,
+  ).find((clock) => clock !== undefined);
+  const captured = TIME_GLOBALS.map(
+    (name) => [name, fakeClock?.[`_${name}`] ?? globalThis[name]] as const,
+  );
   // Other fakes hide the original, but have another function name. Keeping one would break the
   // client even after the test, so the clock then follows the globals.
   const areOriginals = captured.every(
