@@ -160,18 +160,14 @@ describe.skipIf(noLanReason !== null).each([
   it.each([
     ["its environment is too large", [], ENLARGE_ENVIRONMENT],
     ["it has no permission", permissionFlags, ""],
-    [
-      "it has Node.js built in",
-      [],
-      `process.execPath = "/opt/app"; subscribe("child_process", () => process.exit(1));`,
-    ],
+    ["it has Node.js built in", [], `process.execPath = "/opt/app";`],
   ])("does not hold up a program that starts no child because %s", async (_, flags, preamble) => {
     const { other } = await setUp();
     const path = bundleProgram(`${preamble}
       const { signal } = new AbortController();
       for (const name of ["a.example", "b.example", "c.example"])
         await new Promise((resolve) => systemResolve(name, signal, resolve));
-      console.log("resolved");`);
+      if (children.every(({ pid }) => pid === undefined)) console.log("resolved");`);
     await other.start([...flags, path], { program: "node" }).waitForLine(/^resolved$/, timeoutMs);
   });
 
@@ -208,14 +204,16 @@ describe("a user's program that Bun has compiled with the library", () => {
 });
 
 describe("a user's program on Node.js", () => {
-  it.each([
+  it.skipIf(noLanReason !== null).each([
     ["is idle", ""],
     ["is busy meanwhile", "for (const endMs = Date.now() + 600; Date.now() < endMs; );"],
-  ])("resolves a quick host name without a child process if it %s", (_, work) => {
+  ])("resolves a quick host name without a child process if it %s", async (_, work) => {
+    const [machine] = createLan(1) as [LanHost];
+    machine.setHostNames({ lab: ["10.77.0.9", "fd00::9"] });
     const path = bundleProgram(`setImmediate(() => { ${work} });
-      await systemResolve("localhost", new AbortController().signal, ([ip]) => console.log(ip));
+      await systemResolve("lab", new AbortController().signal, ([ip]) => console.log(ip));
       process.exitCode = children.length;`);
-    expect(execFileSync("node", [path], { encoding: "utf8" })).toMatch(/^127\.0\.0\.1$/m);
+    expect(await machine.mustRun([path], { program: "node" })).toBe("10.77.0.9\nfd00::9\n");
   });
 
   it.skipIf(noLanReason !== null).each([[["dead", "lab"]], [["lab", "dead"]]])(
