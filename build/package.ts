@@ -53,7 +53,7 @@ const INPUT: InputOptions = {
   transform: { target: TARGET },
 };
 
-/** Makes the server throw the client's own `RaftError`, so that `instanceof` recognizes it. */
+/** Makes the server throw the `RaftError` of the client's CommonJS copy. */
 const importErrorsFromClient: Plugin = {
   name: "import-errors-from-client",
   resolveId: (source, importer = root) =>

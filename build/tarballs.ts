@@ -46,7 +46,7 @@ export function packLibraries(out: string, isForRegistry: boolean): string[] {
       "./package.json": "./package.json",
     },
     engines,
-    // A peer is the program's own copy, so both packages throw the same class of error.
+    // A peer is the program's own installation of the client, from which the server takes errors.
     peerDependencies: { [name]: version, ...(!isForRegistry && forEachPlatform(version)) },
     // npm checks the version of an optional peer, but never installs one by itself.
     ...(isForRegistry
