@@ -339,7 +339,9 @@ function formatProgramKeyMismatch(
     case "no remote key":
       return lines(
         `${node} runs cluster "${cluster}" with no authentication, but this program uses a key`,
-        `Only if the cluster should have no key, connect with the option key: unauthenticatedKey("${cluster}"), and without keyFile. The client then ignores RAFT_PEERS, so list any peers in the option peers.`,
+        "If that node is yours, give it the cluster key, and start it again.",
+        keys?.leader !== "local" &&
+          `Only if the cluster should have no key, connect with the option key: unauthenticatedKey("${cluster}"), and without keyFile. The client then ignores RAFT_PEERS, so list any peers in the option peers.`,
       );
   }
 }

@@ -24,7 +24,10 @@ const PROBLEMS: readonly (readonly [Diagnostic, RegExp])[] = [
   [{ type: "key mismatch", host, cause: "no local key" }, CLIENT_KEY],
   [{ type: "key mismatch", host, cause: "different keys" }, CLIENT_KEY],
   [{ type: "key mismatch", host, cause: "client key rejected" }, CLIENT_KEY],
-  [{ type: "key mismatch", host, cause: "no remote key" }, /unauthenticatedKey\("shop"\)/],
+  [
+    { type: "key mismatch", host, cause: "no remote key" },
+    /give it the cluster key[^]*unauthenticatedKey\("shop"\)/,
+  ],
   [{ type: "version mismatch", host, version: "newer" }, /version of the library/],
   [{ type: "multicast blocked", interface: "10.0.0.7", suggestedHost: host }, /option peers/],
   [{ type: "discovery failed", text: "cannot resolve the peer" }, /cannot resolve/],
