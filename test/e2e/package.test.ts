@@ -52,6 +52,12 @@ const project = new ProjectFixture(temporaryDirectory("package", afterAll));
 const installed = join(project.directory, "node_modules", "raft-lan");
 const compiled = join(installed, "build", "out", "package");
 
+/** Runs the tests in a folder of the project with Vitest, and throws if one fails. */
+function runVitest(folder: string, env: Record<string, string> = {}): void {
+  const args = ["run", "--globals", "--testTimeout=60000", `--dir=${folder}`];
+  runTool(join(root, "node_modules", ".bin", "vitest"), args, project.directory, env);
+}
+
 beforeAll(() => {
   project.install();
   project.copy("test/support/package/programs", "programs");
@@ -366,8 +372,7 @@ describe.each([
 
   it("works under Vitest", () => {
     project.write("fake-timers", testFile("vi", "await import"));
-    const args = ["run", "--globals", "--testTimeout=30000", "--dir=fake-timers"];
-    runTool(join(root, "node_modules", ".bin", "vitest"), args, project.directory, env);
+    runVitest("fake-timers", env);
   });
 
   it("works under Jest", ({ skip }) => {
@@ -395,6 +400,23 @@ describe.each([
   });
 });
 
+describe("a real client that was imported while setTimeout was a stub", () => {
+  it("has working timers after Vitest has restored the original", () => {
+    project.write("stubbed", {
+      "stub.test.js": `
+        vi.spyOn(globalThis, "setTimeout").mockImplementation(() => 0);
+        const { RaftClient } = await import("raft-lan");
+        vi.restoreAllMocks();
+        test("times out", async () => {
+          const client = await RaftClient.connect({ timeoutMs: 100 });
+          await expect(client.send("x")).rejects.toMatchObject({ code: "UNREACHABLE" });
+          await client.close();
+        });`,
+    });
+    runVitest("stubbed", createFixture().env);
+  });
+});
+
 describe("raft-lan/testing", () => {
   const guide = readDocument("src/docs/testing.md");
   const samples = samplesInDocument(guide).join("\n");
@@ -407,7 +429,7 @@ describe("raft-lan/testing", () => {
 
   it("runs its guide under Vitest, also with fake timers", () => {
     project.write("vitest", filesFor("vi"));
-    project.runDevelopmentTool("vitest", "run", "--globals", "--testTimeout=60000", "--dir=vitest");
+    runVitest("vitest");
   });
 
   it("runs its guide under Jest, also with fake timers, and lets Jest exit", ({ skip }) => {

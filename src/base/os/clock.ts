@@ -95,11 +95,12 @@ function captureTimeGlobals(): TimeGlobals {
   const captured = TIME_GLOBALS.map(
     (name) => [name, fakeClock?.[`_${name}`] ?? globalThis[name]] as const,
   );
-  // Other fakes hide the original, but have another function name. Keeping one would break the
-  // client even after the test, so the clock then follows the globals.
+  // Other fakes hide the original, but have another function name or a spy's property `mock`.
+  // Keeping one would break the client even after the test, so the clock then follows the globals.
   const areOriginals = captured.every(
     ([name, value]) =>
-      name === "performance" || (typeof value === "function" && value.name === name),
+      name === "performance" ||
+      (typeof value === "function" && value.name === name && !("mock" in value)),
   );
   return areOriginals ? (Object.fromEntries(captured) as TimeGlobals) : globalThis;
 }
