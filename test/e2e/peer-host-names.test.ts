@@ -206,7 +206,7 @@ describe("a user's program that Bun has compiled with the library", () => {
 describe("a user's program on Node.js", () => {
   it.skipIf(noLanReason !== null).each([
     ["is idle", ""],
-    ["is busy meanwhile", "for (const endMs = Date.now() + 600; Date.now() < endMs; );"],
+    ["is busy meanwhile", "for (const endMs = Date.now() + 1_000; Date.now() < endMs; );"],
   ])("resolves a quick host name without a child process if it %s", async (_, work) => {
     const [machine] = createLan(1) as [LanHost];
     machine.setHostNames({ lab: ["10.77.0.9", "fd00::9"] });
