@@ -7,7 +7,6 @@ import { RUN_ELEMENT_ID, STORY_ELEMENT_ID } from "../portable/api.ts";
 import { LivePage } from "./live/page.tsx";
 import { PlaygroundPage } from "./playground/page.tsx";
 import { StoryPage } from "./replay/story-page.tsx";
-import { fitFontToWindow } from "./shell/font-size.ts";
 
 function choosePage(): VNode {
   const run = document.getElementById(RUN_ELEMENT_ID)?.textContent;
@@ -16,5 +15,4 @@ function choosePage(): VNode {
   return story ? <StoryPage story={JSON.parse(story) as FinishedReplay} /> : <LivePage />;
 }
 
-fitFontToWindow();
 render(choosePage(), document.getElementById("app")!);
