@@ -357,7 +357,7 @@ export const BUGS: readonly Bug[] = [
     find: "Math.max(lastIncludedIndexOf(store) + 1, log.firstReadableIndex)",
     replace:
       "Math.max((store.snapshot?.recordIndex ?? lastIncludedIndexOf(store)) + 1, log.firstReadableIndex)",
-    detectedBy: [SIMULATOR_WITH_STORE],
+    detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],
   },
   {
     name: "older-snapshot-wins",
