@@ -124,6 +124,14 @@ export class Inflight {
         range.state = "buffered";
       }
     }
+    // The follower appends a buffered range when the gap closes, and sends no reply to its round.
+    for (let position = this.#start; position < this.#ranges.length; position++) {
+      const range = this.#ranges[position]!;
+      if (range.lastIndex > verifiedIndex) break;
+      if (range.state !== "buffered") continue;
+      range.state = "verified";
+      range.round = round;
+    }
     // Check whether the follower has dropped ranges that it reported earlier. It would have
     // appended a buffered range that directly follows `verifiedIndex`, so such a range is lost. If
     // the follower reports missing entries, then later "verified" ranges are lost too, because the

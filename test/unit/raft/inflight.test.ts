@@ -33,6 +33,14 @@ describe("Inflight (the leader's record of entries that a follower has not ackno
     expect(inflight.bytes).toBe(600);
   });
 
+  it("confirms the buffered entries once the follower reports that it has appended them", () => {
+    const inflight = createInflight();
+    for (const round of [13, 14, 15]) inflight.handleReply(round, 1, true);
+    expect(retransmitLost(inflight, 20)).toEqual([2]);
+    inflight.handleReply(20, 5, false);
+    expect(inflight.firstUnconfirmedBytes).toBeNull();
+  });
+
   it("keeps an exact count of the unacknowledged bytes over 3,000 overlapping messages", () => {
     const inflight = new Inflight();
     const uncommitted = new RangeQueue();
