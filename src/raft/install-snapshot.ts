@@ -7,6 +7,7 @@
 
 import type { NodeIdentity } from "../base/types.ts";
 import { acceptLeader } from "./append-entries.ts";
+import { commitTo } from "./commit.ts";
 import type { InstallSnapshot } from "./messages.ts";
 import { type CoreState, reply } from "./state.ts";
 import type { AppendAction } from "./types.ts";
@@ -14,8 +15,8 @@ import type { AppendAction } from "./types.ts";
 /**
  * Replaces the follower's log with a snapshot from the leader.
  *
- * If the log already contains the snapshot's last entry, the follower only acknowledges the
- * message. A late or duplicate snapshot therefore changes nothing.
+ * If the log already contains the snapshot's last entry, the follower only commits up to that
+ * entry, and acknowledges the message. A late or duplicate snapshot therefore deletes nothing.
  *
  * @returns The instruction to install the snapshot, or null if the stored log must not change.
  */
@@ -56,6 +57,8 @@ export function handleInstallSnapshot(
     state.commitIndex = lastIncludedIndex;
   }
   state.following.verifiedIndex = Math.max(state.following.verifiedIndex, lastIncludedIndex);
+  // A follower with a full disk learns of this commit in no other way, and cannot trim without it.
+  commitTo(state, lastIncludedIndex);
   if (hasLastEntry) state.following.isAckDue = true;
   return hasLastEntry ? null : { truncateFrom: null, appendFrom: null, installSnapshot: true };
 }

@@ -59,6 +59,11 @@ export interface Progress {
   nextIndex: LogIndex;
   /** The ranges of entries that were sent to the follower and are not acknowledged yet. */
   readonly inflight: Inflight;
+  /**
+   * The bytes that probes have removed from `inflight` since `matchIndex` last advanced. They still
+   * count toward the in-flight limit, because a follower that cannot sync keeps them in memory.
+   */
+  unsyncedBytes: number;
   /** The rate limiter for sending committed entries to the follower while it is lagging. */
   readonly catchUpLimiter: CatchUpLimiter;
   /** The time until which the catch-up limiter delays sending. Infinity if there is no delay. */
@@ -132,6 +137,7 @@ export function createProgress(
     catchUpRound: { targetIndex: nextIndex, startedMs: nowMs },
     nextIndex,
     inflight: new Inflight(),
+    unsyncedBytes: 0,
     catchUpLimiter: new CatchUpLimiter(),
     throttledUntilMs: Infinity,
     pendingSend: null,
@@ -220,6 +226,7 @@ export function probeIndex({ state, matchIndex, nextIndex }: Progress): LogIndex
 export function becomeProbe(progress: Progress, nextIndex: LogIndex): void {
   progress.state = "probe";
   progress.nextIndex = Math.max(nextIndex, progress.matchIndex + 1);
+  progress.unsyncedBytes += progress.inflight.bytes;
   progress.inflight.clear();
   progress.pendingSend = null;
   progress.probePrevLogIndex = null;

@@ -1,0 +1,183 @@
+/** Tests what a follower with a full disk keeps in memory, and how it catches up again. */
+
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { DiskQuorum } from "../../src/node/disk-space/disk-quorum.ts";
+import { LogTrimmer } from "../../src/node/disk-space/log-trimmer.ts";
+import { CATCH_UP_INFLIGHT_FACTOR } from "../../src/raft/replication.ts";
+import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
+import type { RaftClient } from "../../src/client/client.ts";
+import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
+import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
+import type { RunPlan } from "../support/simulator/plan.ts";
+import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
+
+const RECEIVE_BUFFER_BYTES = 131_072;
+/** The in-flight limit of a lagging follower. A receive window is half of the buffer. */
+const WINDOW_BYTES = (CATCH_UP_INFLIGHT_FACTOR * RECEIVE_BUFFER_BYTES) / 2;
+const ENTRY_BYTES = 10_000;
+/** The free space that is too little for entries, but enough for the file that a trim needs. */
+const TRIM_FILE_BYTES = 30_000;
+
+let fixture: ScenarioFixture;
+let client: RaftClient;
+
+async function start(plan: Partial<RunPlan> = {}): Promise<void> {
+  fixture = await ScenarioFixture.bootstrapped({
+    receiveBufferBytes: RECEIVE_BUFFER_BYTES,
+    ...plan,
+  });
+  client = await fixture.connectClient(fixture.machine(1).host);
+  await write(30);
+}
+
+const logOf = ({ id }: FaultyMachine) => fixture.replica(id).log;
+const leaderLog = () => logOf(fixture.leader()!);
+const followers = () =>
+  [...fixture.cluster.machines.values()].filter((machine) => machine !== fixture.leader());
+
+async function write(count: number, bytes = ENTRY_BYTES, pauseMs = 0): Promise<void> {
+  for (let sent = 0; sent < count; sent++) {
+    await fixture.waitFor("an append", client.send(new Uint8Array(bytes)));
+    await fixture.runFor(pauseMs / fixture.cluster.electionTimeoutMs);
+  }
+}
+
+/** Lets other files take all of a disk but `freeBytes`. */
+function fill(machine: FaultyMachine, freeBytes = 0): FaultyMachine {
+  machine.disk.capacityBytes = machine.disk.usedBytes() + freeBytes;
+  return machine;
+}
+
+/** Lets other files fill a large disk, so that only essential entries may use its last 2 MB. */
+function fillToReserve({ disk }: FaultyMachine): void {
+  const usedBytes = disk.usedBytes.bind(disk);
+  vi.spyOn(disk, "usedBytes").mockImplementation(() => usedBytes() + 100e6);
+  disk.capacityBytes = disk.usedBytes() + 2e6;
+}
+
+function expectCatchUp(machine: FaultyMachine): Promise<void> {
+  const { lastIndex } = leaderLog();
+  return fixture.runUntil("the catch-up", () => {
+    const replica = machine.node?.replica;
+    return replica?.log.isInstalling === false && replica.log.durableIndex >= lastIndex;
+  });
+}
+
+describe("the memory of a full follower", () => {
+  it.each([
+    ["slow", "small", 600, 800, 60],
+    ["fast", "small", 1_500, 300, 0],
+    ["slow", "large", 12, 60_000, 450],
+    ["fast", "large", 30, 60_000, 0],
+  ])(
+    "holds one window under a %s writer of %s entries",
+    async (_speed, _size, count, bytes, pauseMs) => {
+      await start();
+      const full = fill(fixture.follower());
+      await write(count, bytes, pauseMs);
+      await fixture.runFor(10);
+      expect(logOf(full).unflushedBytes).toBeGreaterThan(0);
+      expect(logOf(full).unflushedBytes).toBeLessThan(WINDOW_BYTES + bytes + 100);
+      full.disk.capacityBytes = Infinity;
+      await expectCatchUp(full);
+    },
+  );
+
+  it("holds one window although packets are lost", async () => {
+    await start({ linkQuality: { ...HEALTHY_LINK, loss: 0.1 } });
+    const full = fill(fixture.follower());
+    await write(100, ENTRY_BYTES, 200);
+    expect(logOf(full).unflushedBytes).toBeLessThan(WINDOW_BYTES + ENTRY_BYTES);
+  });
+
+  it("grows by one window and one probe for each election, also on a former leader", async () => {
+    await start();
+    const full = fill(fixture.leader()!);
+    for (let elections = 0; elections < 3; elections++) {
+      const { unflushedBytes } = logOf(full);
+      await write(60, ENTRY_BYTES, 50);
+      expect(logOf(full).unflushedBytes - unflushedBytes).toBeLessThan(WINDOW_BYTES + 60_000);
+      const { id } = followers().find((machine) => machine !== full)!;
+      await fixture.waitFor("the transfer", client.transferLeadership(id));
+    }
+    full.disk.capacityBytes = Infinity;
+    await expectCatchUp(full);
+  });
+});
+
+describe("a full follower", () => {
+  it.each(
+    [ENTRY_BYTES, 60_000].flatMap((bytes) => [-1, 0, 1, 10].map((offset) => [offset, bytes])),
+  )("is freed by a trim that ends %i entries of %i bytes after its log", async (offset, bytes) => {
+    await start();
+    const full = fixture.follower();
+    await write(5, 300_000);
+    fillToReserve(full);
+    await fixture.runFor(5);
+    await write(bytes === ENTRY_BYTES ? 50 : 12, bytes);
+    await fixture.runFor(5);
+    const before = Math.min(logOf(full).lastIndex + offset + 1, leaderLog().lastIndex);
+    await fixture.waitFor("the trim", client.trim(before));
+    await expectCatchUp(full);
+  });
+
+  it("is freed by a cleaning beyond its last entry, and gets the user entries back", async () => {
+    const cleaning = await CleaningFixture.start(undefined, 16e6);
+    fixture = cleaning.scenario;
+    await fixture.send(cleaning.client, "kept");
+    await cleaning.write(100);
+    const full = fill(fixture.follower(), TRIM_FILE_BYTES);
+    await cleaning.write(200);
+    const { lastIndex } = logOf(full);
+    const limit = vi
+      .spyOn(LogTrimmer.prototype, "defaultLimitBytes", "get")
+      .mockReturnValue(100_000);
+    onTestFinished(() => limit.mockRestore());
+    await fixture.runUntil("the cleaning", () => leaderLog().baseIndex > lastIndex);
+    await expectCatchUp(full);
+    await cleaning.runSeconds(1);
+    expect(fixture.entries(full.id)).toEqual(["kept"]);
+  });
+
+  it("catches up after a restart that a quiet leader misses", async () => {
+    await start();
+    const full = fill(fixture.follower());
+    await write(50);
+    await fixture.runFor(5);
+    vi.spyOn(fixture.replica(fixture.leader()!.id).core, "reportPeerRestarted").mockReturnValue();
+    full.kill();
+    full.disk.capacityBytes = Infinity;
+    full.start();
+    await expectCatchUp(full);
+  });
+
+  it.each(["the leader", "the other follower"])("commits a trim if %s is dead", async (dead) => {
+    await start();
+    const [full, other] = followers();
+    fillToReserve(full!);
+    await fixture.runFor(5);
+    await write(80, ENTRY_BYTES, 100);
+    expect(logOf(full!).durableIndex).toBeLessThan(leaderLog().lastIndex - 50);
+    const { lastIndex } = leaderLog();
+    (dead === "the leader" ? fixture.leader() : other)!.kill();
+    await fixture.runFor(3);
+    expect(await fixture.waitFor("the trim", client.trim(lastIndex))).toBe(lastIndex);
+  });
+
+  it("commits a trim behind several windows if both followers fill up at once", async () => {
+    await start();
+    const { lastIndex } = leaderLog();
+    // The leader accepts entries until the followers' next reports arrive.
+    const reports = vi.spyOn(DiskQuorum.prototype, "isFull").mockReturnValue(false);
+    followers().forEach(fillToReserve);
+    await fixture.runFor(5);
+    const appends = Promise.allSettled(
+      Array.from({ length: 60 }, () => client.send(new Uint8Array(ENTRY_BYTES))),
+    );
+    await fixture.runFor(1);
+    reports.mockRestore();
+    expect(leaderLog().lastIndex - leaderLog().commitIndex).toBeGreaterThan(20);
+    expect(await fixture.waitFor("the trim", client.trim(lastIndex))).toBe(lastIndex);
+    await fixture.waitFor("the appends", appends);
+  });
+});
