@@ -180,4 +180,17 @@ describe("a full follower", () => {
     expect(await fixture.waitFor("the trim", client.trim(lastIndex))).toBe(lastIndex);
     await fixture.waitFor("the appends", appends);
   });
+
+  it.each(["entries", "a snapshot"])("does not report %s in memory as disk usage", async (held) => {
+    await start();
+    const full = fill(fixture.follower());
+    await write(80);
+    if (held === "a snapshot")
+      await fixture.waitFor("the trim", client.trim(leaderLog().lastIndex));
+    await fixture.runFor(10);
+    const { nodes } = await fixture.waitFor("the status", client.status());
+    const { logBytes, diskBytes } = nodes.find(({ id }) => id === full.id)!.disk!;
+    expect(logBytes).toBeGreaterThan(30 * ENTRY_BYTES);
+    expect(logBytes).toBeLessThan(diskBytes);
+  });
 });
