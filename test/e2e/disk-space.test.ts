@@ -170,6 +170,29 @@ describe.skipIf(!canMount)("a full disk", () => {
     );
   });
 
+  it("makes raft restore advise pruning a backup that has outgrown it", async () => {
+    const { fixture, dataDirFlag } = createSmallDisk(40);
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["send", "-q", "-"], { stdin: `${"x".repeat(1_000_000)}\n`.repeat(45) });
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    await fixture.node(1).stop();
+    const restore = ["restore", backup, "--id", "1", ...dataDirFlag];
+    const stderr = await expectFailure(
+      fixture,
+      restore,
+      4,
+      /prune the backup[^]*raft verify \S+backup$/m,
+    );
+    expect(stderr).not.toContain("Free some space");
+    const [oldest] = readdirSync(backup)
+      .filter((name) => name.endsWith(".log"))
+      .toSorted();
+    rmSync(join(backup, oldest!));
+    await fixture.mustRun(["verify", backup]);
+    await fixture.mustRun(restore);
+  });
+
   it("does not cause a crashed process to be reported as the current user of a data directory", () => {
     const { disk } = createSmallDisk(1);
     const node = join(disk, "1");
