@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { isRaftError } from "../../src/client/errors.ts";
 import { diagnoseStatus } from "../../src/client/status/diagnosis.ts";
 import { commandMessageContext } from "../../src/diagnostics/message-context.ts";
+import { DiskQuorum } from "../../src/node/disk-space/disk-quorum.ts";
 import { LogCleaner } from "../../src/node/disk-space/log-cleaner.ts";
 import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
 import { JOURNAL, type Journal } from "../support/simulator/journal-fixture.ts";
@@ -260,5 +261,51 @@ describe("the advice for a full disk", () => {
     await wait(fixture.client.kv.defragment());
     expect(await readAdvice()).toMatch(/raft retention/);
     await expectRecovery(["an idle head"]);
+  });
+});
+
+describe("the advice while the copies of a cleaning fill the disk", () => {
+  /** Runs until the cleaning has written so many copies that a new one would not fit. */
+  async function startTightCleaning(): Promise<void> {
+    fixture = await CleaningFixture.start([], 10 * DISK_BYTES, 1);
+    indexes = [];
+    await send(200);
+    await fixture.write(300);
+    const { disk } = fixture.scenario.machine(1);
+    const { recordBytes } = fixture.log;
+    disk.capacityBytes = disk.usedBytes() + 5e6;
+    await fixture.scenario.runUntil(
+      "the copies",
+      () => fixture.log.recordBytes > recordBytes + 2e6,
+    );
+  }
+
+  it("names no deletion until the space is free", async () => {
+    await startTightCleaning();
+    let advice = await readAdvice();
+    for (let reads = 0; reads === 0 || advice !== ""; reads++) {
+      expect(advice).toMatch(/The leader is deleting/);
+      expect(reads).toBeLessThan(500);
+      await fixture.runSeconds(0.01);
+      advice = await readAdvice();
+    }
+    await send();
+  });
+
+  it("names a deletion again if the cleaning stalls", async () => {
+    await startTightCleaning();
+    const stalled = vi.spyOn(LogCleaner.prototype, "step").mockReturnValue();
+    onTestFinished(() => stalled.mockRestore());
+    expect(await readAdvice()).toMatch(/The leader is deleting/);
+    await fixture.runSeconds(6);
+    expect(await readAdvice()).toMatch(/raft (trim|retention)/);
+  });
+
+  it("names a deletion at once if the cleaning is abandoned", async () => {
+    await startTightCleaning();
+    const full = vi.spyOn(DiskQuorum.prototype, "availableBytes").mockReturnValue(0);
+    await fixture.runSeconds(0.5);
+    full.mockRestore();
+    expect(await readAdvice()).toMatch(/raft (trim|retention)/);
   });
 });

@@ -39,6 +39,8 @@ export interface FullDisk {
   readonly head: StateMachineRetention | null;
   /** The space that a quorum has left for snapshots, copies and deletions. */
   readonly quorumBytes: number;
+  /** Whether a cleaning by this node is about to free space. A follower cannot know of one. */
+  readonly isFreeingSpace: boolean;
 }
 
 /** The facts that replace the advice to set a size limit. Without any, that advice stands. */
@@ -52,6 +54,8 @@ export interface FullDiskFindings {
 export function examineFullDisk(disk: FullDisk): FullDiskFindings {
   const { log, usage, head, quorumBytes } = disk;
   if (usage.diskBytes === 0 || usage.store?.retention.isIncomplete === true) return {};
+  // The copies fill the disk only for a moment, which would mislead all of the checks below.
+  if (disk.isFreeingSpace) return { remedy: CLEANING_REMEDY };
   const freesEnough = (firstEntry: LogIndex): boolean =>
     bytesFrom(firstEntry, log) <= maxRetainedBytes(usage);
   if (!freesEnough(Infinity)) return { remedy: SMALL_LOG_REMEDY };

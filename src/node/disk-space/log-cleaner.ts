@@ -9,7 +9,8 @@
 
 import type { Steps } from "../../base/steps.ts";
 import { buggify } from "../../base/buggify.ts";
-import type { LogIndex } from "../../base/types.ts";
+import type { Clock } from "../../base/os/clock.ts";
+import type { LogIndex, MonotonicMs } from "../../base/types.ts";
 import {
   type CopyLocation,
   encodeCopy,
@@ -36,11 +37,18 @@ const READS_PER_STEP = 4;
  * user entries can therefore be cleaned even if the disks are full.
  */
 export const MAX_RESERVED_BYTES = 64 << 10;
+/**
+ * The time without progress after which a cleaning no longer promises free space. It also covers
+ * the end of a cleaning: the node then creates a file, measures the disk and creates another file,
+ * and each of those steps can wait for a second.
+ */
+const PROGRESS_TIMEOUT_MS = 5_000;
 
 /** The dependencies of `LogCleaner`. */
 export interface LogCleanerDependencies {
   readonly core: Pick<Core, "role" | "term" | "commitIndex" | "termAt">;
   readonly log: DiskLog;
+  readonly clock: Pick<Clock, "monotonicMs">;
   readonly diskQuorum: Pick<DiskQuorum, "availableBytes">;
   readonly append: AppendInternal;
   readonly emit: Emit;
@@ -50,9 +58,11 @@ export interface LogCleanerDependencies {
 export class LogCleaner {
   readonly #deps: LogCleanerDependencies;
   /** The cleaning in progress, and a test of whether it is still possible and needed. */
-  #running: { readonly steps: Steps<void>; readonly isCurrent: () => boolean } | null = null;
+  #running: { readonly steps: Steps<boolean>; readonly isCurrent: () => boolean } | null = null;
   /** The index at which a cleaning last had to give up because of a corrupt record, or 0. */
   #corruptIndex: LogIndex = 0;
+  /** The time at which the latest cleaning last made progress, or -Infinity if it was abandoned. */
+  #progressMs: MonotonicMs = -Infinity;
 
   constructor(deps: LogCleanerDependencies) {
     this.#deps = deps;
@@ -61,6 +71,12 @@ export class LogCleaner {
   /** Whether a cleaning is in progress, so that `step` has work to do. */
   get isBusy(): boolean {
     return this.#running !== null;
+  }
+
+  /** Whether a cleaning is advancing, or has ended so recently that the disk may still look
+   *  full. */
+  get isFreeingSpace(): boolean {
+    return this.#deps.clock.monotonicMs() - this.#progressMs < PROGRESS_TIMEOUT_MS;
   }
 
   /** Reports whether a quorum of the voters has space for copies of the given total size. */
@@ -92,6 +108,7 @@ export class LogCleaner {
     const isCurrent = (): boolean =>
       core.role === "leader" && core.term === term && log.state.summary.trim.firstEntry < before;
     this.#running = { steps: this.#clean(before, copyBytes), isCurrent };
+    this.#recordProgress();
     this.step();
   }
 
@@ -99,21 +116,33 @@ export class LogCleaner {
   step(): void {
     for (let reads = 0; reads < READS_PER_STEP && this.#running !== null; reads += 1) {
       const { steps, isCurrent } = this.#running;
-      if (!isCurrent() || steps.next().done === true) this.#running = null;
+      const result = isCurrent() ? steps.next() : null;
+      if (result?.done === false) continue;
+      this.#running = null;
+      if (result?.value === true) this.#recordProgress();
+      else this.#progressMs = -Infinity;
     }
   }
 
-  /** Gives up if a user entry cannot be read or the disks fill up. The trimmer then tries again. */
-  *#clean(before: LogIndex, copyBytes: number): Steps<void> {
+  #recordProgress(): void {
+    this.#progressMs = this.#deps.clock.monotonicMs();
+  }
+
+  /**
+   * Gives up and returns false if a user entry cannot be read or the disks fill up. The trimmer
+   * then tries again.
+   */
+  *#clean(before: LogIndex, copyBytes: number): Steps<boolean> {
     const { core, log } = this.#deps;
     const firstEntry = log.firstRetainedIndex;
     const pieceBytes = buggify("small append") ? 1 : pieceBytesFor(copyBytes);
     const cleaner = yield* this.#createCleaner(firstEntry, pieceBytes);
-    if (cleaner === null) return;
+    if (cleaner === null) return false;
     const copies: CopyLocation[] = [];
     let bytes = 0;
     while (cleaner.nextIndex < before) {
-      if (!(yield* this.#advance(cleaner, firstEntry, before))) return;
+      if (!(yield* this.#advance(cleaner, firstEntry, before))) return false;
+      this.#recordProgress();
       if (cleaner.nextIndex >= before) cleaner.finish();
       for (const piece of cleaner.takePieces()) {
         const awaitedIndex = copies.at(-MAX_COPIES_IN_FLIGHT)?.copyIndex ?? 0;
@@ -121,8 +150,8 @@ export class LogCleaner {
         bytes += piece.bytes.length;
         const isSmall = bytes <= MAX_RESERVED_BYTES;
         if (!isSmall && (!log.acceptsEntries || this.#deps.diskQuorum.availableBytes() <= 0))
-          return;
-        if (copies.length === MAX_COPIES) return;
+          return false;
+        if (copies.length === MAX_COPIES) return false;
         const copyIndex = yield* this.#append(RECORD_KIND.copy, encodeCopy(piece));
         copies.push({ firstIndex: piece.firstIndex, copyIndex });
       }
@@ -131,6 +160,7 @@ export class LogCleaner {
     const index = yield* this.#append(RECORD_KIND.cleaning, encodeCleaning(cleaning));
     while (core.commitIndex < index) yield;
     this.#deps.emit({ type: "cleaned", before });
+    return true;
   }
 
   /** Returns a cleaner for the range that starts with the record that contains `firstEntry`. */

@@ -19,7 +19,8 @@ describe("LogCleaner", () => {
       isRetainedReadPending: () => true,
     };
     const core = { role: "leader", term: 2, commitIndex: 31 } as const;
-    const cleaner = new LogCleaner(stub<LogCleanerDependencies>({ core, log }));
+    const clock = { monotonicMs: () => 0 };
+    const cleaner = new LogCleaner(stub<LogCleanerDependencies>({ core, log, clock }));
     cleaner.maybeStart(21, 0);
     expect(cleaner.isBusy).toBe(false);
     Object.assign(log, { durableIndex: 30, firstRetainedIndex: 1 });
