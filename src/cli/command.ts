@@ -3,6 +3,7 @@
  */
 
 import { advice, shellQuote } from "../diagnostics/format.ts";
+import { closedHomeAdvice } from "../client/lookup/closed-home.ts";
 import type { HostEnvironment } from "../client/lookup/paths.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { DiskFailure } from "../base/os/disk.ts";
@@ -128,14 +129,20 @@ export interface ListedCommand extends RaftCommand {
 }
 
 /**
- * Returns advice to rerun the command with sudo, if `error` occurred because a file belongs to
- * another user. Otherwise returns "". The advice uses `sudo -E`, because the default paths depend
- * on HOME.
+ * Returns advice if `error` occurred because a file belongs to another user, and otherwise "".
+ * If a variable such as HOME names a closed directory, the advice is to change it. Otherwise, it is
+ * to rerun the command with sudo. That uses `sudo -E`, because the default paths depend on HOME.
  *
  * @param commandLine - The command to run, or null if no command is safe to paste.
  */
-export function formatSudoAdvice(error: unknown, commandLine: string | null): string {
+export function formatPermissionAdvice(
+  error: unknown,
+  commandLine: string | null,
+  machine: HostEnvironment,
+): string {
   if (!(error instanceof DiskFailure) || error.owner === null) return "";
+  const homeAdvice = closedHomeAdvice(error, machine);
+  if (homeAdvice !== null) return `\n${homeAdvice}`;
   const [user, sudo] =
     error.owner === SERVICE_USER
       ? ["root", "sudo"]

@@ -36,7 +36,7 @@ import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts"
 import {
   formatCommandLine,
   formatRetryCommand,
-  formatSudoAdvice,
+  formatPermissionAdvice,
   type CommandContext,
   type ListedCommand,
 } from "./command.ts";
@@ -321,7 +321,7 @@ function toCommandError(error: unknown, argv: readonly string[]): CommandError {
   if (error instanceof ListenError) return new CommandError(error.message, EXIT.rejected);
   if (error instanceof DiskFailure) {
     const prefix = error.owner === null ? "cannot access " : "";
-    const message = `${prefix}${error.message}${formatSudoAdvice(error, retryCommandAfter(error))}`;
+    const message = `${prefix}${error.message}${formatPermissionAdvice(error, retryCommandAfter(error), machine)}`;
     if (isDiskFull(error)) return new CommandError(message, EXIT.notApplied);
     return new CommandError(
       message,

@@ -6,13 +6,14 @@ import { type Parsed, parseFailure, parseInteger } from "../base/parse.ts";
 import { parsePeers } from "../base/peer-spec.ts";
 import { quoted, shellQuote } from "../base/text.ts";
 import { advice } from "../diagnostics/format.ts";
+import { closedHomeAdvice } from "./lookup/closed-home.ts";
 import { chooseCluster, onlyInstalledCluster } from "./lookup/cluster-choice.ts";
 import { ENV_FILE_NAME, withEnvFile } from "./lookup/env-file.ts";
 import { KEY_FILE_NAME, programDirectory } from "./lookup/key-file.ts";
 import { LookupError, type LookupProblem } from "./lookup/lookup-error.ts";
 import { hasLiveHolder, savedPeerAddresses } from "./lookup/node-directories.ts";
 import { candidateClusters, listOwnNodes, ownLogIds } from "./lookup/own-nodes.ts";
-import { currentHost, type HostEnvironment } from "./lookup/paths.ts";
+import { configurationDirectory, currentHost, type HostEnvironment } from "./lookup/paths.ts";
 import {
   CLUSTER_VARIABLE,
   formatVariable,
@@ -59,6 +60,13 @@ export function resolveConnectOptions(
     if (error instanceof LookupError)
       throw new RaftError("LOOKUP_FAILED", error.message, { advice: adviceFor(error.problem) });
     if (!(error instanceof DiskFailure)) throw error;
+    const machine = describeHost(ENV_FILE_NAME);
+    // Naming a key file would not help, because this directory is also searched for raft.env.
+    if (error.path === configurationDirectory(machine))
+      throw new RaftError("LOOKUP_FAILED", `cannot access ${error.message}`, {
+        advice: closedHomeAdvice(error, machine),
+        cause: error,
+      });
     throw new RaftError("LOOKUP_FAILED", `cannot look up the cluster key: ${error.message}`, {
       advice: "Set the option keyFile or RAFT_KEY_FILE to a key file that this user can read.",
       cause: error,

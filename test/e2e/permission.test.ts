@@ -120,3 +120,64 @@ describe.skipIf(!canDropPrivileges)("data that belongs to another user", () => {
     },
   );
 });
+
+describe.skipIf(!canDropPrivileges)("a home directory that the user may not enter", () => {
+  /** Returns the options of a process for which only `variable` names a closed directory. */
+  function createService(variable: string) {
+    const fixture = createReadableFixture();
+    const [closed, own] = [join(fixture.directory, "root"), join(fixture.directory, "own")];
+    for (const directory of [closed, own]) mkdirSync(directory, { mode: 0o700 });
+    chownSync(own, UNPRIVILEGED_UID, UNPRIVILEGED_UID);
+    const defaults = { HOME: own, XDG_CONFIG_HOME: "", XDG_STATE_HOME: "", RAFT_ENV_FILE: "" };
+    const withValue = (value: string, others = {}) => ({
+      env: { ...defaults, [variable]: value, ...others },
+      wrapper: AS_UNPRIVILEGED_USER,
+    });
+    return { fixture, closed, own, withValue };
+  }
+
+  it.each(["HOME", "XDG_CONFIG_HOME"])("makes the commands advise another %s", async (variable) => {
+    const { fixture, closed, own, withValue } = createService(variable);
+    const up = ["up", "--id", "1", "--size", "1"];
+    for (const args of [up, ["status"], ["send", "x"]])
+      for (const RAFT_ENV_FILE of ["", "off"]) {
+        const options = withValue(closed, { RAFT_ENV_FILE });
+        expect(await expectFailure(fixture, args, 2, `Set ${variable} to`, options)).not.toContain(
+          "sudo",
+        );
+      }
+    await fixture.start(up, withValue(own)).ready();
+    await fixture.mustRun(["send", "x"], withValue(own));
+  });
+
+  it.each(["HOME", "XDG_STATE_HOME"])(
+    "makes raft up advise another %s for the data",
+    async (variable) => {
+      const { fixture, closed, own, withValue } = createService(variable);
+      const options = withValue(closed, { XDG_CONFIG_HOME: own });
+      for (const flags of [[], ["-d"]]) {
+        const { stderr } = await fixture.run(["up", "--id", "1", ...flags], options);
+        expect(stderr).toContain(`Set ${variable} to`);
+        expect(stderr).not.toContain("sudo");
+      }
+    },
+  );
+
+  it.each(["HOME", "XDG_CONFIG_HOME"])("makes the library advise another %s", (variable) => {
+    const { fixture, closed, withValue } = createService(variable);
+    const library = new URL("../../src/client/client.ts", import.meta.url).href;
+    // The program changes its user after the import, because that user may be unable to read it.
+    const program = `
+      const { RaftClient } = await import("${library}");
+      process.setuid(${UNPRIVILEGED_UID});
+      await RaftClient.connect().catch(({ code, message }) => console.log(code, message));`;
+    const env = { ...fixture.env, ...withValue(closed, { RAFT_KEY_FILE: "shop.key" }).env };
+    const { stdout } = spawnSync(process.execPath, ["-e", program], {
+      env,
+      encoding: "utf8",
+      timeout: 60_000,
+    });
+    expect(stdout).toMatch(new RegExp(`^LOOKUP_FAILED .*\\nSet ${variable} to`));
+    expect(stdout).not.toContain("RAFT_KEY_FILE");
+  });
+});

@@ -83,7 +83,7 @@ function explainPermissionDenied(
     return failureWith(
       `${ownedBy}\nTo make yourself its owner:\n    sudo chown -R ${ownName} ${shellQuote(existingPath === path ? rootPath : existingPath)}`,
     );
-  if (isNew && ownUid !== 0 && isAccessible(existingPath, fs.constants.X_OK))
+  if (isNew && ownUid !== 0 && mayEnter(existingPath))
     return failureWith(
       `${ownedBy}\nTo create the directory with yourself as its owner:\n    sudo install -d -o ${ownName} ${shellQuote(path)}`,
     );
@@ -99,6 +99,11 @@ export function isAccessible(path: string, mode = fs.constants.R_OK | fs.constan
   } catch {
     return false;
   }
+}
+
+/** Reports whether a directory exists, and this user may enter it. */
+export function mayEnter(directory: string): boolean {
+  return isAccessible(directory, fs.constants.X_OK);
 }
 
 /** Returns the mount point of the file system that holds `path`. */

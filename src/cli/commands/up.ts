@@ -10,7 +10,7 @@ import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { errorReason, explainUnusable } from "../../diagnostics/directory-errors.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { recordCustomDirectory } from "../../client/lookup/custom-directories.ts";
-import { type EnvFile, platformPath } from "../../client/lookup/paths.ts";
+import { type EnvFile, type HostEnvironment, platformPath } from "../../client/lookup/paths.ts";
 import { OFF, variableOf } from "../../client/lookup/variables.ts";
 import type { NodeEnd, NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
@@ -32,7 +32,7 @@ import { socketHostsOf } from "../../node/data-socket.ts";
 import { resolveListen } from "../up/listen-address.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
-  formatSudoAdvice,
+  formatPermissionAdvice,
   type CommandContext,
   type RaftCommand,
   formatRetryCommand,
@@ -324,7 +324,7 @@ async function startNodeOrThrow(
   } catch (error) {
     if (!(error instanceof StartError)) throw error;
     throw new CommandError(
-      `${error.message}${formatSudoAdvice(error.cause, formatRetryCommand(context, options.key.cluster))}`,
+      `${error.message}${formatPermissionAdvice(error.cause, formatRetryCommand(context, options.key.cluster), context.machine)}`,
       exitCodeOf(error),
     );
   }
@@ -427,6 +427,7 @@ async function detach(
     logFile,
     directory,
     formatRetryCommand(context, key.cluster),
+    context.machine,
   );
   const [command = "", ...selfArgs] = context.selfCommand;
   // The background process reads `raft.env` itself, so that it can say what comes from there.
@@ -498,6 +499,7 @@ function openLogFile(
   log: string,
   directory: string,
   retryCommand: string,
+  machine: HostEnvironment,
 ): { readonly file: number; readonly before: number } {
   try {
     makeDirectory(directory);
@@ -507,7 +509,7 @@ function openLogFile(
     if (readLocalIdentity(directory)?.member !== true) checkFreeSpace(directory);
   } catch (error) {
     throw new CommandError(
-      `${explainUnusable(directory, error)}${formatSudoAdvice(error, retryCommand)}`,
+      `${explainUnusable(directory, error)}${formatPermissionAdvice(error, retryCommand, machine)}`,
       8,
     );
   }
@@ -516,7 +518,7 @@ function openLogFile(
   } catch (error) {
     const text = `cannot write the log file ${log}`;
     throw new CommandError(
-      `${text}: ${errorReason(log, error)}${formatSudoAdvice(error, retryCommand)}`,
+      `${text}: ${errorReason(log, error)}${formatPermissionAdvice(error, retryCommand, machine)}`,
       8,
     );
   }

@@ -76,7 +76,7 @@ export function findStateDirectory(machine: HostEnvironment): string | null {
 }
 
 /** Returns the directory for the user's `raft.key`, or null if the user has no home directory. */
-function configurationDirectory(machine: HostEnvironment): string | null {
+export function configurationDirectory(machine: HostEnvironment): string | null {
   if (machine.platform === "win32")
     return raftDirectoryIn(machine, machine.environment["APPDATA"], ["AppData", "Roaming"]);
   if (machine.platform === "darwin") return findStateDirectory(machine);
@@ -111,7 +111,8 @@ function raftDirectoryIn(
   return home === null ? null : join(home, ...fallback, "raft");
 }
 
-function findHomeDirectory(machine: HostEnvironment): string | null {
+/** Returns the current user's home directory, which HOME overrides, or null if there is none. */
+export function findHomeDirectory(machine: HostEnvironment): string | null {
   const home = orNull(() => machine.homeDirectory());
   return home !== null && platformPath(machine).isAbsolute(home) ? home : null;
 }
