@@ -57,7 +57,8 @@ export function handleInstallSnapshot(
     state.commitIndex = lastIncludedIndex;
   }
   state.following.verifiedIndex = Math.max(state.following.verifiedIndex, lastIncludedIndex);
-  // A follower with a full disk learns of this commit in no other way, and cannot trim without it.
+  // A follower with a full disk may learn of this commit in no other way. The leader tells it to
+  // trim only if the leader's log still reaches back to the follower's commit index.
   commitTo(state, lastIncludedIndex);
   if (hasLastEntry) state.following.isAckDue = true;
   return hasLastEntry ? null : { truncateFrom: null, appendFrom: null, installSnapshot: true };

@@ -60,7 +60,7 @@ export interface Progress {
   /** The ranges of entries that were sent to the follower and are not acknowledged yet. */
   readonly inflight: Inflight;
   /**
-   * The bytes that probes have removed from `inflight` since `matchIndex` last advanced. They still
+   * The bytes that probes have removed from `inflight`, and that may still be unsynced. They
    * count toward the in-flight limit, because a follower that cannot sync keeps them in memory.
    */
   unsyncedBytes: number;

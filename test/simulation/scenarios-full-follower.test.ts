@@ -87,6 +87,7 @@ describe("the memory of a full follower", () => {
     await start({ linkQuality: { ...HEALTHY_LINK, loss: 0.1 } });
     const full = fill(fixture.follower());
     await write(100, ENTRY_BYTES, 200);
+    expect(logOf(full).unflushedBytes).toBeGreaterThan(0);
     expect(logOf(full).unflushedBytes).toBeLessThan(WINDOW_BYTES + ENTRY_BYTES);
   });
 
@@ -97,6 +98,7 @@ describe("the memory of a full follower", () => {
       const { unflushedBytes } = logOf(full);
       await write(60, ENTRY_BYTES, 50);
       expect(logOf(full).unflushedBytes - unflushedBytes).toBeLessThan(WINDOW_BYTES + 60_000);
+      expect(logOf(full).unflushedBytes).toBeGreaterThan(0);
       const { id } = followers().find((machine) => machine !== full)!;
       await fixture.waitFor("the transfer", client.transferLeadership(id));
     }
@@ -118,6 +120,16 @@ describe("a full follower", () => {
     await fixture.runFor(5);
     const before = Math.min(logOf(full).lastIndex + offset + 1, leaderLog().lastIndex);
     await fixture.waitFor("the trim", client.trim(before));
+    await expectCatchUp(full);
+  });
+
+  it("is freed by a trim within its log, although it does not receive the trim entry", async () => {
+    await start();
+    await write(100);
+    const { lastIndex } = leaderLog();
+    const full = fill(fixture.follower(), TRIM_FILE_BYTES);
+    await write(50);
+    await fixture.waitFor("the trim", client.trim(lastIndex));
     await expectCatchUp(full);
   });
 
@@ -169,6 +181,7 @@ describe("a full follower", () => {
     const { lastIndex } = leaderLog();
     // The leader accepts entries until the followers' next reports arrive.
     const reports = vi.spyOn(DiskQuorum.prototype, "isFull").mockReturnValue(false);
+    onTestFinished(() => reports.mockRestore());
     followers().forEach(fillToReserve);
     await fixture.runFor(5);
     const appends = Promise.allSettled(

@@ -51,6 +51,44 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(node.sends).toMatchObject([{ to: 2, fromIndex: 7, maxBytes: 200 }]);
   });
 
+  it.each([
+    ["one window to a voter that syncs nothing, while others commit", 3, true, 6],
+    ["everything to a voter that syncs nothing, if commits are stalled", 3, false, 31],
+    ["one window to a learner that syncs nothing, even if commits are stalled", 4, false, 6],
+  ])("sends %s", (_, id, doOthersCommit, expectedIndex) => {
+    const node = new CoreFixture({ learners: [4] }).becomeLeader();
+    node.sendAll();
+    for (const peer of [2, id]) node.ack(peer, 1);
+    // Five entries fill either window, because a lagging follower gets 1.5 times as much.
+    node.core.setPeerLimits(id, doOthersCommit ? 300 : 500, 1_000);
+    node.propose(30);
+    let hintIndex = 1;
+    for (let step = 0; step < 400; step++) {
+      for (const { to, fromIndex } of node.sendAll())
+        if (to === id) hintIndex = Math.max(hintIndex, fromIndex);
+      node.ack(2, doOthersCommit ? 31 : 1);
+      node.ack(id, 1, { hintIndex });
+      node.advance(25);
+    }
+    expect(hintIndex).toBe(expectedIndex);
+  });
+
+  it("sends up to 300 MB to a voter that syncs nothing, as fast as it confirms them in a stall", () => {
+    const node = createLeader(30);
+    node.sendAll(50e6);
+    for (let step = 0; step < 100; step++) {
+      node.replyToHeartbeat(2);
+      node.advance(25);
+      node.sendAll(50e6);
+    }
+    let hintIndex = 2;
+    for (let step = 0; step < 30; step++) {
+      node.ack(2, 1, { hintIndex });
+      hintIndex = node.sendAll(50e6).find(({ to }) => to === 2)?.fromIndex ?? hintIndex;
+    }
+    expect(hintIndex).toBe(7);
+  });
+
   it("retransmits a large message only after a heartbeat reply shows that the message was lost", () => {
     const node = createLeader(1);
     node.sendAll(2_000);
@@ -105,6 +143,12 @@ describe("Raft replication on the leader (§5.3)", () => {
 });
 
 describe("Raft InstallSnapshot (§7)", () => {
+  it("commits up to the snapshot's last entry and keeps the log, if that has the entry", () => {
+    const node = new CoreFixture({ log: [1, 1, 1] });
+    node.step(2, snapshot(1, 2, 1, node.core.configuration));
+    expect([node.appendAction, node.core.commitIndex, node.core.lastIndex]).toEqual([null, 2, 3]);
+  });
+
   it("replaces the follower's log and configuration, and acknowledges the snapshot's last index", () => {
     const node = new CoreFixture({ log: [1, 1] });
     const configuration = { index: 4, members: membersOf([1]) };
