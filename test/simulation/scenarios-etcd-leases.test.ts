@@ -64,6 +64,23 @@ describe("a lease", () => {
     expect(stream.responses).toMatchObject([{ id: lease.id, ttl: 0 }]);
   });
 
+  it("is renewed through a full follower, until that node loses the leader", async () => {
+    const { scenario } = etcd.sim;
+    const leader = await etcd.startServer(scenario.leader()!);
+    const machine = scenario.follower();
+    const full = await etcd.startServer(machine);
+    const id = await etcd.grant(full, 60);
+    const { stream, handler } = etcd.keepAlive(full, { ...DEFAULT_CALL, requiresLeader: true });
+    machine.disk.capacityBytes = machine.disk.usedBytes();
+    for (let count = 0; count < 15; count++) await etcd.put(leader, "key", ".".repeat(100_000));
+    await etcd.sim.until("the follower's store is outdated", () => !full.api.hasLeader);
+    handler.handleRequest({ id });
+    await etcd.sim.until("the renewal", () => stream.responses.length > 0);
+    expect(stream.take()).toMatchObject([{ id, ttl: 60 }]);
+    for (const other of scenario.cluster.machines.values()) if (other !== machine) other.kill();
+    await etcd.sim.until("the end of the stream", () => /no leader/.test(String(stream.outcome)));
+  });
+
   it("survives while its server writes a snapshot that takes longer than the TTL", async () => {
     for (let batch = 0; batch < 30; batch++) {
       const puts = Array.from({ length: 100 }, (_, at) => op.put(`${batch}/${at}`, ".".repeat(50)));

@@ -114,7 +114,7 @@ export interface EtcdServerDependencies {
 
 /** A streaming call that has not ended. */
 interface OpenStream {
-  readonly requiresLeader: boolean;
+  readonly call: EtcdCall;
   readonly end: (error: EtcdError) => void;
 }
 
@@ -186,7 +186,7 @@ export class EtcdServer implements EtcdApi {
   /** Ends the streams and the waiting calls that require a leader. */
   handleLeaderLost(): void {
     for (const stream of this.#streams)
-      if (stream.requiresLeader) stream.end(etcdError("noLeader"));
+      if (stream.call.requiresLeader) stream.end(etcdError("noLeader"));
     this.concurrency.interrupt(etcdError("noLeader"), (call) => call.requiresLeader);
   }
 
@@ -256,10 +256,19 @@ export class EtcdServer implements EtcdApi {
     stream: ResponseStream<LeaseTtlResponse>,
     call: EtcdCall,
   ): StreamHandler<LeaseIdRequest> {
+    const replica = this.#replica;
     // The client's timeout is for the whole stream. Renewals bypass the queued writes and their
     // limit, because an overloaded server must not let leases expire, and a stream waits instead
     // of failing.
-    const renewalCall = { ...call, timeoutMs: null };
+    const renewalCall = {
+      ...call,
+      timeoutMs: null,
+      // The store of a full follower falls behind, which looks like the loss of the leader. A
+      // renewal does not need that store, so it continues while the node itself has a leader.
+      get requiresLeader(): boolean {
+        return call.requiresLeader && !(replica.node.isDiskFull && replica.node.leaderId !== null);
+      },
+    };
     const renew = (id: bigint): Promise<LeaseTtlResponse> => {
       const record = this.#meter.start("etcd", "LeaseKeepAlive");
       this.#renewals.add(call.user, 1);
@@ -277,7 +286,7 @@ export class EtcdServer implements EtcdApi {
       return renewal;
     };
     const hasRoom = (): boolean => this.#renewals.hasRoom(call.user, 1);
-    return this.#open(stream, call, () => new KeepAliveStream(stream, renew, hasRoom));
+    return this.#open(stream, renewalCall, () => new KeepAliveStream(stream, renew, hasRoom));
   }
 
   async leaseTimeToLive(
@@ -587,7 +596,7 @@ export class EtcdServer implements EtcdApi {
       handleClose();
       stream.end(error);
     };
-    const open = { requiresLeader: call.requiresLeader, end };
+    const open = { call, end };
     this.#streams.add(open);
     return {
       handleRequest: (request) => handler.handleRequest(request),
