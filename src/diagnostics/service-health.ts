@@ -33,7 +33,8 @@ export function diagnoseServices(
     // No service can work without a leader, and other diagnostics explain why there is none.
     if (state === "serving" || leaderSinceMs === null) return [];
     if (state === "waiting" && leaderSinceMs >= LEADER_GRACE_MS) {
-      const reason = "it gets no response from the leader, although its node does";
+      const reason =
+        "it gets no current data from the leader, as happens if its node lags or has a full disk";
       return { type: "service down", peers, kind, problem: problem ?? reason };
     }
     // A service that has loaded the store gets `LEADER_GRACE_MS` to notice a new leader.
