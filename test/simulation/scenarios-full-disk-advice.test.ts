@@ -266,14 +266,14 @@ describe("the advice for a full disk", () => {
 
 describe("the advice while the copies of a cleaning fill the disk", () => {
   /** Runs until the cleaning has written so many copies that a new one would not fit. */
-  async function startTightCleaning(): Promise<void> {
-    fixture = await CleaningFixture.start([], 10 * DISK_BYTES, 1);
+  async function startTightCleaning(nodes = 1): Promise<void> {
+    fixture = await CleaningFixture.start([], 10 * DISK_BYTES, nodes);
     indexes = [];
     await send(200);
     await fixture.write(300);
-    const { disk } = fixture.scenario.machine(1);
     const { recordBytes } = fixture.log;
-    disk.capacityBytes = disk.usedBytes() + 5e6;
+    for (const { disk } of fixture.scenario.cluster.machines.values())
+      disk.capacityBytes = disk.usedBytes() + 5e6;
     await fixture.scenario.runUntil(
       "the copies",
       () => fixture.log.recordBytes > recordBytes + 2e6,
@@ -292,6 +292,15 @@ describe("the advice while the copies of a cleaning fill the disk", () => {
     await send();
   });
 
+  it("names no deletion for the followers either, while the leader advises waiting", async () => {
+    await startTightCleaning(3);
+    const paused = vi.spyOn(LogCleaner.prototype, "step").mockReturnValue();
+    onTestFinished(() => paused.mockRestore());
+    await fixture.runSeconds(2);
+    expect(await readAdvice()).toMatch(/^nodes 1, 2 and 3 [^]*The leader is deleting/);
+    expect(await readAdvice()).not.toMatch(/raft (trim|retention)/);
+  });
+
   it("names a deletion again if the cleaning stalls", async () => {
     await startTightCleaning();
     const stalled = vi.spyOn(LogCleaner.prototype, "step").mockReturnValue();
@@ -303,7 +312,9 @@ describe("the advice while the copies of a cleaning fill the disk", () => {
 
   it("names a deletion at once if the cleaning is abandoned", async () => {
     await startTightCleaning();
+    expect(await readAdvice()).toMatch(/The leader is deleting/);
     const full = vi.spyOn(DiskQuorum.prototype, "availableBytes").mockReturnValue(0);
+    onTestFinished(() => full.mockRestore());
     await fixture.runSeconds(0.5);
     full.mockRestore();
     expect(await readAdvice()).toMatch(/raft (trim|retention)/);
