@@ -357,7 +357,7 @@ export const BUGS: readonly Bug[] = [
     find: "Math.max(lastIncludedIndexOf(store) + 1, log.firstReadableIndex)",
     replace:
       "Math.max((store.snapshot?.recordIndex ?? lastIncludedIndexOf(store)) + 1, log.firstReadableIndex)",
-    detectedBy: ["test/simulation/scenarios-store-retention.test.ts"],
+    detectedBy: ["test/simulation/scenarios-store-retention.test.ts", SIMULATOR_WITH_STORE],
   },
   {
     name: "older-snapshot-wins",

@@ -4,11 +4,11 @@
  */
 
 import type { LogIndex } from "../../../../src/base/types.ts";
+import { firstNeededByStore } from "../../../../src/node/disk-space/trim-points.ts";
 import type { Replica } from "../../../../src/node/replica/replica.ts";
 import { encodeTrim } from "../../../../src/formats/control-command.ts";
 import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import { between, pick } from "../../../../src/teaching/simulator/random-streams.ts";
-import { firstNeededIndexOf } from "../store-start.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
@@ -103,7 +103,7 @@ export const trim: Nemesis = {
 
 /** Returns the highest index before which a leader may trim, given what the store needs. */
 export function trimLimitOf({ core, log }: Replica): LogIndex {
-  return Math.min(core.commitIndex, firstNeededIndexOf(log.state.summary.store));
+  return Math.min(core.commitIndex, firstNeededByStore(log));
 }
 
 /**
