@@ -47,7 +47,7 @@ export interface Campaign {
   readonly title: string;
   /** Full sentences that say what the campaign does. */
   readonly description: string;
-  /** The unit in which work is counted, such as "kills" or "cluster-hours". */
+  /** The unit in which work is counted, such as "kills" or "seeds". */
   readonly unit: string;
   /** The amount of work at which the campaign stops, in CI and in a one-hour run. */
   readonly targets: { readonly ci: number; readonly hour: number };

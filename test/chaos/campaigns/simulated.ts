@@ -2,8 +2,9 @@
  * The `simulated` and `liveness` campaigns, which run simulated clusters with randomized settings
  * and check all invariants.
  *
- * `simulated` counts simulated hours without a violation. `liveness` repairs only a random majority
- * after the faults. That majority must elect a leader, accept entries and end up with equal logs.
+ * `simulated` counts client operations without a violation. `liveness` repairs only a random
+ * majority after the faults. That majority must elect a leader, accept entries and end up with
+ * equal logs.
  */
 import { runSeed, type SeedOptions, SwarmStats } from "../../support/simulator/swarm.ts";
 import { type Budget, formatNumber, type Campaign } from "../campaign.ts";
@@ -49,13 +50,13 @@ export const simulatedCampaign: Campaign = {
   title: "Safety in simulation",
   description:
     "Runs the real node and client code in a deterministic simulator, as clusters of 3, 5 and 7 nodes with process, disk, network and clock faults, and checks the safety invariants throughout. The heartbeat interval is 50, 200 or 1,000 ms, and the election timeout is 5 to 8 times as long, as in the default settings.",
-  unit: "cluster-hours",
-  targets: { ci: 0.3, hour: 4_000 },
+  unit: "client operations",
+  targets: { ci: 3_500, hour: 1_000_000 },
   requirement: "No invariant is violated.",
   minutes: 3.5,
   async run(budget) {
     const startedMs = performance.now();
-    const totals = await runSeeds(budget, SAFETY_OPTIONS, ({ simulatedHours }) => simulatedHours);
+    const totals = await runSeeds(budget, SAFETY_OPTIONS, ({ operations }) => operations);
     const {
       completed,
       seeds,
@@ -66,12 +67,8 @@ export const simulatedCampaign: Campaign = {
       faultsText,
     } = totals;
     const perSecond = events / ((performance.now() - startedMs) / 1_000);
-    const hours = [3, 5, 7].map(
-      (nodes) => `${(totals.hours[nodes] ?? 0).toFixed(2)} h with ${nodes} nodes`,
-    );
     const summary =
-      `${failed} violations in ${completed.toFixed(2)} simulated hours (${hours.join(", ")}), with ` +
-      `${seeds} seeds and ${formatNumber(operations)} client operations. ${faultsText} ` +
+      `${failed} violations in ${seeds} runs with ${formatNumber(operations)} client operations. ${faultsText} ` +
       `It processed ${formatNumber(Math.round(perSecond))} events per second.`;
     return { completed, failed, summary, failures };
   },
