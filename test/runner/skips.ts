@@ -7,6 +7,10 @@ const ALLOWED_SKIPS: readonly { readonly name: RegExp; readonly reason: string }
     name: /other-platforms\.test\.ts > .*\(platform: Windows\)$/,
     reason: "Wine and MinGW are too large to install in every run.",
   },
+  {
+    name: /earlier-release\.test\.ts > /,
+    reason: "It needs the executable of an earlier release, and runs in the steps of a release.",
+  },
 ];
 
 /** In CI, turns a skip that is not in `ALLOWED_SKIPS` into a failure. */

@@ -1,0 +1,84 @@
+/**
+ * Tests a rolling upgrade from a real earlier release, and the way back. Set
+ * RAFT_TEST_EARLIER_RELEASE to the path of that release's executable.
+ */
+import { resolve } from "node:path";
+import { describe, expect, it } from "vitest";
+import type { RaftClient } from "../../src/index.ts";
+import { parseLog } from "../support/e2e/assertions.ts";
+import { BackgroundWriter } from "../support/e2e/background-writer.ts";
+import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+
+const earlierExecutable = process.env["RAFT_TEST_EARLIER_RELEASE"] ?? "";
+if (earlierExecutable === "")
+  console.warn("skipped: an earlier release (set RAFT_TEST_EARLIER_RELEASE to its executable)");
+
+const IDS = [1, 2, 3];
+/** The number of entries, and of keys, that each replaced node must commit as the leader. */
+const WRITES_PER_STEP = 20;
+
+async function versionOf(release: ProcessFixture): Promise<string> {
+  return (JSON.parse(await release.mustRun(["version", "--json"])) as { version: string }).version;
+}
+
+/** Puts new keys until `signal` aborts, and adds each acknowledged one to `keys`. */
+async function putKeys({ kv }: RaftClient, keys: string[], signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    const key = `key/${String(keys.length).padStart(8, "0")}`;
+    await kv.put(key, key);
+    keys.push(key);
+  }
+}
+
+describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () => {
+  it("keeps its entries, its keys and a held lock through an upgrade and back", async () => {
+    const earlier = createFixture({ executable: resolve(earlierExecutable) });
+    const current = createFixture({ cluster: earlier.cluster, env: earlier.env });
+    expect(await versionOf(earlier), "the earlier version").not.toBe(await versionOf(current));
+    await earlier.bootstrap(IDS.length);
+    const holder = earlier.start(["lock", "job", "--", "sh", "-c", "echo held; read line"]);
+    await holder.waitForLine(/^held$/);
+    const waiter = current.start(["lock", "job", "--", "true"]);
+    await waiter.waitForLine(/^Waiting for lock/);
+
+    const client = await current.client({ timeoutMs: 30_000 });
+    const writer = new BackgroundWriter(client);
+    const keys: string[] = [];
+    const stopping = new AbortController();
+    const putting = putKeys(client, keys, stopping.signal);
+    const countWrites = (): number => Math.min(writer.acknowledged.size, keys.length);
+
+    for (const [from, to] of [
+      [earlier, current],
+      [current, earlier],
+    ] as const)
+      for (const id of IDS) {
+        // The node then starts from a snapshot of the store, which either release may have written.
+        await client.kv.defragment();
+        expect(await from.node(id).stop()).toBe(0);
+        await to.up(id).ready();
+        await to.waitUntilHealthy();
+        const { nodes } = await client.status();
+        expect(nodes.find((node) => node.id === id)?.version).toBe(await versionOf(to));
+        await client.transferLeadership(id);
+        const target = countWrites() + WRITES_PER_STEP;
+        await until(`writes through node ${id}`, () => countWrites() >= target);
+        expect([holder.isRunning, waiter.isRunning], holder.lines.join("\n")).toEqual([true, true]);
+      }
+    stopping.abort();
+    await Promise.all([writer.stop(), putting]);
+
+    for (const id of IDS) {
+      await client.transferLeadership(id);
+      const log = parseLog(await earlier.mustRun(["log", "--json", "--node", String(id)]));
+      expect(log.map(({ entry, index }) => [entry, index])).toEqual([...writer.acknowledged]);
+      const { entries: stored } = await client.kv.list({ prefix: "key/" });
+      expect(stored.map(({ key, value, version }) => [key, value, version])).toEqual(
+        keys.map((key) => [key, key, 1]),
+      );
+    }
+    expect(waiter.isRunning).toBe(true);
+    holder.write("done\n");
+    expect([(await holder.exited).code, (await waiter.exited).code]).toEqual([0, 0]);
+  });
+});
