@@ -42,16 +42,16 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
     await waiter.waitForLine(/^Waiting for lock/);
 
     const client = await current.client({ timeoutMs: 30_000 });
-    const writer = new BackgroundWriter(client);
+    const entries = new Map<string, number>();
     const keys: string[] = [];
-    const stopping = new AbortController();
-    const putting = putKeys(client, keys, stopping.signal);
-    const countWrites = (): number => Math.min(writer.acknowledged.size, keys.length);
 
     for (const [from, to] of [
       [earlier, current],
       [current, earlier],
-    ] as const)
+    ] as const) {
+      const writer = new BackgroundWriter(client, (number) => `entry ${entries.size + number}`);
+      const stopping = new AbortController();
+      const putting = putKeys(client, keys, stopping.signal);
       for (const id of IDS) {
         // The node then starts from a snapshot of the store, which either release may have written.
         await client.kv.defragment();
@@ -61,21 +61,28 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
         const { nodes } = await client.status();
         expect(nodes.find((node) => node.id === id)?.version).toBe(await versionOf(to));
         await client.transferLeadership(id);
-        const target = countWrites() + WRITES_PER_STEP;
-        await until(`writes through node ${id}`, () => countWrites() >= target);
+        const entryTarget = writer.acknowledged.size + WRITES_PER_STEP;
+        const keyTarget = keys.length + WRITES_PER_STEP;
+        await until(
+          `writes through node ${id}`,
+          () => writer.acknowledged.size >= entryTarget && keys.length >= keyTarget,
+        );
         expect([holder.isRunning, waiter.isRunning], holder.lines.join("\n")).toEqual([true, true]);
       }
-    stopping.abort();
-    await Promise.all([writer.stop(), putting]);
+      stopping.abort();
+      await Promise.all([writer.stop(), putting]);
+      for (const [entry, index] of writer.acknowledged) entries.set(entry, index);
 
-    for (const id of IDS) {
-      await client.transferLeadership(id);
-      const log = parseLog(await earlier.mustRun(["log", "--json", "--node", String(id)]));
-      expect(log.map(({ entry, index }) => [entry, index])).toEqual([...writer.acknowledged]);
-      const { entries: stored } = await client.kv.list({ prefix: "key/" });
-      expect(stored.map(({ key, value, version }) => [key, value, version])).toEqual(
-        keys.map((key) => [key, key, 1]),
-      );
+      // Each release must serve what the other one stored.
+      for (const id of IDS) {
+        await client.transferLeadership(id);
+        const log = parseLog(await to.mustRun(["log", "--json", "--node", String(id)]));
+        expect(log.map(({ entry, index }) => [entry, index])).toEqual([...entries]);
+        const { entries: stored } = await client.kv.list({ prefix: "key/" });
+        expect(stored.map(({ key, value, version }) => [key, value, version])).toEqual(
+          keys.map((key) => [key, key, 1]),
+        );
+      }
     }
     expect(waiter.isRunning).toBe(true);
     holder.write("done\n");
