@@ -107,12 +107,12 @@ await runScript(import.meta.url, async () => {
 process.exit();
 
 function formatVerdict(
-  { seeds, simulatedHours, minorFaults, operations, failures }: SwarmStats,
+  { seeds, minorFaults, operations, failures }: SwarmStats,
   first: number,
 ): string {
   const seedRange =
     seeds === 1 ? `seed ${first}` : `${seeds} seeds, ${first} to ${first + seeds - 1}`;
-  const totals = `${simulatedHours.toFixed(simulatedHours < 0.1 ? 4 : 2)} cluster-hours, ${formatNumber(minorFaults)} faults, ${formatNumber(operations)} operations`;
+  const totals = `${formatNumber(minorFaults)} faults, ${formatNumber(operations)} operations`;
   if (failures.length === 0) return `ok: no violations (${seedRange}: ${totals})`;
   return `BROKEN in ${failures.length} of ${seedRange} (${totals}): ${failures.map(({ seed }) => seed).join(", ")}`;
 }

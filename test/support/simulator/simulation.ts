@@ -33,8 +33,6 @@ export interface RunOutcome {
   /** A hash of the run. Identical runs have the same hash. */
   readonly fingerprint: string;
   readonly events: number;
-  /** The duration of the run in simulated time. */
-  readonly simulatedMs: number;
   /** The number of faults that the nemeses injected, by kind. */
   readonly majorFaults: ReadonlyMap<string, number>;
   /** The number of faults that affected a single datagram, sync, call or client, by kind. */
@@ -117,7 +115,6 @@ export async function simulate(plan: RunPlan, observer: RunObserver = {}): Promi
     violations,
     fingerprint: cluster.fingerprint.toHex(),
     events: cluster.scheduler.eventCount,
-    simulatedMs: cluster.nowMs,
     majorFaults: cluster.majorFaults,
     minorFaults: cluster.minorFaults,
     acknowledged: workload.acknowledged,

@@ -27,7 +27,6 @@ export interface SeedOptions {
 
 /** The result of a run, together with the settings that are needed to report and repeat it. */
 export type SeedOutcome = RunOutcome & {
-  readonly nodes: number;
   /** The maximum election timeout of the run. */
   readonly electionMs: number;
   /** The shell command that repeats the run. */
@@ -81,7 +80,7 @@ export async function runSeed(
   if (store) flags.push(" --store");
   const outcome = await simulate(plan, observer);
   const command = `bun test/support/simulator/run.ts${flags.join("")}`;
-  return { ...outcome, nodes, electionMs: electionMaxMs, command };
+  return { ...outcome, electionMs: electionMaxMs, command };
 }
 
 interface Failure {
@@ -93,8 +92,6 @@ interface Failure {
 /** Accumulates the statistics and failures of many simulated runs. */
 export class SwarmStats {
   readonly failures: Failure[] = [];
-  /** The simulated hours, by cluster size. */
-  readonly hours = new Map<number, number>();
   seeds = 0;
   events = 0;
   /** The number of faults that the nemeses injected, by kind. */
@@ -119,12 +116,11 @@ export class SwarmStats {
    * otherwise.
    */
   add(outcome: SeedOutcome): string | null {
-    const { seed, nodes, simulatedMs, liveness, violations, command } = outcome;
+    const { seed, liveness, violations, command } = outcome;
     this.seeds += 1;
     this.events += outcome.events;
     this.acknowledged += outcome.acknowledged;
     this.operations += outcome.operations;
-    this.hours.set(nodes, (this.hours.get(nodes) ?? 0) + simulatedMs / 3_600_000);
     for (const [name, count] of outcome.majorFaults)
       this.majorFaults.set(name, (this.majorFaults.get(name) ?? 0) + count);
     for (const [name, count] of outcome.stateMachineEvents)
@@ -143,19 +139,13 @@ export class SwarmStats {
     return `seed ${seed} (${command})\n  ${violations.join("\n  ")}`;
   }
 
-  /** The total simulated time of all runs, in hours. */
-  get simulatedHours(): number {
-    return sum(this.hours.values());
-  }
-
   /** Returns the totals as a plain object that can be printed as JSON. */
   summary() {
-    const { seeds, simulatedHours, events, minorFaults, operations, acknowledged } = this;
+    const { seeds, events, minorFaults, operations, acknowledged } = this;
     const { healed, livenessOk, slowestElection } = this;
     return {
-      ...{ seeds, simulatedHours, events, minorFaults, operations, acknowledged },
+      ...{ seeds, events, minorFaults, operations, acknowledged },
       ...{ healed, livenessOk, slowestElection },
-      hours: Object.fromEntries(this.hours) as Readonly<Record<string, number>>,
       majorFaults: sum(this.majorFaults.values()),
       stateMachineEvents: Object.fromEntries(this.stateMachineEvents),
       storeEvents: Object.fromEntries(this.storeEvents),
