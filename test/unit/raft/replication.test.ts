@@ -89,6 +89,17 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(hintIndex).toBe(7);
   });
 
+  it("opens a new window if a probed follower holds none of the last one", () => {
+    const node = createLeader(30);
+    node.sendAll(50e6);
+    node.core.reportPeerRestarted({ id: 2, incarnation: "i2", bootId: "again" }, node.nowMs);
+    node.drain();
+    // The probe is lost, and the follower repeats its last acknowledgment.
+    node.sendAll(50e6);
+    node.ack(2, 1);
+    expect(node.sends).toMatchObject([{ to: 2, fromIndex: 2 }]);
+  });
+
   it("retransmits a large message only after a heartbeat reply shows that the message was lost", () => {
     const node = createLeader(1);
     node.sendAll(2_000);
