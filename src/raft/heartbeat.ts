@@ -32,6 +32,28 @@ export function broadcastHeartbeats(state: CoreState, leadership: LeaderState): 
 }
 
 /**
+ * Sends the heartbeats that confirm a read (thesis §6.4), but not to a member that has not replied
+ * in this term, or for an election timeout.
+ *
+ * Such a member gets only the timer's heartbeats, which also confirm the read if it replies again.
+ * If its machine is off, its datagrams wait for ARP in the leader's send buffer, and one for each
+ * read would leave no room for the datagrams to the other members.
+ *
+ * @returns The round (sequence number) of the heartbeats.
+ */
+export function sendReadHeartbeats(state: CoreState, leadership: LeaderState): number {
+  // Until a member replies, its `lastContactMs` is only the time at which its tracking began.
+  const responsive = [...leadership.peers.values()].filter(
+    (peer) => peer.ackedRound > 0 && state.nowMs - peer.lastContactMs < state.timings.electionMaxMs,
+  );
+  // Only a round that includes every member may restart the timer.
+  if (responsive.length === leadership.peers.size) return broadcastHeartbeats(state, leadership);
+  const round = nextRound(state);
+  for (const peer of responsive) sendHeartbeat(state, peer, round);
+  return round;
+}
+
+/**
  * Schedules a commit notice if a heartbeat could carry a higher commit index than `peer` has been
  * sent. Call this function when the commit index or the follower's matchIndex advances, because a
  * follower with a slow disk acknowledges an entry only after a quorum has committed it.

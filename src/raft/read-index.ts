@@ -3,14 +3,14 @@
  *
  * 1. The leader waits until it has committed an entry in its term, so that its commit index is
  *    current.
- * 2. It saves its commit index as the read index, and broadcasts a heartbeat.
+ * 2. It saves its commit index as the read index, and sends a round of heartbeats.
  * 3. Replies from a quorum prove that no newer leader existed when the read arrived. The caller may
  *    then serve the read from the log up to the read index.
  *
  * All reads that are queued at step 2 share one round of heartbeats.
  */
 
-import { broadcastHeartbeats } from "./heartbeat.ts";
+import { sendReadHeartbeats } from "./heartbeat.ts";
 import { majorityOf, votersOf } from "./membership.ts";
 import { type CoreState, hasCommittedInTerm, type LeaderState } from "./state.ts";
 
@@ -42,7 +42,7 @@ export function advanceReads(state: CoreState, leadership: LeaderState): void {
     leadership.queuedReads = [];
     // The only voter is a quorum by itself, so it needs no heartbeats to confirm its leadership.
     const isOnlyVoter = isRoundConfirmed(state, leadership, Infinity);
-    const round = isOnlyVoter ? 0 : broadcastHeartbeats(state, leadership);
+    const round = isOnlyVoter ? 0 : sendReadHeartbeats(state, leadership);
     leadership.readRound = { round, index: state.commitIndex, reads };
   }
 }

@@ -6,7 +6,7 @@ import { CoreFixture } from "../../support/raft/core-fixture.ts";
 describe("Core.readIndex (thesis §6.4)", () => {
   it("does not count replies from learners toward confirming a read", () => {
     const node = new CoreFixture({ learners: [4, 5] }).becomeLeader();
-    node.ack(2, 1);
+    for (const id of [2, 4, 5]) node.ack(id, 1);
     node.core.readIndex(1, node.nowMs);
     node.drain();
     const round = node.lastTo(4, "heartbeat")?.round ?? 0;
@@ -14,6 +14,18 @@ describe("Core.readIndex (thesis §6.4)", () => {
     node.replyToHeartbeat(5, round);
     expect(node.reads.size).toBe(0);
     node.replyToHeartbeat(2, round);
+    expect([...node.reads]).toEqual([[1, 1]]);
+  });
+
+  it("confirms a read through the timer's heartbeat if a silent member replies again", () => {
+    const node = new CoreFixture({}).becomeLeader();
+    node.ack(2, 1);
+    node.core.readIndex(1, node.nowMs);
+    node.drain();
+    node.replyToHeartbeat(3, node.lastTo(3, "heartbeat")!.round);
+    expect(node.reads.size).toBe(0);
+    node.advance(node.core.timings.heartbeatMs);
+    node.replyToHeartbeat(3, node.lastTo(3, "heartbeat")!.round);
     expect([...node.reads]).toEqual([[1, 1]]);
   });
 
