@@ -403,6 +403,14 @@ export class Core {
   }
 
   /**
+   * Sets the number of bytes that a voter may receive without syncing them, while commits are
+   * stalled. The voter keeps them in memory. The default is 0, which leaves only its usual window.
+   */
+  setStallAllowance(id: NodeId, bytes: number): void {
+    this.#state.stallAllowances.set(id, bytes);
+  }
+
+  /**
    * Records that the local log and the log of `peer` have different checksums at the committed
    * `index`. From now on, this node neither votes nor accepts entries from a leader.
    */

@@ -45,6 +45,8 @@ export interface CoreState {
   readonly receiveWindows: Map<NodeId, number>;
   /** The rate at which each lagging peer may catch up, in bytes per millisecond. */
   readonly catchUpRates: Map<NodeId, number>;
+  /** The bytes that each peer may receive without syncing them, while commits are stalled. */
+  readonly stallAllowances: Map<NodeId, number>;
   /** The latest time that the caller has passed to the core. */
   nowMs: MonotonicMs;
   role: Role;
@@ -226,6 +228,7 @@ export function createState(options: CoreOptions): CoreState {
     outbox: new Outbox(),
     receiveWindows: new Map(),
     catchUpRates: new Map(),
+    stallAllowances: new Map(),
     nowMs: options.nowMs,
     role: "follower",
     leader: null,

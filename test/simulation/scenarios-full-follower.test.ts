@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { DiskQuorum } from "../../src/node/disk-space/disk-quorum.ts";
 import { LogTrimmer } from "../../src/node/disk-space/log-trimmer.ts";
 import { CATCH_UP_INFLIGHT_FACTOR } from "../../src/raft/replication.ts";
+import { LOG_LIMITS } from "../../src/storage/types.ts";
 import { HEALTHY_LINK } from "../../src/teaching/simulator/network.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
@@ -21,11 +22,14 @@ const TRIM_FILE_BYTES = 30_000;
 let fixture: ScenarioFixture;
 let client: RaftClient;
 
-async function start(plan: Partial<RunPlan> = {}): Promise<void> {
-  fixture = await ScenarioFixture.bootstrapped({
-    receiveBufferBytes: RECEIVE_BUFFER_BYTES,
-    ...plan,
-  });
+async function start(plan: Partial<RunPlan> = {}, invariants?: []): Promise<void> {
+  fixture = await ScenarioFixture.bootstrapped(
+    {
+      receiveBufferBytes: RECEIVE_BUFFER_BYTES,
+      ...plan,
+    },
+    invariants,
+  );
   client = await fixture.connectClient(fixture.machine(1).host);
   await write(30);
 }
@@ -107,6 +111,23 @@ describe("the memory of a full follower", () => {
   });
 });
 
+describe("a follower with disk space that the quorum needs", () => {
+  it("holds about 8 MB of its backlog in memory while a sync lasts", async () => {
+    await start({ limits: LOG_LIMITS });
+    const [slow, other] = followers();
+    const flush = vi.spyOn(logOf(slow!), "flush").mockReturnValue(false);
+    await write(200, 60_000, 20);
+    other!.kill();
+    const append = client.send("last", { timeoutMs: 60_000 });
+    // One window for each sync would prolong the outage.
+    await fixture.runUntil("the allowance", () => logOf(slow!).unflushedBytes > 7e6);
+    await fixture.runFor(5);
+    expect(logOf(slow!).unflushedBytes).toBeLessThan(9e6);
+    flush.mockRestore();
+    await fixture.waitFor("the append", append);
+  });
+});
+
 describe("a full follower", () => {
   it.each(
     [ENTRY_BYTES, 60_000].flatMap((bytes) => [-1, 0, 1, 10].map((offset) => [offset, bytes])),
@@ -174,6 +195,17 @@ describe("a full follower", () => {
     (dead === "the leader" ? fixture.leader() : other)!.kill();
     await fixture.runFor(3);
     expect(await fixture.waitFor("the trim", client.trim(lastIndex))).toBe(lastIndex);
+  });
+
+  it("receives more than a follower with space if the quorum needs it", async () => {
+    // The invariants are off, because their bound on memory does not allow for a stall.
+    await start({ limits: LOG_LIMITS }, []);
+    const [full, other] = followers();
+    fill(full!);
+    await write(350, 60_000, 20);
+    other!.kill();
+    client.send("stalled").catch(() => {});
+    await fixture.runUntil("the backlog", () => logOf(full!).unflushedBytes > 10e6);
   });
 
   it("commits a trim behind several windows if both followers fill up at once", async () => {

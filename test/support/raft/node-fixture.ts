@@ -173,7 +173,7 @@ export class NodeFixture {
     const configurations = this.durableLog.flatMap(({ firstIndex: index, members }) =>
       members === undefined ? [] : [{ index, members }],
     );
-    return new Core({
+    const core = new Core({
       self: this.identity,
       hardState: this.hardState,
       baseIndex,
@@ -189,6 +189,8 @@ export class NodeFixture {
       seed: this.#seed + this.bootCount,
       nowMs,
     });
+    for (const { id } of configuration.members) core.setStallAllowance(id, Infinity);
+    return core;
   }
 }
 

@@ -61,6 +61,7 @@ describe("Raft replication on the leader (§5.3)", () => {
     for (const peer of [2, id]) node.ack(peer, 1);
     // Five entries fill either window, because a lagging follower gets 1.5 times as much.
     node.core.setPeerLimits(id, doOthersCommit ? 300 : 500, 1_000);
+    node.core.setStallAllowance(id, 1e6);
     node.propose(30);
     let hintIndex = 1;
     for (let step = 0; step < 400; step++) {
@@ -73,8 +74,9 @@ describe("Raft replication on the leader (§5.3)", () => {
     expect(hintIndex).toBe(expectedIndex);
   });
 
-  it("sends up to 300 MB to a voter that syncs nothing, as fast as it confirms them in a stall", () => {
+  it("sends its allowance to a voter that syncs nothing, as fast as it confirms it in a stall", () => {
     const node = createLeader(30);
+    node.core.setStallAllowance(2, 300e6);
     node.sendAll(50e6);
     for (let step = 0; step < 100; step++) {
       node.replyToHeartbeat(2);
