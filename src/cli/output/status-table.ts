@@ -266,11 +266,20 @@ function formatLeaderless(status: ClusterStatus): string {
 }
 
 function formatTolerance(status: ClusterStatus): string {
-  const { failureTolerance, voters } = status;
+  const { failureTolerance, voters, reachableVoters } = status;
+  const tolerance =
+    failureTolerance === 0
+      ? "and cannot tolerate a failure"
+      : `and can tolerate ${formatCount(failureTolerance, "failure")}`;
   if (listReachableVoters(status).filter(canStore).length < majorityOf(voters))
     return "but cannot accept writes";
   if (hasNameConflict(status.reports)) return "but another cluster has its name";
   const failure = findServiceFailure(status.reports);
+  // A voter that is full or lags counts as available, and its store service fails. Naming only that
+  // service would suggest that another node may be stopped.
+  const isOneServiceFailing = failure?.type === "service down" || failure?.type === "store loading";
+  if (isOneServiceFailing && failureTolerance < reachableVoters - majorityOf(voters))
+    return tolerance;
   if (failure?.type === "service down" || failure?.type === "store stopped")
     return "but a service is down";
   if (failure?.type === "store loading") return "but a node is still loading the key-value store";
@@ -283,6 +292,5 @@ function formatTolerance(status: ClusterStatus): string {
     return status.reports.some(({ keys }) => keys?.previous === NO_KEY_FINGERPRINT)
       ? "but a node still accepts clients without a key"
       : "but a node still accepts the previous key";
-  if (failureTolerance === 0) return "and cannot tolerate a failure";
-  return `and can tolerate ${formatCount(failureTolerance, "failure")}`;
+  return tolerance;
 }

@@ -12,10 +12,16 @@ import { diagnoseStatus } from "../../../../src/client/status/diagnosis.ts";
 import { statusJson } from "../../../../src/client/json.ts";
 import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
+import type { ServiceReport } from "../../../../src/formats/status-report.ts";
 import { suggestions, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
 import { REPORT } from "../../../support/fuzz/sample-frames.ts";
 
 const asLeader: Partial<NodeStatus> = { role: "leader", lag: null };
+
+const FAILED_SERVICE: ServiceReport = {
+  ...{ kind: "store", state: "down", restarts: 0, warnings: [] },
+  ...{ address: null, problem: null, access: null, tls: null, stoppedAt: null, store: null },
+};
 
 const version = "1.0.0";
 const healthy = clusterStatus([
@@ -115,6 +121,30 @@ describe("raft status summary", () => {
         ),
       );
       expect(text.includes("the unreachable nodes may still have a leader")).toBe(warns);
+    },
+  );
+
+  it.each([
+    [3, true, "and cannot tolerate a failure"],
+    [5, true, "and can tolerate 1 failure"],
+    [3, false, "but a service is down"],
+  ])(
+    "ends the verdict on %i voters with a failed service (full disk: %s) in '%s'",
+    (voters, diskFull, ending) => {
+      const rows = Array.from({ length: voters }, (_, at) =>
+        nodeStatus(at + 1, at === 1 ? asLeader : { diskFull: diskFull && at === 0 }),
+      );
+      const services = [FAILED_SERVICE];
+      const failureTolerance = (voters - 1) / 2 - Number(diskFull);
+      const reports = [{ ...REPORT, id: 1, services }];
+      const changes = {
+        healthy: false,
+        voters,
+        reachableVoters: voters,
+        failureTolerance,
+        reports,
+      };
+      expect(render(clusterStatus(rows, changes))).toContain(`voters available ${ending}\n`);
     },
   );
 
