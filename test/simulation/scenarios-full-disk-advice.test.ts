@@ -249,6 +249,34 @@ describe("the advice for a full disk", () => {
     expect(await readAdvice()).toMatch(/Even a trim needs/);
   });
 
+  it("stays the same after a stall has left many entries in a follower's memory", async () => {
+    fixture = await CleaningFixture.start([], 20 * DISK_BYTES);
+    indexes = [];
+    const { scenario } = fixture;
+    const [full, other] = [...scenario.cluster.machines.values()].filter(
+      (machine) => machine !== scenario.leader(),
+    );
+    full!.disk.capacityBytes = 4e6;
+    await send(600);
+    await wait(fixture.client.kv.defragment());
+    await fixture.runSeconds(3);
+    const [command] = /raft retention \S+/.exec(await readAdvice())!;
+    other!.kill();
+    const stalled = fixture.client.send("stalled", { timeoutMs: 60_000 });
+    await scenario.runUntil(
+      "the backlog",
+      () => scenario.replica(full!.id).log.unflushedBytes > 4e6,
+    );
+    other!.start();
+    await wait(stalled);
+    await fixture.runSeconds(3);
+    expect(await readAdvice()).toContain(command);
+    await follow(await readAdvice());
+    // The follower writes and deletes its backlog in several rounds.
+    await fixture.runSeconds(10);
+    expect(await readAdvice()).toBe("");
+  });
+
   it("ignores the old snapshots of a follower that receives no more entries", async () => {
     fixture = await CleaningFixture.start([], 6 * DISK_BYTES);
     indexes = [];

@@ -57,7 +57,7 @@ export function examineFullDisk(disk: FullDisk): FullDiskFindings {
   // The copies fill the disk only for a moment, which would mislead all of the checks below.
   if (disk.isFreeingSpace) return { remedy: CLEANING_REMEDY };
   const freesEnough = (firstEntry: LogIndex): boolean =>
-    bytesFrom(firstEntry, log) <= maxRetainedBytes(usage);
+    retainedBytesFrom(firstEntry, disk) <= maxRetainedBytes(usage);
   if (!freesEnough(Infinity)) return { remedy: SMALL_LOG_REMEDY };
   if (!log.acceptsEntries && usage.freeBytes < log.limits.minSegmentBytes)
     return { remedy: NO_FILE_REMEDY };
@@ -82,10 +82,22 @@ export function examineFullDisk(disk: FullDisk): FullDiskFindings {
   return needsTrim ? { remedy: chooseTrim(firstNeeded, disk) } : {};
 }
 
+/**
+ * Returns the size that the log would have after a trim before `firstEntry`, in bytes.
+ *
+ * A stall can leave many records in a full member's memory. If a quorum continues without that
+ * member, they count as little as the records that it has not received, because a further trim can
+ * delete both.
+ */
+function retainedBytesFrom(firstEntry: LogIndex, { log, quorumBytes }: FullDisk): number {
+  return bytesFrom(firstEntry, log) - (quorumBytes > 0 ? log.recordBytes - log.storedBytes : 0);
+}
+
 /** Chooses the smallest trim that leaves room for the log to grow, but not beyond `firstNeeded`. */
-function chooseTrim(firstNeeded: LogIndex, { core, log, usage }: FullDisk): DiskRemedy {
+function chooseTrim(firstNeeded: LogIndex, disk: FullDisk): DiskRemedy {
+  const { core, log, usage } = disk;
   const targetBytes = MAX_RETAINED_FRACTION * writableLogBytes(usage);
-  let [before, retainedBytes] = [0, log.recordBytes];
+  let [before, retainedBytes] = [0, retainedBytesFrom(0, disk)];
   for (const { lastIndex, recordBytes } of log.closedSegments) {
     if (lastIndex >= Math.min(firstNeeded, core.commitIndex) || retainedBytes <= targetBytes) break;
     before = lastIndex + 1;
@@ -118,7 +130,7 @@ function isLimitAdvisable(suggestedBytes: number, disk: FullDisk): boolean {
   const bytes = Math.min(suggestedBytes, policyBytes ?? Infinity);
   const firstEntry = firstRetainedBySize({ bytes, ageMs: null }, log, core);
   // A trim that ends within the cleaned range only hides copies, and deletes no segment.
-  if (bytesFrom(firstEntry, log) >= writableLogBytes(usage)) return false;
+  if (retainedBytesFrom(firstEntry, disk) >= writableLogBytes(usage)) return false;
   if (bytes === policyBytes) return true;
   // If the log ends in snapshots or copies, a limit keeps those instead of the user entries.
   const expectedBytes = ((log.copiedBytes + log.clientBytes) * bytes) / log.recordBytes;
