@@ -10,7 +10,7 @@ import type { Diagnostic } from "./diagnostics.ts";
 import type { DiskRemedy } from "./disk-remedies.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 import type { PeerName } from "./format.ts";
-import type { DiskFullDiagnostic } from "./messages/storage.ts";
+import { type DiskFullDiagnostic, neededFreeBytes } from "./messages/storage.ts";
 import type { StoreRetention } from "./request-failures.ts";
 
 /** The recent period over which the growth rate of the log is measured. */
@@ -57,8 +57,8 @@ interface PeerDiskUsage extends DiskUsage {
 }
 
 /**
- * Returns up to two diagnostics for the nodes whose disks are full. One lists the nodes for which
- * trimming the log would free enough space, and the other lists the remaining nodes. The larger
+ * Returns diagnostics for the nodes whose disks are full. It groups the nodes by whether trimming
+ * the log would free enough space, and by whether a disk quota is the likely cause. The largest
  * group comes first, because a quorum is more likely to depend on it.
  *
  * @param stateMachine - The name of a state machine that stops the trims, so that no policy helps.
@@ -71,7 +71,13 @@ export function diagnoseFullDisks(
     usage.remedy === undefined
       ? suggestSizeLimit(usage) !== null
       : usage.remedy.subcommand !== null;
-  const groups = [full.filter(canTrimmingHelp), full.filter((usage) => !canTrimmingHelp(usage))];
+  const groups = [
+    full.filter(canTrimmingHelp),
+    full.filter((usage) => !canTrimmingHelp(usage)),
+  ].flatMap((group) => [
+    group.filter((usage) => !isQuotaLikely(usage)),
+    group.filter(isQuotaLikely),
+  ]);
   groups.sort((a, b) => b.length - a.length);
   return groups.flatMap((usages): Diagnostic | readonly Diagnostic[] => {
     const [first] = usages;
@@ -89,11 +95,17 @@ export function diagnoseFullDisks(
       ),
       logBytes: first.logBytes,
       diskBytes: first.diskBytes,
+      ...(isQuotaLikely(first) && { isQuotaLikely: true }),
       ...chooseRemedies(first, limits.length === 0 ? null : Math.min(...limits)),
       ...(stateMachine !== undefined && { suggestedLimitBytes: null, stateMachine }),
       ...(remedy !== undefined && { suggestedLimitBytes: null, remedy }),
     };
   });
+}
+
+/** Reports whether the disk of a full node has enough free space, so that another limit applies. */
+function isQuotaLikely({ freeBytes, diskBytes, store }: DiskUsage): boolean {
+  return freeBytes > neededFreeBytes(diskBytes, store?.headroomBytes);
 }
 
 /** Returns the size below which the log must fall before a full disk accepts entries again. */

@@ -1,24 +1,20 @@
 /** Tests nodes whose disk is full, small or read-only. */
 import { spawnSync } from "node:child_process";
-import {
-  appendFileSync,
-  cpSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
+import { preparingName } from "../../src/storage/log/file-names.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { mustRun, runId, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { runId, until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { fillDisk, mountSmallDisk } from "../support/e2e/small-disk.ts";
+import { canTrace } from "../support/e2e/strace.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");
+if (!canTrace) console.warn("skipped: a disk quota (needs root and strace)");
 
 function canMountTmpfs(): boolean {
   if (process.getuid?.() !== 0 || process.platform !== "linux") return false;
@@ -34,13 +30,9 @@ function canMountTmpfs(): boolean {
  * Creates a fixture with a small tmpfs disk. Returns the fixture, the mount point, and the flag
  * that puts a data directory on that disk.
  */
-function createSmallDisk(mebibytes: number, option = "nr_inodes=0") {
+function createSmallDisk(mebibytes: number, option?: string) {
   const fixture = createFixture();
-  const disk = join(fixture.directory, "small");
-  mkdirSync(disk);
-  const options = ["-t", "tmpfs", "-o", `size=${mebibytes}m,${option}`];
-  mustRun("mount", [...options, "raft-test", disk]);
-  onTestFinished(() => void spawnSync("umount", ["-l", disk]));
+  const disk = mountSmallDisk(fixture, mebibytes, option);
   return { fixture, disk, dataDirFlag: ["--data-dir", join(disk, "1")] };
 }
 
@@ -53,14 +45,6 @@ async function waitForSpareSegment(disk: string): Promise<void> {
       .at(-1)!;
     return readFileSync(join(disk, "1", newest)).every((byte) => byte === 0);
   });
-}
-
-/** Appends to a file on `disk` until the disk is full. */
-function fillDisk(disk: string): void {
-  const zeros = Buffer.alloc(4_096);
-  expect(() => {
-    for (;;) appendFileSync(join(disk, "filling"), zeros);
-  }).toThrow(/ENOSPC/);
 }
 
 describe.skipIf(!canMount)("raft up on an unusable disk", () => {
@@ -361,5 +345,25 @@ describe.skipIf(!canMount)("the etcd port of a node with a full disk", () => {
     expect((await fixture.run(["status", "--check"])).code).toBe(6);
     rmSync(join(disk, "filling"));
     await expect.poll(() => health(), poll).toContain('"true"');
+  });
+});
+
+describe.skipIf(!canTrace)("a disk quota", () => {
+  it("is named as the likely cause of a refused entry, because much space is free", async () => {
+    const fixture = createFixture();
+    // Only the writes that prepare later log files fail.
+    const files = [3, 4, 5].map(
+      (number) => `-P${join(fixture.dataDirOf(1), preparingName(number))}`,
+    );
+    const fault = "inject=write,pwrite64,pwritev,fallocate:error=EDQUOT";
+    const wrapper = ["strace", "-D", "-f", "-o", "/dev/null", ...files, "-e", fault];
+    await fixture.start(["up", "--id", "1", "--size", "1"], { wrapper }).ready();
+    const stdin = "x".repeat(1_000_000);
+    const refusal = await until("an entry is refused", async () => {
+      const { stderr } = await fixture.run(["send", "-q", "-"], { stdin });
+      return stderr.includes("The log uses") && stderr.replaceAll(/\s+/g, " ");
+    });
+    expect(refusal).toContain("the likely cause is a disk quota");
+    expect(refusal).not.toContain("a node needs");
   });
 });

@@ -94,6 +94,8 @@ export interface DiskFullDiagnostic {
   readonly logBytes: number;
   /** The capacity of the disk, or 0 if it is not known. */
   readonly diskBytes: number;
+  /** True if the system refuses to let the log grow although the disk has enough free space. */
+  readonly isQuotaLikely?: boolean;
   /** A size limit for the log that would free enough space. Null if a new limit would not help. */
   readonly suggestedLimitBytes: number | null;
   /** The free space that only the snapshots of the store may use. Absent if it is unused. */
@@ -249,13 +251,20 @@ function repairAdvice(intactFrom: LogIndex | null, suggestions: CommandSuggestio
   );
 }
 
-/** Formats the message that says which nodes have a full disk, and how much space they need. */
-function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
-  const { peers, freeBytes, logBytes, diskBytes, headroomBytes = 0, store } = diagnostic;
-  const { nodes, has } = wordsFor(peers);
+/** Returns the free space with which a node can always store new entries, in bytes. */
+export function neededFreeBytes(diskBytes: number, headroomBytes = 0): number {
   const { minSegmentBytes, maxSegmentBytes } = LOG_LIMITS;
   const reserveBytes = Math.max(diskReserveBytes(diskBytes), 2 * minSegmentBytes);
-  const neededBytes = reserveBytes + maxSegmentBytes + headroomBytes;
+  return reserveBytes + maxSegmentBytes + headroomBytes;
+}
+
+/** Formats the message that says which nodes have a full disk, and how much space they need. */
+function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
+  const { peers, freeBytes, logBytes, diskBytes, headroomBytes, store } = diagnostic;
+  const { nodes, has } = wordsFor(peers);
+  const free = diagnostic.isQuotaLikely
+    ? `The disk has ${formatSize(freeBytes)} free. Unless that space was freed just now, the likely cause is a disk quota.`
+    : `At most ${formatSize(freeBytes)} is free, and a node needs up to ${formatSize(neededFreeBytes(diskBytes, headroomBytes))}.`;
   const retained =
     store === undefined
       ? ""
@@ -263,16 +272,16 @@ function formatDiskFull(diagnostic: DiskFullDiagnostic): string {
   return lines(
     `${nodes} ${has} too little free disk space to store new entries`,
     diskBytes > 0 &&
-      `The log uses ${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk${retained}. At most ${formatSize(freeBytes)} is free, and a node needs up to ${formatSize(neededBytes)}.`,
+      `The log uses ${formatSize(logBytes)} of the ${formatSize(diskBytes)} disk${retained}. ${free}`,
   );
 }
 
 /** Says how to make a full disk writable. Steps that lose no data come first. */
 function diskFullAdvice(diagnostic: DiskFullDiagnostic, suggestions: CommandSuggestions): string {
-  const { peers, stateMachine, remedy } = diagnostic;
+  const { peers, stateMachine, remedy, isQuotaLikely } = diagnostic;
   if (stateMachine === undefined || remedy !== undefined)
     return lines(
-      `Free some disk space${onHosts(peers)}. No restart is needed.`,
+      `${isQuotaLikely ? "Delete other files that count toward the disk quota" : "Free some disk space"}${onHosts(peers)}. No restart is needed.`,
       shrinkLogAdvice(diagnostic, suggestions),
     );
   return lines(

@@ -57,6 +57,20 @@ describe("diagnoseFullDisks", () => {
     ]);
   });
 
+  it("suspects a quota only on the nodes that have more free space than they need", () => {
+    const full = { logBytes: 1e6, fullInMs: null };
+    const diagnostics = diagnoseFullDisks([
+      { ...full, peer: LAB_NODES[1], freeBytes: 0, diskBytes: 100e6 },
+      { ...full, peer: LAB_NODES[2], freeBytes: 400e6, diskBytes: 250e9 },
+      { ...full, peer: LAB_NODES[3], freeBytes: 241e9, diskBytes: 250e9 },
+    ]);
+    expect(diagnostics).toMatchObject([
+      { peers: [LAB_NODES[1], LAB_NODES[2]] },
+      { peers: [LAB_NODES[3]], isQuotaLikely: true },
+    ]);
+    expect(diagnostics[0]).not.toHaveProperty("isQuotaLikely");
+  });
+
   it("suggests the lowest of the log size limits if several nodes need to trim their logs", () => {
     const full = { freeBytes: 0, diskBytes: 250e9, fullInMs: null };
     const usages = [
