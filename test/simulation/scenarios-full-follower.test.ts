@@ -172,6 +172,20 @@ describe("a full follower", () => {
     expect(fixture.entries(full.id)).toEqual(["kept"]);
   });
 
+  it("serves a read of the entries in its memory without waiting for another write", async () => {
+    await start({ receiveBufferBytes: 1e6 });
+    const full = fill(fixture.follower());
+    await write(40);
+    await fixture.runFor(5);
+    await write(1);
+    expect(logOf(full).durableIndex).toBeLessThan(leaderLog().lastIndex);
+    const nowMs = full.process!.clock.monotonicMs();
+    const read = new Promise((respond) =>
+      fixture.replica(full.id).reads.awaitCurrent(respond, nowMs),
+    );
+    expect(await fixture.waitFor("the read", read)).toMatchObject({ index: leaderLog().lastIndex });
+  });
+
   it("catches up after a restart that a quiet leader misses", async () => {
     await start();
     const full = fill(fixture.follower());

@@ -84,7 +84,10 @@ interface PendingRead {
 /** The dependencies of `ReadQueue`. */
 export interface ReadQueueDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
-  readonly core: Pick<Core, "role" | "term" | "leader" | "commitIndex" | "readIndex">;
+  readonly core: Pick<
+    Core,
+    "role" | "term" | "leader" | "commitIndex" | "readIndex" | "reportCommitted"
+  >;
   readonly log: Pick<
     DiskLog,
     | "firstReadableIndex"
@@ -288,8 +291,13 @@ export class ReadQueue {
     if (core.role === "leader") return core.readIndex(id, nowMs);
     const leader = peers.leaderConnection();
     if (request === null || leader === undefined) return false;
-    const onResponse: ResponseHandler = (response, atMs) =>
-      this.handleReadIndex(id, response?.type === "readIndex" ? response.index : null, atMs);
+    const onResponse: ResponseHandler = (response, atMs) => {
+      if (response?.type !== "readIndex") return this.handleReadIndex(id, null, atMs);
+      // A heartbeat commits only the entries that this follower has synced. On a full disk, the
+      // read would otherwise wait for the next write, although its entries are in memory.
+      core.reportCommitted(response.index, response.term);
+      this.handleReadIndex(id, response.index, atMs);
+    };
     return outgoing.send(leader, { type: "readIndex" }, onResponse, nowMs + LEADER_TIMEOUT_MS);
   }
 
