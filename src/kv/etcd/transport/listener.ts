@@ -108,10 +108,12 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
     resets,
     allowOnlyPrograms(host),
   );
-  const accept = (socket: Socket): void =>
-    tls
-      ? tls.accept(socket, connections.accept.bind(connections))
-      : connections.accept(socket, null);
+  let isClosed = false;
+  // A TLS handshake can end after the listener has closed. Its client would then keep a connection
+  // on which every call fails.
+  const serve: Connections["accept"] = (socket, client) =>
+    isClosed ? void socket.destroy() : connections.accept(socket, client);
+  const accept = (socket: Socket): void => (tls ? tls.accept(socket, serve) : serve(socket, null));
   const servers =
     host === "127.0.0.1"
       ? await listenOnLoopback(port, accept)
@@ -133,6 +135,7 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
     ],
     closeConnections: () => connections.destroyAll(),
     async close() {
+      isClosed = true;
       cancelExpiry();
       for (const server of servers) server.close();
       registry.stop();

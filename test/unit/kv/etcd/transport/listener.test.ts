@@ -2,12 +2,14 @@
 
 import { once } from "node:events";
 import { constants } from "node:http2";
-import { type AddressInfo, createServer } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { networkInterfaces } from "node:os";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { GRPC_STATUS } from "../../../../../src/formats/kv/errors.ts";
 import { listenEtcd } from "../../../../../src/kv/etcd/transport/listener.ts";
+import type { TlsTerminator } from "../../../../../src/service/tls/terminator.ts";
+import { stub } from "../../../../support/stub.ts";
 import { FakeEtcdApi } from "../../../../support/etcd/fake-etcd-api.ts";
 import {
   grpcHeadersFrame,
@@ -43,6 +45,19 @@ describe("listenEtcd", () => {
       });
     },
   );
+
+  it("drops a connection whose TLS handshake ends after the port has closed", async () => {
+    const accept = vi.fn<TlsTerminator["accept"]>();
+    const tls = stub<TlsTerminator>({ accept, maxHandshakes: 1 });
+    const listener = await listenEtcd({ port: 0, api: new FakeEtcdApi(), tls });
+    const client = connect(listener.port, "127.0.0.1").on("error", () => {});
+    onTestFinished(() => void client.destroy());
+    await vi.waitFor(() => expect(accept).toHaveBeenCalled(), WAIT);
+    await listener.close();
+    const [socket, serve] = accept.mock.calls[0]!;
+    serve(socket, null);
+    expect(socket.destroyed).toBe(true);
+  });
 
   it.skipIf(!hasIpv6)("also listens on ::1", async () => {
     const { listener } = await TransportFixture.start();
