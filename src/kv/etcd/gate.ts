@@ -117,7 +117,10 @@ export class ApiGate {
     return new Promise((resolve, reject) => {
       // Fail before the client gives up, so that it learns the reason and that nothing was changed.
       const waitMs = Math.min(MAX_GATE_WAIT_MS, (call.timeoutMs ?? Infinity) * 0.9);
-      this.#wait(call, waitMs, (server) => resolve(invoke(server)), reject);
+      // A client that was disconnected in the meantime may have repeated its write elsewhere.
+      const onOpen = (server: EtcdApi): void =>
+        call.signal?.aborted ? reject(call.signal.reason as EtcdError) : resolve(invoke(server));
+      this.#wait(call, waitMs, onOpen, reject);
     });
   }
 

@@ -38,6 +38,16 @@ describe("ApiGate", () => {
     expect(status).not.toHaveBeenCalled();
   });
 
+  it("does not forward a waiting call whose client has been disconnected", async () => {
+    const { gate, server, status } = setUp();
+    const connection = new AbortController();
+    const response = gate.api.status({}, { ...CALL, signal: connection.signal });
+    connection.abort(new Error("disconnected"));
+    gate.open(server);
+    await expect(response).rejects.toThrow("disconnected");
+    expect(status).not.toHaveBeenCalled();
+  });
+
   it("keeps room for other calls while a limited name has thousands that wait", async () => {
     const { gate, server, stream } = setUp();
     const user = poolUserOf(
