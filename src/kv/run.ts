@@ -26,6 +26,8 @@ import { RequestMeter } from "./request-meter.ts";
 import { type RunnerEvent, StoreRunner } from "./runner.ts";
 
 const PORT_SCOPE = "Only etcd's clients are affected. 'raft kv' does not need the port.";
+const CLOSED_PORT_PROBLEM =
+  "its etcd port is closed, because a full disk has made its node fall behind\nThe port opens again when the node has caught up.";
 
 /** What a {@link StoreService} reports while it runs. */
 export type StoreEvent = PortEvent | RunnerEvent;
@@ -66,9 +68,10 @@ export class StoreService implements Service {
     // End the waiting Lock calls before their connections close. They would otherwise count as
     // canceled by their clients, and lose their positions in the queue.
     const beforeClose = (): void => this.#server?.concurrency.interrupt(etcdError("stopped"));
+    const afterClose = (): void => this.#runner?.abandonProposals();
+    const callbacks = { beforeClose, afterClose, onEvent };
     const { api } = this.#gate;
-    this.#port =
-      port && new EtcdPort({ ...port, api, meter: this.#meter, clock, beforeClose, onEvent });
+    this.#port = port && new EtcdPort({ ...port, api, meter: this.#meter, clock, ...callbacks });
   }
 
   /**
@@ -108,6 +111,8 @@ export class StoreService implements Service {
       },
       findings,
     );
+    if (this.#port?.isStaleOnFullDisk === true && status.state !== "down")
+      return { ...status, state: "down", problem: CLOSED_PORT_PROBLEM };
     return status.state === "serving" && server === null ? { ...status, state: "loading" } : status;
   }
 
@@ -137,10 +142,15 @@ export class StoreService implements Service {
         const { reason } = event;
         const text = `raft: ${reason}; use another endpoint`;
         this.#gate.exclude(reason === null ? null : new EtcdError(GRPC_STATUS.unavailable, text));
+        if (reason === null) break;
         // Make clients move their watches to another server.
-        if (reason !== null) this.#port?.closeConnections();
+        this.#port?.closeConnections();
+        this.#runner!.abandonProposals();
         break;
       }
+      case "stale on full disk":
+        this.#port?.setStaleOnFullDisk(event.isStale);
+        break;
       case "blocked": {
         // Clients get the first line of a problem that lasts until an operator acts.
         const [summary] = event.problem.split("\n", 1);

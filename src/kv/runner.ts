@@ -28,6 +28,7 @@ import type { ServiceStatus, StorePipe } from "../service/service.ts";
 import type { ServerIdentity } from "./etcd/server/membership.ts";
 import { EtcdServer } from "./etcd/server/server.ts";
 import { type ReplicaError, UnusableEntryError } from "./replica/errors.ts";
+import { FullDiskMonitor } from "./replica/full-disk-monitor.ts";
 import { NodeLink } from "./replica/node-link.ts";
 import { StoreReplica } from "./replica/replica.ts";
 import type { RequestMeter } from "./request-meter.ts";
@@ -54,6 +55,8 @@ export type RunnerEvent =
   | { readonly type: "blocked"; readonly problem: string }
   /** The node is not a member, so the store gets no changes. A null `reason` ends that. */
   | { readonly type: "exclusion"; readonly reason: string | null }
+  /** The node's full disk keeps current data from the store. A false `isStale` ends that. */
+  | { readonly type: "stale on full disk"; readonly isStale: boolean }
   | { readonly type: "snapshot failed"; readonly error: ReplicaError }
   /** A query has failed because of a bug. */
   | { readonly type: "internal error"; readonly error: unknown };
@@ -91,6 +94,7 @@ interface Instance {
 export class StoreRunner {
   readonly #options: StoreRunnerOptions;
   readonly #link: NodeLink;
+  readonly #fullDiskMonitor: FullDiskMonitor;
   #instance: Instance | null = null;
   /** The problem that lasts until an operator acts, and the entry that has caused it. */
   #blockage: { readonly problem: string; readonly entry: UnusableEntryError | null } | null = null;
@@ -107,6 +111,10 @@ export class StoreRunner {
     const sendRequest = (message: ServiceMessage): void =>
       void (options.pipe.isCongested() || this.#send(message));
     this.#link = new NodeLink(sendRequest, options.clock);
+    const isLoading = (): boolean => this.#instance?.replica.isLoaded === false;
+    this.#fullDiskMonitor = new FullDiskMonitor(this.#link, isLoading, (isStale) => {
+      if (!this.#isClosed) options.onEvent({ type: "stale on full disk", isStale });
+    });
     this.#send({ type: "subscribe" });
   }
 
@@ -137,6 +145,7 @@ export class StoreRunner {
         this.#link.handleState(message);
         this.#instance?.replica.handleState();
         this.#instance?.servers?.store.leases.handleState();
+        this.#fullDiskMonitor.handleState();
         return this.#sendStatus();
       case "load":
         return this.#handleLoad(message);
@@ -159,6 +168,11 @@ export class StoreRunner {
       case "exclusion":
         return this.#options.onEvent(message);
     }
+  }
+
+  /** See {@link StoreReplica.abandonProposals}. */
+  abandonProposals(): void {
+    this.#instance?.replica.abandonProposals();
   }
 
   /** Ends all streams and pending calls, and stops all timers. */

@@ -64,7 +64,7 @@ describe("a lease", () => {
     expect(stream.responses).toMatchObject([{ id: lease.id, ttl: 0 }]);
   });
 
-  it("is renewed through a full follower, until that node loses the leader", async () => {
+  it("is renewed through a full follower whose port is open, until that node loses the leader", async () => {
     const { scenario } = etcd.sim;
     const leader = await etcd.startServer(scenario.leader()!);
     const machine = scenario.follower();

@@ -5,7 +5,7 @@
 
 import { formatAddress } from "../../base/hosts.ts";
 import { assert } from "../../base/assert.ts";
-import type { PortSharing } from "../../kv/etcd/port.ts";
+import type { PortSharing, ReleaseCause } from "../../kv/etcd/port.ts";
 import type { StoreEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../tools/http/parent-node.ts";
 import { FileLock } from "../../base/os/file-lock.ts";
@@ -20,6 +20,13 @@ import type { Logger } from "../output/logger.ts";
 import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
 import { prepareService } from "../up/service-command.ts";
 import { startTls } from "../up/service-tls.ts";
+
+const RELEASE_MESSAGES: Readonly<Record<ReleaseCause, string>> = {
+  "non-member": "leaving the etcd port to the other nodes, because this node is not a member",
+  unresponsive: "leaving the etcd port to the other nodes, because this node does not respond",
+  "disk full":
+    "closed the etcd port, because a full disk has made this node fall behind\nClients that know other nodes move to those. The port opens again when this node has caught up.",
+};
 
 /** The declaration of `raft kv serve`. Without an address, the service opens no port. */
 export const serveCommand: ListedCommand = {
@@ -121,11 +128,9 @@ class EventReporter {
         const message = `${event.error.message}\nThe service keeps trying. 'raft kv' does not need the port.`;
         return this.#log({ event: "kv.failed", message, fields: { code: event.error.code } });
       }
-      case "port released": {
-        const reason = event.cause === "non-member" ? "is not a member" : "does not respond";
-        const message = `leaving the etcd port to the other nodes, because this node ${reason}`;
-        return this.#log({ event: "kv.port_released", message });
-      }
+      case "port released":
+        return this.#log({ event: "kv.port_released", message: RELEASE_MESSAGES[event.cause] });
+      case "stale on full disk":
       case "stopped":
       case "exclusion":
         return;

@@ -77,7 +77,11 @@ export function formatStatus(
   suggestions: CommandSuggestions,
   { isVerbose = false, columns }: { isVerbose?: boolean; columns?: number } = {},
 ): string {
-  const shown = isVerbose ? problems : problems.slice(0, 1);
+  // A full disk can close an etcd port, which the verdict does not mention.
+  const isDiskFull = problems[0]?.type === "disk full";
+  const shown = problems.filter(
+    ({ type }, rank) => isVerbose || rank === 0 || (isDiskFull && type === "service down"),
+  );
   const omitted = problems.length - shown.length;
   const paragraphs = [
     formatTable(COLUMNS, status.nodes, columns, MAX_STATUS_TABLE_WIDTH),

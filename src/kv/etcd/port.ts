@@ -1,5 +1,9 @@
 /**
- * Keeps the etcd port of a store service open.
+ * Opens and closes the etcd port of a store service.
+ *
+ * The port is closed while a full disk keeps current data from the service, because etcd's
+ * clients leave a server only if they cannot connect to it. Refusing their calls is not enough.
+ * etcd itself exits on a full disk.
  *
  * The nodes of `raft up --local` share one port, which must survive the loss of any of them. Only
  * the service that holds a lock listens. It releases the port if its node freezes or is removed
@@ -33,14 +37,17 @@ const URL_CHECK_INTERVAL_MS = 1_000;
 /** The longest time for which a slow name server delays the start of the service. */
 const LOOKUP_WAIT_MS = 1_000;
 
+/** The state of a node that makes its service close the port. */
+export type ReleaseCause = "unresponsive" | "non-member" | "disk full";
+
 /** What an {@link EtcdPort} reports. */
 export type PortEvent =
   /** The port is open. Calls wait until the store has been loaded. */
   | { readonly type: "listening"; readonly port: number; readonly urls: readonly string[] }
   /** The port cannot be opened. Reported once, although the attempts continue. */
   | { readonly type: "listen failed"; readonly error: ListenError }
-  /** The service has left a shared port to the other nodes, because of the state of its own. */
-  | { readonly type: "port released"; readonly cause: "unresponsive" | "non-member" }
+  /** The service has left its clients to the other nodes, because of the state of its own. */
+  | { readonly type: "port released"; readonly cause: ReleaseCause }
   /** Clients have exceeded a limit of the port. */
   | { readonly type: "overload"; readonly overload: Overload }
   /** A call has failed because of a bug. */
@@ -67,6 +74,8 @@ export interface PortOptions {
   readonly clock: Clock;
   /** Called before the port closes, while the connections are still open. */
   readonly beforeClose: () => void;
+  /** Called as soon as the port has closed its connections. */
+  readonly afterClose: () => void;
   readonly onEvent: (event: PortEvent) => void;
 }
 
@@ -80,12 +89,16 @@ export class EtcdPort {
   #running: Promise<void> = Promise.resolve();
   #listener: EtcdListener | null = null;
   #error: ListenError | null = null;
+  /** The endpoint. Port 0 is replaced at the first opening, so that clients find the port again. */
+  #endpoint: ServiceEndpoint;
+  #isStaleOnFullDisk = false;
   #isNonMember = false;
   /** The number of probes since the node last responded. Only a shared port sends probes. */
   #missedProbes = 0;
 
   constructor(options: PortOptions) {
     this.#options = options;
+    this.#endpoint = options.endpoint;
     this.#machine = systemMachine(options.clock, options.endpoint.host);
   }
 
@@ -93,6 +106,11 @@ export class EtcdPort {
   get address(): string | null {
     const isElsewhere = this.#options.sharing !== null && (this.#listener ?? this.#error) === null;
     return isElsewhere ? null : this.#shownUrls()[0]!;
+  }
+
+  /** Whether the port is closed, or closing, because the node's full disk keeps the store stale. */
+  get isStaleOnFullDisk(): boolean {
+    return this.#isStaleOnFullDisk;
   }
 
   /** Returns the current problems of the port. */
@@ -115,11 +133,12 @@ export class EtcdPort {
 
   /**
    * Returns the URLs for etcd's member list, or none if no client can use the port. All nodes list
-   * a shared port, so that the list stays the same when another node takes the port over.
+   * a shared port, so that the list stays the same when another node takes the port over. A port
+   * that is closed because of a full disk stays listed, like that of a stopped server.
    */
   clientUrls(): readonly string[] {
     const { sharing, endpoint, tls } = this.#options;
-    if (sharing === null && this.#listener === null) return [];
+    if (sharing === null && this.#error !== null) return [];
     const problems = findAddressProblems(endpoint.host, localHosts("both"));
     if (problems.some(({ isFailure }) => isFailure)) return [];
     if (tls === null || tls.isPlain) return this.#urls();
@@ -136,6 +155,13 @@ export class EtcdPort {
     if (sharing !== null) void this.#watchNode(sharing);
   }
 
+  /** Closes the port because a full disk keeps the store stale, or opens it again. */
+  setStaleOnFullDisk(isStaleOnFullDisk: boolean): void {
+    this.#isStaleOnFullDisk = isStaleOnFullDisk;
+    // The loop of a shared port never ends, and notices the change by itself.
+    if (this.#options.sharing === null) this.#running = this.#running.then(() => this.#run());
+  }
+
   /** Closes all connections immediately, and continues to accept new ones. */
   closeConnections(): void {
     this.#listener?.closeConnections();
@@ -149,10 +175,11 @@ export class EtcdPort {
     await this.#release();
   }
 
-  /** The endpoint, with the number of the port that was chosen for port 0. */
-  get #endpoint(): ServiceEndpoint {
-    const { endpoint } = this.#options;
-    return { ...endpoint, port: this.#listener?.port ?? endpoint.port };
+  /** The reason why the port must be closed now, or null if there is none. */
+  get #releaseCause(): ReleaseCause | null {
+    if (this.#isNonMember) return "non-member";
+    if (this.#missedProbes > UNRESPONSIVE_PROBES) return "unresponsive";
+    return this.#isStaleOnFullDisk ? "disk full" : null;
   }
 
   #urls(): readonly string[] {
@@ -178,13 +205,15 @@ export class EtcdPort {
     this.#verifiable = await chooseVerifiableUrls(this.#endpoint, certificate, this.#machine);
   }
 
+  /** Updates the port until it is open or closed as it should be, or indefinitely if it is
+   *  shared. */
   async #run(): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, sharing } = this.#options;
     const { signal } = this.#closing;
-    while (this.#options.sharing !== null || this.#listener === null) {
-      await sleep(clock, RETRY_INTERVAL_MS, signal);
-      if (signal.aborted) return;
+    while (!signal.aborted) {
       await this.#update();
+      if (sharing === null && this.#error === null) return;
+      await sleep(clock, RETRY_INTERVAL_MS, signal);
     }
   }
 
@@ -207,8 +236,8 @@ export class EtcdPort {
     // Import lazily, because a service without a port needs neither HTTP nor etcd's messages. Do so
     // before taking the lock, so that the port opens as soon as the lock has a holder.
     const { listenEtcd } = await import("./transport/listener.ts");
-    if (this.#isNonMember || this.#missedProbes > UNRESPONSIVE_PROBES) {
-      const cause = this.#isNonMember ? "non-member" : "unresponsive";
+    const cause = this.#releaseCause;
+    if (cause !== null) {
       const wasOpen = this.#listener !== null;
       await this.#release();
       if (wasOpen) onEvent({ type: "port released", cause });
@@ -217,17 +246,18 @@ export class EtcdPort {
   }
 
   async #listen(listenEtcd: (options: ListenOptions) => Promise<EtcdListener>): Promise<void> {
-    const { endpoint, tls, api, meter, clock, onEvent } = this.#options;
+    const { tls, api, meter, clock, onEvent } = this.#options;
     try {
       this.#listener = await listenEtcd({
-        host: endpoint.host,
-        port: endpoint.port,
+        host: this.#endpoint.host,
+        port: this.#endpoint.port,
         tls,
         api,
         meter,
         onInternalError: (error) => onEvent({ type: "internal error", error }),
         onOverload: (overload) => onEvent({ type: "overload", overload }),
       });
+      this.#endpoint = { ...this.#endpoint, port: this.#listener.port };
       this.#error = null;
       await Promise.race([this.#updateUrls(), sleep(clock, LOOKUP_WAIT_MS, this.#closing.signal)]);
       onEvent({ type: "listening", port: this.#listener.port, urls: this.#shownUrls() });
@@ -240,9 +270,12 @@ export class EtcdPort {
   }
 
   async #release(): Promise<void> {
-    const { sharing, beforeClose } = this.#options;
-    if (this.#listener !== null) beforeClose();
-    await this.#listener?.close();
+    const { sharing, beforeClose, afterClose } = this.#options;
+    if (this.#listener !== null) {
+      beforeClose();
+      await this.#listener.close();
+      afterClose();
+    }
     this.#listener = null;
     this.#error = null;
     sharing?.lock.release();

@@ -11,7 +11,7 @@ import type { Rejection } from "../../formats/responses.ts";
  * - "busy": The leader or this node was overloaded until the call timed out.
  * - "disk full": The nodes have no space for the entries.
  * - "unknown outcome": The proposal may have been appended. It takes effect at most once.
- * - "stopped": The replica has stopped.
+ * - "stopped": The replica has stopped, or has abandoned its proposals.
  */
 export type ReplicaErrorCode = "no leader" | "busy" | "disk full" | "unknown outcome" | "stopped";
 

@@ -230,6 +230,15 @@ export class StoreReplica {
     if (this.#isLoaded) this.#snapshots.maybeWrite();
   }
 
+  /**
+   * Fails the pending proposals, and sends none of them again. Call this method when their clients
+   * are disconnected, because a late command would undo what its client has since done elsewhere.
+   * For example, a late unlock would give a mutex two holders.
+   */
+  abandonProposals(): void {
+    this.#proposals.abandon();
+  }
+
   /** Fails all pending and later calls. */
   stop(): void {
     this.#isStopped = true;

@@ -350,6 +350,8 @@ export class StoreLink {
       snapshotRoomBytes: replica.snapshotRoomBytes,
       isBehind: service.feed.lagMs(nowMs) >= MAX_SERVICE_PAUSE_MS,
       isDiskFull: replica.isDiskFull,
+      isOwnDiskFull: !replica.log.acceptsEntries,
+      lagsOnFullDisk: replica.lagsOnFullDisk,
       leasesServedAtMs: this.leaseAvailability.servedAtMs,
     };
     service.configuration = configuration;

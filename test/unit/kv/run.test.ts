@@ -1,11 +1,13 @@
 /** Tests how `StoreService` acts on the messages of its node, and what it reports. */
 
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, createServer } from "node:net";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { assert } from "../../../src/base/assert.ts";
 import { decode, encode } from "../../../src/base/schema.ts";
 import { type StoreEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
+import { NodeLink } from "../../../src/kv/replica/node-link.ts";
+import { StoreReplica } from "../../../src/kv/replica/replica.ts";
 import { Store } from "../../../src/kv/store/store.ts";
 import { systemClock } from "../../../src/base/os/clock.ts";
 import { encodeCommand } from "../../../src/formats/kv/commands.ts";
@@ -25,7 +27,7 @@ const STATE: NodeMessage<"state"> = {
   type: "state",
   ...{ clusterId: "1".repeat(32), firstTerm: null, term: 1, leaderId: 2, isLeader: false },
   ...{ members: [], isSnapshotNeeded: false, isBehind: false },
-  isDiskFull: false,
+  ...{ isDiskFull: false, isOwnDiskFull: false, lagsOnFullDisk: false },
   leasesServedAtMs: 0,
   snapshotRoomBytes: null,
 };
@@ -145,5 +147,89 @@ describe("StoreService", () => {
     expect(findCrashes([service.status().problem!])).toEqual([
       expect.stringContaining("at index 3: an invariant does not hold (this is a bug in raft)"),
     ]);
+  });
+});
+
+describe("StoreService on a node that lags on a full disk", () => {
+  const FULL = { ...STATE, isDiskFull: true, isOwnDiskFull: true, lagsOnFullDisk: true };
+  const WITH_SPACE_BUT_NO_LEADER = { ...STATE, leaderId: null };
+
+  async function startServing() {
+    const started = await start();
+    const { events, load, serving } = started;
+    load();
+    await serving();
+    const { port } = events.find((event) => event.type === "listening")!;
+    const waitFor = (type: StoreEvent["type"]) => until(type, () => events.at(-1)?.type === type);
+    return { ...started, port, waitFor, url: `http://127.0.0.1:${port}` };
+  }
+
+  it.each<[string, NodeMessage]>([
+    ["its port closes", FULL],
+    ["its node is removed", { type: "exclusion", reason: "removed" }],
+  ])("sends no write of a client that it has disconnected because %s", async (_, message) => {
+    const { sent, receive, url } = await startServing();
+    const propose = vi.spyOn(StoreReplica.prototype, "propose");
+    onTestFinished(() => propose.mockRestore());
+    const remove = (key: string) =>
+      fetch(`${url}/v3/kv/deleterange`, {
+        method: "POST",
+        body: JSON.stringify({ key: btoa(key) }),
+      }).catch(() => {});
+    const writes = [];
+    // Four batches can be in flight, so the last writes stay in the queue.
+    while (writes.length < 6) {
+      writes.push(remove("lock"));
+      await until("the write arrives", () => propose.mock.calls.length === writes.length);
+    }
+    receive(message);
+    await Promise.all(writes);
+    sent.length = 0;
+    // A new leader gets the pending requests immediately, and the queued ones in the next
+    // iteration.
+    receive({ ...FULL, term: 2, leaderId: 3 });
+    await new Promise<void>((resolve) => systemClock.defer(resolve));
+    expect(JSON.stringify(sent)).not.toContain("serviceAppend");
+  });
+
+  it("keeps its port open if a read fails during an election", async () => {
+    const { service, receive } = await start();
+    const call = vi.spyOn(NodeLink.prototype, "call");
+    onTestFinished(() => call.mockRestore());
+    receive(FULL);
+    receive({ ...FULL, term: 2 });
+    await until("the read has failed", () => call.mock.settledResults[0]!.type === "rejected");
+    expect(service.status().problem).toBeNull();
+  });
+
+  it("opens the same port again for port 0, and reports if that was taken meanwhile", async () => {
+    const { service, receive, waitFor, port, url } = await startServing();
+    receive(FULL);
+    await waitFor("port released");
+    const problem = expect.stringContaining("port is closed, because a full disk");
+    expect(service.status()).toMatchObject({ state: "down", address: url, problem });
+    const other = createServer().listen(port, "127.0.0.1");
+    onTestFinished(() => void other.close());
+    await once(other, "listening");
+    receive(WITH_SPACE_BUT_NO_LEADER);
+    await waitFor("listen failed");
+    expect(service.status().problem).toContain("in use");
+    other.close();
+    await waitFor("listening");
+    expect((await fetch(`${url}/version`)).status).toBe(200);
+    expect(service.status().problem).toBeNull();
+  });
+
+  it("leaves a shared port to the other nodes", async () => {
+    let isHeld = false;
+    const lock = { tryAcquire: () => (isHeld = true), release: () => void (isHeld = false) };
+    const sharing = { lock, isNonMember: () => Promise.resolve(false) };
+    const endpoint = { host: "127.0.0.1", port: 0, advertised: [] };
+    const { receive } = await start({ port: { endpoint, tls: null, sharing } });
+    expect(isHeld).toBe(true);
+    receive(FULL);
+    await until("the lock is free", () => !isHeld);
+    receive(WITH_SPACE_BUT_NO_LEADER);
+    await until("the lock is held again", () => isHeld);
   });
 });

@@ -264,7 +264,8 @@ export class EtcdServer implements EtcdApi {
       ...call,
       timeoutMs: null,
       // The store of a full follower falls behind, which looks like the loss of the leader. A
-      // renewal does not need that store, so it continues while the node itself has a leader.
+      // renewal does not need that store, so it continues while the node itself has a leader. That
+      // protects the leases until the port closes, or if it stays open because no quorum has space.
       get requiresLeader(): boolean {
         return call.requiresLeader && !(replica.node.isDiskFull && replica.node.leaderId !== null);
       },
@@ -507,6 +508,8 @@ export class EtcdServer implements EtcdApi {
     // Keep a denied command out of the log. Catch up first, because this store may be out of date.
     return this.#catchUp(call, false).then(() => {
       if (!this.#store.permits(command)) throw etcdError("permissionDenied");
+      // A client that was disconnected in the meantime may have repeated its write elsewhere.
+      call.signal?.throwIfAborted();
       return this.#submit<Type>(command, call);
     });
   }
