@@ -45,6 +45,7 @@ export const GATE_FILES = [
   "test/e2e/members.test.ts",
   "test/e2e/own-raft-story.test.ts",
   "test/e2e/retention.test.ts",
+  "test/e2e/sick-node-full-follower.test.ts",
   "test/e2e/store-health.test.ts",
   "test/e2e/store-stopped.test.ts",
   "test/e2e/tls.test.ts",
