@@ -37,7 +37,8 @@ raft-lan-server. Needs Git, GNU tar, zip and dpkg-deb. Publishes nothing.
   --out DIR       The directory, in which earlier release files are replaced
                   (default: build/out/dist)
   --for-registry  Make raft-lan-server download its executable from the
-                  registry. Use this only for "npm publish".
+                  registry, and the packages' pages install by name. Use this
+                  only for "npm publish".
   --jit           Do not compile Linux x64 ahead of time
 
 Targets:

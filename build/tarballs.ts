@@ -4,7 +4,7 @@
  *     bun build/tarballs.ts                  write them into build/out/npm
  *     bun build/tarballs.ts --out DIR        write them into DIR
  *     bun build/tarballs.ts --no-executable  pack only the other two
- *     bun build/tarballs.ts --for-registry   pack the server as `npm publish` needs it
+ *     bun build/tarballs.ts --for-registry   pack them as `npm publish` needs them
  */
 import { execSync, execFileSync } from "node:child_process";
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
@@ -22,11 +22,34 @@ import { defaultOutputPath } from "./build.ts";
 const root = resolve(import.meta.dir, "..");
 const { version, license, type, engines } = manifest;
 
+/** The paragraphs that replace `{installation}` in the pages of a release's own files. */
+const INSTALL_FROM_FILES = {
+  client: `Install it from the file of a release:
+
+${formatInstallCommand("./raft-lan-{version}.tgz")}`,
+  server: `Install three files of a release.
+The last has the executable, so choose the one for your platform.
+
+${formatInstallCommand("./raft-lan-{version}.tgz ./raft-lan-server-{version}.tgz ./raft-lan-linux-x64-{version}.tgz")}
+
+Keep the files in your project, because \`npm ci\` reads them again. For a project that runs on
+several platforms, see \`npx raft-lan-server help library\`.`,
+};
+
+/** The same for a registry. No other page may install by name until the project owns the names. */
+const INSTALL_BY_NAME = {
+  client: formatInstallCommand(manifest.name),
+  server: `This command also installs the executable for your platform:
+
+${formatInstallCommand(`${manifest.name} ${SERVER_PACKAGE}`)}`,
+};
+
 /**
  * Compiles and packs `raft-lan` and `raft-lan-server` into `out`. Returns the tarballs' paths.
  *
- * @param isForRegistry - Makes npm download the executable's package with the server. Otherwise,
- *   the user installs it from its file. See "The npm packages" in README.md for the reasons.
+ * @param isForRegistry - Makes the pages install by name, and makes npm download the executable's
+ *   package with the server. Otherwise, the user installs each package from its file. See "The npm
+ *   packages" in README.md for the reasons.
  */
 export function packLibraries(out: string, isForRegistry: boolean): string[] {
   execFileSync(process.execPath, ["build/package.ts"], { cwd: root, stdio: "pipe" });
@@ -54,11 +77,12 @@ export function packLibraries(out: string, isForRegistry: boolean): string[] {
       : { peerDependenciesMeta: forEachPlatform({ optional: true }) }),
   };
   const copy = (from: string, to: string) => cpSync(join(root, from), to, { recursive: true });
+  const installation = isForRegistry ? INSTALL_BY_NAME : INSTALL_FROM_FILES;
   return [
-    pack(client, "client.md", out, (directory) => {
+    pack(client, readPage("client.md", installation.client), out, (directory) => {
       copy("build/out/package", join(directory, "build/out/package"));
     }),
-    pack(server, "server.md", out, (directory) => {
+    pack(server, readPage("server.md", installation.server), out, (directory) => {
       copy("build/out/server-package", directory);
       chmodSync(join(directory, server.bin.raft), 0o755);
     }),
@@ -82,7 +106,7 @@ export function packExecutable(
     // Yarn would otherwise leave the file inside a zip archive, where it cannot run.
     preferUnplugged: true,
   };
-  return pack(fields, "executable.md", out, (directory) => {
+  return pack(fields, readPage("executable.md"), out, (directory) => {
     const file = join(directory, executableNameOf(target));
     cpSync(executable, file, { dereference: true });
     chmodSync(file, 0o755);
@@ -94,7 +118,7 @@ export function packExecutable(
  * Packs a temporary directory that `addFiles` fills, and returns the tarball's path.
  *
  * @param fields - The contents of package.json, without the version.
- * @param readme - A file in build/npm, in which `{name}` and `{version}` are replaced.
+ * @param readme - The text of README.md, in which `{name}` and `{version}` are replaced.
  */
 function pack(
   { name, ...fields }: { readonly name: string },
@@ -105,10 +129,10 @@ function pack(
   const directory = mkdtempSync(join(tmpdir(), "raft-tarball-"));
   try {
     addFiles(directory);
-    const json = JSON.stringify({ name, version, license, ...fields }, null, 2);
+    const repository = "repository" in manifest ? manifest.repository : undefined;
+    const json = JSON.stringify({ name, version, license, repository, ...fields }, null, 2);
     writeFileSync(join(directory, "package.json"), `${json}\n`);
-    const template = readFileSync(join(root, "build/npm", readme), "utf8");
-    const text = template.replaceAll("{name}", name).replaceAll("{version}", version);
+    const text = readme.replaceAll("{name}", name).replaceAll("{version}", version);
     writeFileSync(join(directory, "README.md"), text);
     cpSync(join(root, "LICENSE"), join(directory, "LICENSE"));
     mkdirSync(out, { recursive: true });
@@ -119,6 +143,18 @@ function pack(
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+}
+
+/** Reads a page in build/npm, and inserts its paragraphs on the installation. */
+function readPage(file: string, installation = ""): string {
+  return readFileSync(join(root, "build/npm", file), "utf8").replace(
+    "{installation}",
+    installation,
+  );
+}
+
+function formatInstallCommand(packages: string): string {
+  return ["```sh", `npm install ${packages}`, "```"].join("\n");
 }
 
 function main(): void {

@@ -1,8 +1,10 @@
 /** Packs the npm package, installs it in an empty project, and uses it as a user would. */
 
+import { execFileSync } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { packExecutable } from "../../build/tarballs.ts";
 import manifest from "../../package.json";
 import { TARGETS } from "../../src/base/os/npm.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
@@ -90,6 +92,26 @@ describe("the npm package", () => {
     >;
     const expected = TARGETS.map((target) => [`raft-lan-${target}`, manifest.version]);
     expect(Object.entries(optionalDependencies!)).toEqual(expected);
+  });
+
+  it.each(["raft-lan", "raft-lan-server"])(
+    "has a page for the registry that installs %s by name",
+    (name) => {
+      const page = readPacked(project.tarballOf(name), "README.md");
+      expect(page).toMatch(new RegExp(`^npm install (raft-lan )?${name}$`, "m"));
+      expect(page).not.toContain(".tgz");
+    },
+  );
+
+  it("names the repository of package.json in a manifest", () => {
+    const repository = "github:example/raft";
+    const original = { repository: undefined, ...(manifest as object) };
+    Object.assign(manifest, { repository });
+    onTestFinished(() => void Object.assign(manifest, original));
+    const contents = { target: "linux-x64", executable: join(root, "LICENSE"), licenses: "" };
+    const tarball = packExecutable(contents, temporaryDirectory("repository"));
+    const json = readPacked(tarball, "package.json");
+    expect(JSON.parse(json)).toMatchObject({ repository });
   });
 
   it("passes publint", () => {
@@ -556,3 +578,8 @@ describe("the lab course", () => {
     },
   );
 });
+
+/** Returns the text of one file of a packed package. */
+function readPacked(tarball: string, file: string): string {
+  return execFileSync("tar", ["-xOf", tarball, `package/${file}`], { encoding: "utf8" });
+}

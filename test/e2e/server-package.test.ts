@@ -95,6 +95,16 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
     }
   });
 
+  it.each(["raft-lan", "raft-lan-server"])(
+    "has a page that installs %s only from files",
+    (name) => {
+      const page = readFileSync(join(modules, name, "README.md"), "utf8");
+      expect(page.match(/npm install \S+/g)).toEqual([
+        expect.stringMatching(/ \.\/raft-lan-[\d.]+tgz$/),
+      ]);
+    },
+  );
+
   it("installs three packages, each with its own README and without a script", () => {
     const names = readdirSync(modules).filter((name) => !name.startsWith("."));
     expect(names.toSorted()).toEqual(["raft-lan", PLATFORM_PACKAGE, "raft-lan-server"]);
