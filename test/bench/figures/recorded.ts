@@ -8,6 +8,9 @@ import type { BenchReport } from "../report.ts";
 /** The numbers of writes in flight that the table of writes shows. */
 export const SHOWN_IN_FLIGHT = [1, 64, 1_000] as const;
 
+/** The load of many clients, each with one write in flight. It is measured only for the log. */
+export const MANY_CLIENTS = 1_000;
+
 /** The writes to one system through one API, which are a row in RESULTS.md. */
 export interface ShownWrites {
   readonly label: string;
@@ -15,6 +18,8 @@ export interface ShownWrites {
   readonly api: Api;
   /** The rounds that were measured for each number in `SHOWN_IN_FLIGHT`. */
   readonly samples: readonly (readonly Sample[])[];
+  /** The rounds with `MANY_CLIENTS`, or null if that load was not measured. */
+  readonly manyClients: readonly Sample[] | null;
 }
 
 /** Reads one of the two comparisons in this folder. */
@@ -29,7 +34,7 @@ export function readStoreReports(): readonly BenchReport[] {
 }
 
 /**
- * Returns the writes of a single client, for each of raft's APIs that the comparison has rows for,
+ * Returns the measured writes for each of raft's APIs that the comparison has rows for,
  * and for each other system. A label names the runtime of the client.
  *
  * @throws If one of these measurements failed or is missing from the report.
@@ -37,16 +42,23 @@ export function readStoreReports(): readonly BenchReport[] {
 export function selectWrites({ results, versions }: ComparisonReport): readonly ShownWrites[] {
   const select = (name: string, system: string, api: Api): ShownWrites => {
     const label = `${name} (${APIS[api].runtime} client)`;
+    const series = results.filter((each) => each.system === system && each.failure === null);
     const samples = SHOWN_IN_FLIGHT.map((outstanding) => {
       const load = { call: "put", outstanding, clients: 1, connections: 1 };
-      const series = results
-        .filter((candidate) => candidate.system === system && candidate.failure === null)
-        .find(({ rows }) => rows.some((row) => row.api === api && Bun.deepEquals(row.load, load)));
-      if (series === undefined)
+      const found = series.find(({ rows }) =>
+        rows.some((row) => row.api === api && Bun.deepEquals(row.load, load)),
+      );
+      if (found === undefined)
         throw new Error(`the report has no result for "${label}" with ${outstanding} in flight`);
-      return series.samples;
+      return found.samples;
     });
-    return { label, system, api, samples };
+    // Another system has only one API, whichever of raft's APIs its row is compared with.
+    const manyClients = series.find(({ rows }) =>
+      rows.some(
+        (row) => row.load.clients === MANY_CLIENTS && (system !== "raft" || row.api === api),
+      ),
+    );
+    return { label, system, api, samples, manyClients: manyClients?.samples ?? null };
   };
   const measured = new Set(results.flatMap(({ rows }) => rows.map(({ api }) => api)));
   const apis = (Object.keys(APIS) as Api[]).filter((api) => measured.has(api));

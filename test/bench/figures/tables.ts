@@ -7,6 +7,7 @@ import type { Sample, Series } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
 import {
   formatRounded,
+  MANY_CLIENTS,
   readReport,
   readStoreReports,
   selectWrites,
@@ -73,8 +74,16 @@ function conditionsTable({ conditions, versions }: ComparisonReport): Table {
 
 function writesTable(report: ComparisonReport): Table {
   return [
-    ["Writes in flight", ...SHOWN_IN_FLIGHT.map(formatRounded)],
-    ...selectWrites(report).map(({ label, samples }) => [label, ...samples.map(formatSpeed)]),
+    [
+      "Writes in flight",
+      ...SHOWN_IN_FLIGHT.map(formatRounded),
+      `${formatRounded(MANY_CLIENTS)} clients`,
+    ],
+    ...selectWrites(report).map(({ label, samples, manyClients }) => [
+      label,
+      ...samples.map(formatSpeed),
+      manyClients === null ? "-" : formatSpeed(manyClients),
+    ]),
   ];
 }
 
