@@ -4,6 +4,8 @@
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { readFileSync, statfsSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
 import { noSyscallsReason } from "./costs.ts";
@@ -28,6 +30,8 @@ export interface BenchConditions {
 }
 
 const HASH_DIGITS = 12;
+/** The size of the socket buffers that a node requests (udp-socket.ts). */
+const REQUESTED_BUFFER_BYTES = 4 << 20;
 
 /** Collects the conditions under which the given scenarios are about to run. */
 export function collectConditions(options: {
@@ -73,6 +77,28 @@ export function formatMachine(): string {
   const model = processors[0]?.model.trim() ?? "unknown processor";
   const gib = Math.round(totalmem() / 2 ** 30);
   return `${processors.length} x ${model}, ${gib} GiB, ${type()} ${release()}, Bun ${Bun.version}`;
+}
+
+/**
+ * Describes the socket buffers that a node gets. It asks for them as a node does, because the
+ * kernel's settings would not show a limit that a preloaded library imitates.
+ */
+export async function formatSocketBuffers(): Promise<string> {
+  const socket = createSocket("udp4").bind(0, "127.0.0.1");
+  await once(socket, "listening");
+  try {
+    socket.setRecvBufferSize(REQUESTED_BUFFER_BYTES);
+    socket.setSendBufferSize(REQUESTED_BUFFER_BYTES);
+  } catch {
+    // If the kernel rejects the request, the socket keeps its default sizes.
+  }
+  // Linux reports twice the size that it has accepted (socket(7)).
+  const factor = process.platform === "linux" ? 2 : 1;
+  const [receive, send] = [socket.getRecvBufferSize(), socket.getSendBufferSize()].map((bytes) =>
+    (bytes / factor).toLocaleString("en"),
+  );
+  socket.close();
+  return `limited to ${receive} bytes for receiving, and ${send} for sending`;
 }
 
 /** Returns the type of the Linux file system that contains `directory`, such as "ext4". */

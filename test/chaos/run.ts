@@ -24,7 +24,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { currentCommit } from "../bench/machine.ts";
+import { currentCommit, formatSocketBuffers } from "../bench/machine.ts";
 import isolateExecutable from "../runner/isolate-executable.ts";
 import { GATE_SEED } from "../runner/seeds.ts";
 import { type CampaignResult, mayRetry, type Campaign } from "./campaign.ts";
@@ -163,6 +163,7 @@ class CampaignRunner {
     const { selected, minutes, seconds, seed, json, scoreboardMode } = this.#options;
     // Read the commit now, because the checkout may change while the campaigns are running.
     const commit = currentCommit();
+    const socketBuffers = await formatSocketBuffers();
     const total = minutes === null ? "no time limit" : `time limit: ${minutes} min in total`;
     const time = seconds === null ? total : `time limit: ${seconds} s each`;
     console.log(`campaigns: ${selected.length}; ${time}; seed: ${seed}`);
@@ -178,7 +179,7 @@ class CampaignRunner {
       const elapsedMinutes = Math.round((performance.now() - this.#startedMs) / 60_000);
       const text =
         scoreboardMode === "whole"
-          ? renderScoreboard({ commit, minutes: elapsedMinutes, runs })
+          ? renderScoreboard({ commit, socketBuffers, minutes: elapsedMinutes, runs })
           : updateScoreboard(readFileSync(SCOREBOARD_PATH, "utf8"), runs, commit);
       writeFileSync(SCOREBOARD_PATH, text);
       console.log("Wrote test/SCOREBOARD.md.");

@@ -20,13 +20,15 @@ export interface CampaignRun {
 /** The content of test/SCOREBOARD.md. */
 export interface Scoreboard {
   readonly commit: string;
+  /** The result of `formatSocketBuffers`. */
+  readonly socketBuffers: string;
   /** The duration of the whole run. */
   readonly minutes: number;
   readonly runs: readonly CampaignRun[];
 }
 
 /** Returns the whole scoreboard page in Markdown. */
-export function renderScoreboard({ commit, minutes, runs }: Scoreboard): string {
+export function renderScoreboard({ commit, socketBuffers, minutes, runs }: Scoreboard): string {
   const date = new Date().toISOString().slice(0, 10);
   return [
     "# Scoreboard",
@@ -37,6 +39,7 @@ export function renderScoreboard({ commit, minutes, runs }: Scoreboard): string 
     "",
     `- Commit: ${commit} (measured on ${date})`,
     `- Machine: ${formatMachine()}`,
+    `- Socket buffers: ${socketBuffers}`,
     `- Duration: ${minutes} minutes`,
     "",
     "| Campaign | What ran | Verdict |",
