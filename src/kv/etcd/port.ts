@@ -277,7 +277,9 @@ export class EtcdPort {
       afterClose();
     }
     this.#listener = null;
+    // Keep the error of an unshared port, or the member list would name another program's port.
+    if (sharing === null) return;
     this.#error = null;
-    sharing?.lock.release();
+    sharing.lock.release();
   }
 }

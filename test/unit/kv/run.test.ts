@@ -1,15 +1,16 @@
 /** Tests how `StoreService` acts on the messages of its node, and what it reports. */
 
 import { once } from "node:events";
-import { connect, createServer } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { assert } from "../../../src/base/assert.ts";
 import { decode, encode } from "../../../src/base/schema.ts";
 import { type StoreEvent, StoreService, type StoreServiceOptions } from "../../../src/kv/run.ts";
+import { EtcdPort } from "../../../src/kv/etcd/port.ts";
 import { NodeLink } from "../../../src/kv/replica/node-link.ts";
 import { StoreReplica } from "../../../src/kv/replica/replica.ts";
 import { Store } from "../../../src/kv/store/store.ts";
-import { systemClock } from "../../../src/base/os/clock.ts";
+import { sleep, systemClock } from "../../../src/base/os/clock.ts";
 import { encodeCommand } from "../../../src/formats/kv/commands.ts";
 import {
   type NodeMessage,
@@ -218,6 +219,28 @@ describe("StoreService on a node that lags on a full disk", () => {
     await waitFor("listening");
     expect((await fetch(`${url}/version`)).status).toBe(200);
     expect(service.status().problem).toBeNull();
+  });
+
+  it("does not start to advertise a port that belongs to another program", async () => {
+    const other = createServer().listen(0, "127.0.0.1");
+    onTestFinished(() => void other.close());
+    await once(other, "listening");
+    const { port } = other.address() as AddressInfo;
+    const endpoint = { host: "127.0.0.1", port, advertised: [] };
+    const setStale = vi.spyOn(EtcdPort.prototype, "setStaleOnFullDisk");
+    onTestFinished(() => setStale.mockRestore());
+    const { service, events, receive } = await start({
+      port: { endpoint, tls: null, sharing: null },
+    });
+    receive(FULL);
+    await until("the store is stale", () => setStale.mock.calls.length > 0);
+    // No event shows that the port has acted, which it does five times a second.
+    await sleep(systemClock, 500);
+    expect((setStale.mock.contexts[0] as EtcdPort).clientUrls()).toEqual([]);
+    expect(service.status().problem).toContain("in use");
+    other.close();
+    receive(WITH_SPACE_BUT_NO_LEADER);
+    await until("the port is open", () => events.at(-1)?.type === "listening");
   });
 
   it("leaves a shared port to the other nodes", async () => {
