@@ -54,6 +54,8 @@ interface PeerDiskUsage extends DiskUsage {
   readonly peer: PeerName;
   /** The node's own advice, if it has found that a size limit would not free its disk. */
   readonly remedy?: DiskRemedy | undefined;
+  /** True if the node counts as full only because it lacks the headroom that the leader needs. */
+  readonly acceptsEntries?: boolean | undefined;
 }
 
 /**
@@ -104,8 +106,8 @@ export function diagnoseFullDisks(
 }
 
 /** Reports whether the disk of a full node has enough free space, so that another limit applies. */
-function isQuotaLikely({ freeBytes, diskBytes, store }: DiskUsage): boolean {
-  return freeBytes > neededFreeBytes(diskBytes, store?.headroomBytes);
+function isQuotaLikely({ freeBytes, diskBytes, store, acceptsEntries }: PeerDiskUsage): boolean {
+  return !acceptsEntries && freeBytes > neededFreeBytes(diskBytes, store?.headroomBytes);
 }
 
 /** Returns the size below which the log must fall before a full disk accepts entries again. */

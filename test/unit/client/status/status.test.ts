@@ -48,6 +48,22 @@ describe("mergeStatus", () => {
     expect(nodes.map(({ diskFull }) => diskFull)).toEqual([false, true, false]);
   });
 
+  it("suspects no quota on a member that lacks only the leader's headroom", () => {
+    const retention = { firstIndex: 7, retainedBytes: 200e6, isIncomplete: false };
+    const store = { headroomBytes: 200e6, limitBytes: 512e6, retention };
+    const diskWith = (freeBytes: number) => ({ ...leader.disk, freeBytes, diskBytes: 100e9 });
+    const diagnose = (acceptsEntries: boolean) =>
+      diagnoseCluster(
+        merge(
+          { ...leader, disk: { ...diskWith(50e9), store } },
+          report(2, { disk: diskWith(600e6), acceptsEntries }),
+          report(3, { disk: diskWith(50e9) }),
+        ),
+      ).find(({ type }) => type === "disk full");
+    expect(diagnose(true)).not.toHaveProperty("isQuotaLikely");
+    expect(diagnose(false)).toHaveProperty("isQuotaLikely");
+  });
+
   it("ignores a deposed leader that still reports itself as the leader", () => {
     const deposed = report(2, { role: "leader", term: 1, leader: 2 });
     expect(merge(deposed, leader).leader).toBe(1);
