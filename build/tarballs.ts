@@ -36,7 +36,10 @@ Keep the files in your project, because \`npm ci\` reads them again. For a proje
 several platforms, see \`npx raft-lan-server help library\`.`,
 };
 
-/** The same for a registry. No other page may install by name until the project owns the names. */
+/**
+ * The paragraphs that replace `{installation}` in the pages for a registry. No other page may
+ * install by name until the project owns the names.
+ */
 const INSTALL_BY_NAME = {
   client: formatInstallCommand(manifest.name),
   server: `This command also installs the executable for your platform:

@@ -105,6 +105,7 @@ describe("the npm package", () => {
 
   it("names the repository of package.json in a manifest", () => {
     const repository = "github:example/raft";
+    // The packer shares this imported object, so change it only for this test.
     const original = { repository: undefined, ...(manifest as object) };
     Object.assign(manifest, { repository });
     onTestFinished(() => void Object.assign(manifest, original));
