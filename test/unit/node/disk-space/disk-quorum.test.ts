@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import {
   DiskQuorum,
   type DiskQuorumDependencies,
+  stallAllowanceBytes,
 } from "../../../../src/node/disk-space/disk-quorum.ts";
 import { UNUSED_STORE } from "../../../../src/formats/store-log.ts";
 import { stub } from "../../../support/stub.ts";
@@ -70,5 +71,17 @@ describe("DiskQuorum", () => {
     expect(disks.isFull()).toBe(true);
     receiveReport(3, 5_000);
     expect(disks.isFull()).toBe(false);
+  });
+});
+
+describe("stallAllowanceBytes", () => {
+  const log = stub<DiskQuorumDependencies["log"]>(createLeader(3).log);
+
+  it("gives a full voter the 300 MB that the guide states, so that a late trim reaches it", () => {
+    expect(stallAllowanceBytes(1_000, log)).toBe(300e6);
+  });
+
+  it("gives a voter only 8 MB if it has space for the whole log", () => {
+    expect(stallAllowanceBytes(1_001, log)).toBe(8e6);
   });
 });
