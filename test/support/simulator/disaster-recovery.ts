@@ -187,12 +187,16 @@ class DisasterRecovery {
    * Adds node `id` to the new cluster, and cuts the power of random nodes until `id` is a voter.
    */
   async #addVoter(id: NodeId): Promise<void> {
-    this.#addNewMachine(id).start();
-    const isVoter = (): boolean =>
-      this.#newMachines.some((machine) => {
-        const members = replicaOf(machine)?.core.configuration.members ?? [];
-        return members.some((member) => member.id === id && member.role === "voter");
-      });
+    const newMachine = this.#addNewMachine(id);
+    newMachine.start();
+    // The ID is not enough, because a node that is catching up passes through the configurations of
+    // the old cluster, in which the lost node with this ID is a voter.
+    const isVoter = (): boolean => {
+      const incarnation = tryReadIdentity(newMachine.disk)?.incarnation;
+      return this.#newMachines
+        .flatMap((machine) => replicaOf(machine)?.core.configuration.members ?? [])
+        .some((member) => member.incarnation === incarnation && member.role === "voter");
+    };
     while (!isVoter()) {
       const { host } = pick(this.#random, this.#newMachines);
       const request = runAdminCommandOn(this.#cluster, host, (client, timeoutMs) =>
