@@ -335,6 +335,30 @@ describe("the save at a start", () => {
     expect((await readHead())!.index).toBeGreaterThan(index);
   });
 
+  it("leaves it to the operator to give up a crashed saver's first head after a trim", async () => {
+    await fixture.wait(fixture.admin.send('journal "only in the snapshot"'));
+    const { client, simClient } = await fixture.connect();
+    const transaction = client.kv.transaction.bind(client.kv);
+    let from = 0;
+    client.kv.transaction = async (request, options) => {
+      if (!JSON.stringify(request).includes(`"put":"${HEAD}"`))
+        return transaction(request, options);
+      from = (await fixture.admin.send("no command")).index + 1;
+      await kv.defragment();
+      await fixture.admin.trim(from);
+      return transaction(request, options).finally(() => simClient.kill());
+    };
+    void client.replicate("journal", savingJournal());
+    await fixture.runFor(20_000);
+
+    const error = await fixture.failure(start(undefined, { from }));
+    expect([error.code, error.advice]).toEqual(["TRIMMED", expect.stringContaining("rescue")]);
+    await changeHead({ index: from - 1 });
+    expect(await linesOfNewReplica()).toEqual(["only in the snapshot"]);
+    await fixture.wait(kv.delete({ prefix: "snapshots/journal/" }));
+    expect(await linesOfNewReplica(savingJournal(), { from })).toEqual([]);
+  });
+
   it("saves again for as long as trims pass the first head", async () => {
     const { client } = await fixture.connect();
     const transaction = client.kv.transaction.bind(client.kv);

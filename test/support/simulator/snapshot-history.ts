@@ -39,6 +39,8 @@ export class SnapshotHistory {
   readonly #values = new Map<string, string>();
   /** The state machines whose heads no trim may pass. */
   readonly #protectedNames = new Set<string>();
+  /** The state machines of which a replica has started while a head existed. */
+  readonly #startedNames = new Set<string>();
   #checkedChanges = 0;
 
   constructor(model: StateMachineModel, report: (violation: string) => void) {
@@ -58,7 +60,14 @@ export class SnapshotHistory {
 
   /** Notes that a replica has started. Until then, a trim may pass the first head. */
   expectProtection(name: string): void {
-    if (this.heads.has(name) && !this.#isPassed(name)) this.#protectedNames.add(name);
+    if (!this.heads.has(name)) return;
+    this.#startedNames.add(name);
+    if (!this.#isPassed(name)) this.#protectedNames.add(name);
+  }
+
+  /** Reports whether a trim has passed the head of `name` before any replica started with one. */
+  isPassedBeforeFirstStart(name: string): boolean {
+    return this.heads.has(name) && !this.#startedNames.has(name) && this.#isPassed(name);
   }
 
   #isPassed(name: string): boolean {

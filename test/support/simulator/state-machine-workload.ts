@@ -45,6 +45,7 @@ export type StateMachineEvent =
   | "start after a recovery"
   | "start from a snapshot after a recovery"
   | "snapshot of another log refused"
+  | "trim passes an interrupted first save"
   | "saver paused"
   | "saver killed";
 
@@ -174,6 +175,12 @@ export class StateMachineWorkload {
           CheckedReplica.start(client, { ...plan, from: this.#from }, this.#observer);
         for (; ; await program.sleep(cluster.electionTimeoutMs)) {
           const replica = await start();
+          // Only an operator may give up the head of an interrupted first save (rule 9 in
+          // src/client/state-machine/README.md). scenarios-snapshots.test.ts tests that remedy.
+          if (replica === null && this.#observer.snapshots().isPassedBeforeFirstStart(name)) {
+            this.#count("trim passes an interrupted first save");
+            break;
+          }
           if (replica === null) continue;
           if (!hasSnapshots) break;
           waitingFor = `a new replica of "${name}" saves a snapshot`;
