@@ -1,9 +1,12 @@
 /** Tests how the replicas of a state machine save and load snapshots, on a simulated cluster. */
 
 import { afterEach, beforeEach, describe, expect, it, type MockInstance, vi } from "vitest";
+import { RaftError } from "../../src/client/errors.ts";
 import type { KvClient } from "../../src/client/kv/types.ts";
+import { SnapshotStore } from "../../src/client/state-machine/snapshot-store.ts";
 import type { SnapshotHead } from "../../src/formats/snapshot-head.ts";
 import { SIZE_LIMITS } from "../../src/formats/kv/limits.ts";
+import { StoreLink } from "../../src/node/store/link.ts";
 import { JOURNAL, type Journal, JournalFixture } from "../support/simulator/journal-fixture.ts";
 import { recoverOn } from "../support/simulator/recovery-commands.ts";
 import { runStoreServices } from "../support/simulator/store-services.ts";
@@ -37,7 +40,7 @@ beforeEach(async () => {
   emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
 });
 
-afterEach(() => emitWarning.mockRestore());
+afterEach(() => void vi.restoreAllMocks());
 
 async function readHead(): Promise<SnapshotHead | null> {
   return JSON.parse((await fixture.wait(kv.get(HEAD)))?.value ?? "null");
@@ -335,30 +338,6 @@ describe("the save at a start", () => {
     expect((await readHead())!.index).toBeGreaterThan(index);
   });
 
-  it("leaves it to the operator to give up a crashed saver's first head after a trim", async () => {
-    await fixture.wait(fixture.admin.send('journal "only in the snapshot"'));
-    const { client, simClient } = await fixture.connect();
-    const transaction = client.kv.transaction.bind(client.kv);
-    let from = 0;
-    client.kv.transaction = async (request, options) => {
-      if (!JSON.stringify(request).includes(`"put":"${HEAD}"`))
-        return transaction(request, options);
-      from = (await fixture.admin.send("no command")).index + 1;
-      await kv.defragment();
-      await fixture.admin.trim(from);
-      return transaction(request, options).finally(() => simClient.kill());
-    };
-    void client.replicate("journal", savingJournal());
-    await fixture.runFor(20_000);
-
-    const error = await fixture.failure(start(undefined, { from }));
-    expect([error.code, error.advice]).toEqual(["TRIMMED", expect.stringContaining("rescue")]);
-    await changeHead({ index: from - 1 });
-    expect(await linesOfNewReplica()).toEqual(["only in the snapshot"]);
-    await fixture.wait(kv.delete({ prefix: "snapshots/journal/" }));
-    expect(await linesOfNewReplica(savingJournal(), { from })).toEqual([]);
-  });
-
   it("saves again for as long as trims pass the first head", async () => {
     const { client } = await fixture.connect();
     const transaction = client.kv.transaction.bind(client.kv);
@@ -373,6 +352,97 @@ describe("the save at a start", () => {
     };
     await fixture.propose(await fixture.wait(client.replicate("journal", savingJournal())), "a");
     expect(await linesOfNewReplica()).toEqual(["a"]);
+  });
+});
+
+describe("an interrupted first save", () => {
+  /** Starts a saver that crashes after it has written `count` heads, and awaits `before` each. */
+  async function crashAfterHeads(count: number, before: (isLast: boolean) => unknown) {
+    const { client, simClient } = await fixture.connect();
+    const transaction = client.kv.transaction.bind(client.kv);
+    let heads = 0;
+    client.kv.transaction = async (request, options) => {
+      if (JSON.stringify(request).includes(`"put":"${HEAD}"`)) await before(++heads === count);
+      const result = await transaction(request, options);
+      if (heads === count) simClient.kill();
+      return result;
+    };
+    void client.replicate("journal", savingJournal());
+    await fixture.until("the saver crashes", () => !simClient.process.alive);
+  }
+
+  /** Appends a user entry, and returns a trim point that deletes it. */
+  async function prepareTrim(): Promise<number> {
+    const { index } = await fixture.admin.send("no command");
+    await kv.defragment();
+    return index + 1;
+  }
+
+  /** Delays all reports of heads by 500 ms, and requests a trim that gets the current report. */
+  async function startSlowTrim(index: number): Promise<void> {
+    const { cluster } = fixture.scenario;
+    const find = Reflect.get(StoreLink.prototype, "findOldestHead");
+    const spy = vi.spyOn(StoreLink.prototype, "findOldestHead");
+    spy.mockImplementation(function (this: StoreLink, query, onReply) {
+      find.call(this, query, (head) =>
+        cluster.scheduler.at(cluster.nowMs + 500, () => onReply(head)),
+      );
+    });
+    void fixture.admin.trim(index);
+    await cluster.addClient().sleep(50);
+  }
+
+  it.each([1, 2])(
+    "loses no command of the next replica if a trim passes head %i",
+    async (count) => {
+      await crashAfterHeads(count, async (isLast) => {
+        const index = await prepareTrim();
+        await (isLast ? startSlowTrim(index) : fixture.admin.trim(index));
+      });
+      const { index } = (await readHead())!;
+      const { replica } = await fixture.replicate(savingJournal());
+      await fixture.propose(replica, "a");
+      replica.close();
+      await fixture.runFor(1_000);
+
+      expect((await fixture.wait(fixture.admin.retention())).firstIndex).toBeGreaterThan(index + 1);
+      expect(await linesOfNewReplica()).toEqual(["a"]);
+      const trim = fixture.admin.trim(await fixture.wait(prepareTrim()));
+      expect((await fixture.failure(trim)).code).toBe("TRIM_BLOCKED");
+      expect(emitWarning).not.toHaveBeenCalled();
+    },
+  );
+
+  it("is completed by its own saver, whose retry finds the unconfirmed head", async () => {
+    const busy = new RaftError("BUSY", "an outage");
+    vi.spyOn(SnapshotStore.prototype, "isPassedByTrim").mockImplementationOnce(() => {
+      vi.spyOn(SnapshotStore.prototype, "readHead").mockRejectedValueOnce(busy);
+      return Promise.reject(busy);
+    });
+    await linesOfNewReplica();
+    expect(await readHead()).toHaveProperty("timeMs");
+  });
+
+  it("causes a warning if the next start times out before it can complete the save", async () => {
+    await crashAfterHeads(1, () => {});
+    expect(await linesOfNewReplica(savingJournal(), { timeoutMs: 500 })).toEqual([]);
+    expect(emitWarning.mock.lastCall?.[0]).toContain("may be unprotected");
+  });
+
+  it.each<[string, (from: number) => Promise<unknown>, string[]]>([
+    ["rescues", (from) => changeHead({ index: from - 1 }), ["a"]],
+    ["gives up", () => fixture.wait(kv.delete({ prefix: "snapshots/journal/" })), []],
+  ])("blocks starts after a trim until the operator %s the state", async (_, remedy, lines) => {
+    await fixture.wait(fixture.admin.send('journal "a"'));
+    let from = 0;
+    await crashAfterHeads(1, async () => fixture.admin.trim((from = await prepareTrim())));
+
+    const error = await fixture.failure(
+      fixture.admin.replicate("journal", savingJournal(), { from }),
+    );
+    expect([error.code, error.advice]).toEqual(["TRIMMED", expect.stringContaining("rescue")]);
+    await remedy(from);
+    expect(await linesOfNewReplica(savingJournal(), { from })).toEqual(lines);
   });
 });
 

@@ -4,7 +4,7 @@ import { onAbort } from "../../base/abort.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
 import { messageOf } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
-import type { SnapshotHead } from "../../formats/snapshot-head.ts";
+import { isConfirmed, type SnapshotHead } from "../../formats/snapshot-head.ts";
 import { ignoreRaftError, isRaftError } from "../errors.ts";
 import { DATA } from "../kv/conversions.ts";
 import type { KvWriteOptions } from "../kv/types.ts";
@@ -94,11 +94,13 @@ export class SnapshotSaver {
 
   /**
    * Completes a save that is due, because the program may end soon, and then starts the automatic
-   * saves. Call it once the replica has caught up.
+   * saves. Call it once the replica has caught up. It waits for another saver only while no head is
+   * confirmed.
    *
-   * @returns False if the replica must start again, because another one has saved the first
-   *   snapshot. The two states differ if the replicas were given different values of `from`.
-   * @throws If the first save fails, unless the state machine already has commands.
+   * @returns False if the replica must start again from a first snapshot that is unconfirmed, or
+   *   that another one has saved. The states differ if the two had different values of `from`.
+   * @throws If the first save fails, unless the state machine already has commands or a head. Any
+   *   other failed save causes a warning.
    */
   async start(options: CallOptions): Promise<boolean> {
     const { name, clock, stopped } = this.#deps;
@@ -109,14 +111,17 @@ export class SnapshotSaver {
     );
     // The clock of the saver may have been ahead.
     const isRecent = Math.abs(clock.wallMs() - (this.#known?.timeMs ?? 0)) < SAVE_INTERVAL_MS;
+    const waitMs = options.timeoutMs ?? MAX_WAIT_MS;
     try {
       if (this.#known === null) {
-        if (!(await this.#saveFirst(options.timeoutMs ?? MAX_WAIT_MS, signal))) return false;
-      } else if (this.#due.signal.aborted || !isRecent) await this.#attempt(0, signal);
+        const head = await this.#saveUntil(() => true, waitMs, signal);
+        if (!isConfirmed(head) || head.sha256 !== this.#ownSha256) return false;
+      } else if (!isConfirmed(this.#known)) await this.#saveUntil(isConfirmed, waitMs, signal);
+      else if (this.#due.signal.aborted || !isRecent) await this.#attempt(0, signal);
     } catch (error) {
       if (signal.aborted) throw error;
       if (this.#known === null && !this.#hasCommand) throw firstSaveFailedError(name, error);
-      if (this.#known === null || !isRaftError(error, "LOCK_BUSY")) this.#warn(error);
+      if (!isConfirmed(this.#known) || !isRaftError(error, "LOCK_BUSY")) this.#warn(error);
     } finally {
       for (const remove of removers) remove();
     }
@@ -131,17 +136,25 @@ export class SnapshotSaver {
   }
 
   /**
-   * Saves the first snapshot, or returns false if a head appears otherwise. It does not queue for
-   * the lock, because it would then also wait for the saves that follow the first one.
+   * Makes or completes the first save, unless a head that `suffices` appears otherwise. It does not
+   * queue for the lock, because it would then also wait for the saves that follow the first one.
+   *
+   * @returns The head that suffices, whoever has saved it.
    */
-  async #saveFirst(waitMs: number, signal: AbortSignal): Promise<boolean> {
+  async #saveUntil(
+    suffices: (head: SnapshotHead) => boolean,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<SnapshotHead> {
     const { store, clock } = this.#deps;
     for (const deadlineMs = clock.monotonicMs() + waitMs; ;) {
       try {
         // The attempt returns the head of another replica if that was faster.
-        return (await this.#attempt(0, signal)).sha256 === this.#ownSha256;
+        const head = await this.#attempt(0, signal);
+        if (suffices(head)) return head;
       } catch (error) {
-        if ((await store.readHead({ signal }).catch(ignoreRaftError))?.head) return false;
+        const head = (await store.readHead({ signal }).catch(ignoreRaftError))?.head;
+        if (head && suffices(head)) return (this.#known = head);
         const isBusy = isRaftError(error, "LOCK_BUSY") || isRaftError(error, "BUSY");
         if (!isBusy || clock.monotonicMs() >= deadlineMs) throw error;
         await sleep(clock, FIRST_SAVE_RETRY_MS, signal);
@@ -172,10 +185,9 @@ export class SnapshotSaver {
   #warn(error: unknown): void {
     const { name, stopped } = this.#deps;
     if (stopped.aborted) return;
-    const risk =
-      this.#known === null
-        ? "\nThe state is unprotected until a save succeeds: a trim or a retention policy can delete its commands."
-        : "";
+    const risk = isConfirmed(this.#known)
+      ? ""
+      : `\nThe state ${this.#known === null ? "is" : "may be"} unprotected until a save succeeds: a trim or a retention policy can delete its commands.`;
     const message = `cannot save a snapshot of state machine "${name}": ${messageOf(error)}${risk}`;
     process.emitWarning(message, "RaftSnapshotWarning");
   }
@@ -186,7 +198,7 @@ export class SnapshotSaver {
       const { head } = await store.readHead({ signal: fence.signal });
       if (head === null) this.#known = null;
       const saved = await save(head, fence);
-      const needsCheck = head?.timeMs === undefined && saved !== head;
+      const needsCheck = !isConfirmed(head) && saved !== head;
       return needsCheck ? this.#confirmFirst(saved, fence) : saved;
     };
     return (this.#known = await store.withLock(saveLocked, { waitMs, signal }));
@@ -198,12 +210,14 @@ export class SnapshotSaver {
    * A trim that the leader has planned without that head can still be on its way, but it ends
    * before the entry that wrote the head. A second head includes that entry, so it is safe from
    * such a trim. It is safe from all later ones if the first head has held the log until then.
+   * Only a third write marks the head as confirmed, because the program can end before the check.
    */
   async #confirmFirst(first: SnapshotHead, fence: KvWriteOptions): Promise<SnapshotHead> {
     const { name, store } = this.#deps;
     for (let head = first, attempt = 0; attempt < MAX_CONFIRM_ATTEMPTS; attempt++) {
       const next = await this.#saveIfNeeded(head, head, fence);
-      if (!(await store.isPassedByTrim(head, { signal: fence.signal }))) return next;
+      if (!(await store.isPassedByTrim(head, { signal: fence.signal })))
+        return store.confirm(next, fence);
       head = next;
     }
     throw snapshotPassedError(name);

@@ -76,8 +76,8 @@ export interface ReplicateOptions {
   /**
    * The time to wait for a leader, and for each part of a snapshot, in milliseconds. Default: as
    * for `send`. Applying the commands has no time limit, because it takes longer for a longer log.
-   * A new state machine waits this long, or a minute by default, while another replica saves. The
-   * writes of a save have the timeout of the client.
+   * Until its first save is complete, a state machine waits this long, or a minute by default,
+   * while another replica saves. The writes of a save have the timeout of the client.
    */
   readonly timeoutMs?: number;
   /** Aborts the start, which then fails with `ABORTED`. It has no effect on a running replica. */

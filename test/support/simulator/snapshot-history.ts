@@ -17,6 +17,8 @@ import { StoreLog } from "./store-log.ts";
 interface Head {
   readonly index: LogIndex;
   readonly slot: number;
+  /** Present once a saver has confirmed that no trim can pass the head. */
+  readonly timeMs?: number;
 }
 
 /** Captures the name of the state machine, and the slot unless the key is the head. */
@@ -39,8 +41,6 @@ export class SnapshotHistory {
   readonly #values = new Map<string, string>();
   /** The state machines whose heads no trim may pass. */
   readonly #protectedNames = new Set<string>();
-  /** The state machines of which a replica has started while a head existed. */
-  readonly #startedNames = new Set<string>();
   #checkedChanges = 0;
 
   constructor(model: StateMachineModel, report: (violation: string) => void) {
@@ -54,24 +54,18 @@ export class SnapshotHistory {
     const { changes } = this.log.advanceTo(tip);
     while (this.#checkedChanges < changes.length) this.#check(changes[this.#checkedChanges++]!);
     for (const name of this.#protectedNames)
-      if (this.#isPassed(name)) this.#report(`a trim has passed the snapshot of "${name}"`);
+      if (this.isPassed(name)) this.#report(`a trim has passed the snapshot of "${name}"`);
     return this;
   }
 
-  /** Notes that a replica has started. Until then, a trim may pass the first head. */
+  /** Notes that a replica has started. Until then, a trim may pass an unconfirmed head. */
   expectProtection(name: string): void {
-    if (!this.heads.has(name)) return;
-    this.#startedNames.add(name);
-    if (!this.#isPassed(name)) this.#protectedNames.add(name);
+    if (this.heads.has(name) && !this.isPassed(name)) this.#protectedNames.add(name);
   }
 
-  /** Reports whether a trim has passed the head of `name` before any replica started with one. */
-  isPassedBeforeFirstStart(name: string): boolean {
-    return this.heads.has(name) && !this.#startedNames.has(name) && this.#isPassed(name);
-  }
-
-  #isPassed(name: string): boolean {
-    return this.#model.firstRetainedIndex > this.heads.get(name)!.index + 1;
+  /** Reports whether `name` has a head, and a trim has deleted the entry after it. */
+  isPassed(name: string): boolean {
+    return this.#model.firstRetainedIndex > (this.heads.get(name)?.index ?? Infinity) + 1;
   }
 
   #check({ key, value, version }: KeyVersion): void {
@@ -92,6 +86,7 @@ export class SnapshotHistory {
     if (head.index < previousIndex)
       this.#report(`${subject} has replaced the one at index ${previousIndex}`);
     this.heads.set(name, head);
+    if (head.timeMs !== undefined) this.#protectedNames.add(name);
     const chunks = this.#valuesUnder(`snapshots/${name}/${head.slot}/`);
     if (chunks.length === 0) return this.#report(`${subject} has no chunks`);
     const state = REGISTER_SNAPSHOTS.restore(chunks.join(""));

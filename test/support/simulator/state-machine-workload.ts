@@ -171,13 +171,19 @@ export class StateMachineWorkload {
         const client = await program.connect();
         const hasSnapshots = this.#servers !== null;
         const plan = { name, hasSnapshots, host: program.host, timeoutMs, unknownRegister: null };
-        const start = () =>
-          CheckedReplica.start(client, { ...plan, from: this.#from }, this.#observer);
+        let isAbandoned = false;
+        const onTrimmed = (firstIndex: LogIndex): void => {
+          this.#observer.onTrimmed(firstIndex);
+          // The history reports a violation if this head was confirmed.
+          isAbandoned = this.#observer.snapshots().isPassed(name);
+        };
+        const observer = { ...this.#observer, onTrimmed };
+        const start = () => CheckedReplica.start(client, { ...plan, from: this.#from }, observer);
         for (; ; await program.sleep(cluster.electionTimeoutMs)) {
           const replica = await start();
           // Only an operator may give up the head of an interrupted first save (rule 9 in
           // src/client/state-machine/README.md). scenarios-snapshots.test.ts tests that remedy.
-          if (replica === null && this.#observer.snapshots().isPassedBeforeFirstStart(name)) {
+          if (isAbandoned) {
             this.#count("trim passes an interrupted first save");
             break;
           }
