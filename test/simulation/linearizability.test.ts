@@ -84,6 +84,17 @@ describe("checkHistory (the linearizability checker), given a valid history", ()
     expect(checkHistory([b, c, finished], log)).toHaveLength(1);
   });
 
+  it("lets a read end early only by internal entries that a cleaning has deleted", () => {
+    const violationsAfter = (seenIndex: number, firstReadableIndex: number) => {
+      const earlier = read(log, 1, seenIndex, { callNs: 41, returnNs: 42 });
+      const later = { ...read(log, 1, 2, { callNs: 43, returnNs: 44 }), firstReadableIndex };
+      return checkHistory([a, b, c, earlier, later], log);
+    };
+    expect(violationsAfter(3, 4)).toEqual([]);
+    expect(violationsAfter(3, 3)).toHaveLength(1);
+    expect(violationsAfter(4, 5)).toHaveLength(1);
+  });
+
   it("accepts every randomly generated history of a correct log", () => {
     fc.assert(
       fc.property(validHistories(60), (history) => {

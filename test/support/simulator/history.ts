@@ -71,6 +71,11 @@ export interface ReadOperation extends OperationBase {
   readonly term: Term | null;
   /** The `ReadDigest` of the entries that the read saw, or null if the read failed. */
   readonly digest: string | null;
+  /**
+   * The index before which some node had deleted the internal entries when the read returned.
+   * Default: 1. Only the simulator knows it.
+   */
+  readonly firstReadableIndex?: LogIndex;
 }
 
 /** One client call in a history. */

@@ -9,10 +9,11 @@
  * Comparing each call with the highest position that has already returned checks all pairs in O(n
  * log n) time.
  *
- * Two kinds of response allow a range of positions. A read that saw no entries after index L has a
- * position of at most 2L + 1. A send that was rejected because entry n was the last user entry lies
- * between entry n and the next user entry. Such an operation takes the earliest position that real
- * time allows.
+ * Three kinds of response allow a range of positions. A read that saw no entries after index L has
+ * a position of at most 2L + 1. A send that was rejected because entry n was the last user entry
+ * lies between entry n and the next user entry. A read may also have ended among internal entries
+ * that a cleaning deleted while it ran. Such an operation takes the earliest position that
+ * real time allows.
  *
  * The remaining checks ensure that the final log contains everything that was acknowledged or read,
  * contains no entry twice, and contains only entries that a client sent.
@@ -62,7 +63,8 @@ export function checkHistory(
     checkRejection(send, partialEnds, finalLog, violations),
   );
   const appends = requests.flatMap(eventOfRequest);
-  checkRealTime([...appends, ...reads.map(eventOfRead), ...rejections], violations);
+  const readEvents = reads.map((read) => eventOfRead(read, finalLog));
+  checkRealTime([...appends, ...readEvents, ...rejections], violations);
   if (violations.length <= MAX_VIOLATIONS) return violations;
   return [...violations.slice(0, MAX_VIOLATIONS), `and ${violations.length - MAX_VIOLATIONS} more`];
 }
@@ -348,9 +350,11 @@ function eventOfRequest(request: AppendRequest): readonly OrderedEvent[] {
   ];
 }
 
-function eventOfRead({ line, callNs, count, ...read }: Read): OrderedEvent {
+function eventOfRead({ line, callNs, count, ...read }: Read, finalLog: FinalLog): OrderedEvent {
   const index = read.index ?? 0;
   const position = 2 * index + 1;
+  let end = index;
+  while (end + 1 < (read.firstReadableIndex ?? 1) && finalLog[end] === null) end++;
   const returnNs = read.returnNs ?? Infinity;
   const text = count > 0 ? `read up to ${index}` : `saw no entries after ${index}`;
   // A read that saw no entries proves only that the log was not longer, so it has no lower bound.
@@ -359,7 +363,7 @@ function eventOfRead({ line, callNs, count, ...read }: Read): OrderedEvent {
     text,
     callNs,
     returnNs,
-    upperBound: position,
+    upperBound: 2 * end + 1,
     lowerBound: count > 0 ? position : 0,
   };
 }

@@ -359,6 +359,7 @@ export class Workload {
       this.violations.push(
         `${host} read entry ${from} at node ${node}, although that node had trimmed it`,
       );
+    const logs = [...this.#cluster.machines.values()].map((each) => each.node?.replica?.log);
     const read: ReadOperation = {
       kind: "read",
       client: host,
@@ -371,6 +372,7 @@ export class Workload {
       count,
       term: last?.term ?? null,
       digest: digest.toString(),
+      firstReadableIndex: Math.max(...logs.map((each) => each?.firstReadableIndex ?? 1)),
     };
     (stale ? this.staleReads : this.operations).push(read);
     this.#lastKnownIndex = Math.max(this.#lastKnownIndex, last?.index ?? 0);
