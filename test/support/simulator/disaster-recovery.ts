@@ -4,7 +4,8 @@
  * One member's data becomes a new cluster. New machines join that cluster under the IDs of the lost
  * nodes, and then the lost nodes return. The two clusters must never mix, and the new cluster must
  * stay available. The old cluster must keep running if it has a leader when the two clusters meet,
- * even across later restarts. Otherwise it must never elect a leader again.
+ * even across later restarts. Otherwise it must never elect a leader again, unless it had removed
+ * the survivor, and elects one before it discovers the new cluster.
  */
 
 import type { Random } from "../../../src/base/random.ts";
@@ -99,6 +100,9 @@ class DisasterRecovery {
     const members = machines.filter((machine) => replicaOf(machine) !== null);
     const source = machines.find(({ id }) => id === from) ?? pick(this.#random, members);
     this.#oldMachines = machines.filter((machine) => machine !== source);
+    const isSourceRemoved = !this.#oldMachines.some((machine) =>
+      replicaOf(machine)?.core.configuration.members.some(({ id }) => id === source.id),
+    );
     this.#cluster.recordFault(
       `majority lost: ${loss}`,
       `all nodes except node ${source.id} are lost (${loss})`,
@@ -127,7 +131,7 @@ class DisasterRecovery {
     this.#cluster.network.quality = HEALTHY_LINK;
     await check?.(newMachine.host, this.#newMachines);
     await this.#settle();
-    const oldClusterSurvives = hasLeader(this.#oldMachines);
+    let oldClusterSurvives = hasLeader(this.#oldMachines);
     this.#cluster.network.healAll();
     if (loss === "off") {
       // Restart the new cluster last, while the old nodes are still listening before they vote.
@@ -141,6 +145,9 @@ class DisasterRecovery {
     await this.#waitUntil(() =>
       members.every((machine) => machine === source || knowsSuccessor(machine)),
     );
+    // Nodes listen for a successor only while they miss a member. Otherwise they may elect a leader
+    // first ("If the old nodes come back" in src/docs/operations.md).
+    if (isSourceRemoved) oldClusterSurvives ||= hasLeader(this.#oldMachines);
     await this.#checkBothClusters(oldClusterSurvives);
     for (let round = 0; round < RESTART_ROUNDS; round++) {
       const all = [...this.#oldMachines, ...this.#newMachines];
