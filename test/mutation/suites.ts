@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { applyEdits } from "../../build/source-edits.ts";
+import { testEnvironment } from "../runner/environment.ts";
 import { type Bug, editsOf } from "./bug.ts";
 import { fileOfBug } from "./bugs.ts";
 
@@ -170,7 +171,7 @@ async function runSuite(
       cwd: directory,
       // Unset CI, so that the suite does not retry after the expected failure.
       env: {
-        ...process.env,
+        ...testEnvironment(),
         CI: undefined,
         NO_COLOR: "1",
         TMPDIR: temporary,

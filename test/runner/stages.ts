@@ -37,10 +37,10 @@ export function vitestCommand(...args: string[]): string[] {
 
 /** Returns a stage that runs campaigns with a fixed amount of work and no time limit. */
 export function campaignStage(title: string, ...flags: string[]): Stage {
-  const chaosCommand = [process.execPath, "test/chaos/run.ts", "--ci", ...flags];
+  const chaosCommand = [process.execPath, "test/runner/launch.ts", "test/chaos/run.ts", "--ci"];
   return {
     title,
-    command: (report) => ({ args: [...chaosCommand, "--json", report] }),
+    command: (report) => ({ args: [...chaosCommand, ...flags, "--json", report] }),
     parseReport: (json) => outcomesOfCampaigns(JSON.parse(json)),
   };
 }

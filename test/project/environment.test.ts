@@ -1,0 +1,66 @@
+/** Checks that the tests get their own switches from the user's environment, and little else. */
+
+import { spawn, spawnSync } from "node:child_process";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { isInherited } from "../runner/environment.ts";
+import { RunningProcess } from "../support/e2e/running-process.ts";
+import { readDocument, root } from "../support/guides.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const LAUNCHER = join(root, "test/runner/launch.ts");
+
+describe("the launcher of the tests", () => {
+  it("passes on the switches, but no other variable of the user or of a .env file", () => {
+    const cwd = temporaryDirectory("launch");
+    writeFileSync(join(cwd, ".env"), "RAFT_KEY_FILE=my.key\n");
+    const switches = { RAFT_SEED: "7", RAFT_TEST_LARGE: "1" };
+    const others = {
+      http_proxy: "http://127.0.0.1:9",
+      FORCE_COLOR: "1",
+      RAFT_CLUSTER: "mine",
+      TMPDIR: join(cwd, "missing"),
+    };
+    const { stdout } = spawnSync(
+      process.execPath,
+      [LAUNCHER, "-p", "Object.keys(Bun.env).join()"],
+      {
+        cwd,
+        env: { ...switches, ...others },
+        encoding: "utf8",
+      },
+    );
+    const names = stdout.trim().split(",");
+    expect(names).toEqual(expect.arrayContaining(Object.keys(switches)));
+    expect(names.filter((name) => name in others || name === "RAFT_KEY_FILE")).toEqual([]);
+  });
+
+  it.skipIf(process.platform === "win32")("passes on a signal, and the exit code", async () => {
+    const program = `
+      process.on("SIGTERM", () => process.exit(7));
+      console.log("started");
+      await Bun.sleep(60_000);`;
+    const launcher = new RunningProcess(spawn(process.execPath, [LAUNCHER, "-e", program]));
+    onTestFinished(() => launcher.kill());
+    await launcher.waitForLine(/started/);
+    expect(await launcher.stop("SIGTERM")).toBe(7);
+  });
+});
+
+describe("the list of inherited variables", () => {
+  /** The variables that a test sets for a program that it starts. */
+  const INTERNAL = ["RAFT_BENCH_KEYS", "RAFT_BUG", "RAFT_MULTICAST_PORT"];
+
+  it("has every switch that a test reads, or that the test guide names", () => {
+    const code = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
+      .filter((name) => name.endsWith(".ts") && !name.includes("node_modules"))
+      .map((name) => readDocument(`test/${name}`))
+      .join("\n");
+    const names = new Set([
+      ...code.match(/(?<=process\.env(\["|\.))RAFT_\w+/g)!,
+      ...readDocument("test/README.md").match(/(?<=^\| `)RAFT_\w+/gm)!,
+    ]);
+    expect([...names].filter((name) => !isInherited(name)).toSorted()).toEqual(INTERNAL);
+  });
+});

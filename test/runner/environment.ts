@@ -1,0 +1,28 @@
+/**
+ * Decides which of the user's environment variables the tests inherit. Any other variable could
+ * change a result, as a proxy, a locale, forced colors or an option of raft itself does.
+ */
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+
+/** The variables that describe the machine. `NO_COLOR` is for the output of the test runner. */
+const MACHINE_VARIABLES = ["PATH", "HOME", "TMPDIR", "CI", "NO_COLOR"];
+
+/** The switches of the tests, besides those that begin with `RAFT_TEST_`. See test/README.md. */
+const SWITCHES = [
+  ...["RAFT_PROPERTY_SEED", "RAFT_SEED", "RAFT_SEEDS", "RAFT_RUNS", "RAFT_STARTS", "RAFT_STRIDE"],
+  ...["RAFT_EXECUTABLE", "RAFT_SYNC_MS", "RAFT_UDP_OFFLOAD"],
+];
+
+/** Reports whether the tests inherit the variable with this name. */
+export function isInherited(name: string): boolean {
+  return name.startsWith("RAFT_TEST_") || [...MACHINE_VARIABLES, ...SWITCHES].includes(name);
+}
+
+/** Returns the variables of this process that the tests inherit. */
+export function testEnvironment(): NodeJS.ProcessEnv {
+  const inherited = Object.entries(process.env).filter(([name]) => isInherited(name));
+  const { TMPDIR = "", ...others } = Object.fromEntries(inherited);
+  // The directory can be gone, for example in a shell that has outlived its login session.
+  return existsSync(TMPDIR) ? { ...others, TMPDIR: resolve(TMPDIR) } : others;
+}
