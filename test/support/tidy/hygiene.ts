@@ -1,5 +1,6 @@
 /** Rules against overlong lines and against leftovers that should never be committed. */
 
+import { withoutOptionalEngines } from "../../../build/lockfile.ts";
 import { forEachFile, type Rule } from "./rule.ts";
 import { findAll, stripCommentsAndStrings } from "./source-text.ts";
 
@@ -70,6 +71,25 @@ export const HYGIENE_RULES: readonly Rule[] = [
     ),
     invalid: [{ "package-lock.json": '{ "resolved": "https://example.com/a.tgz" }' }],
     valid: [{ "package-lock.json": '{ "version": "1.0.0", "resolved": "file:b.tgz" }' }],
+  },
+  {
+    title: "the lockfile lets every version of Node.js install the optional packages",
+    check: forEachFile(/^package-lock\.json$/, (text) => {
+      const { changed } = withoutOptionalEngines(text);
+      if (changed.length === 0) return [];
+      return [
+        `npm would silently omit optional packages on some versions of Node.js, because they have "engines": ${changed.join(", ")}\nTo delete those fields:\n    npm run fix`,
+      ];
+    }),
+    invalid: [
+      { "package-lock.json": '{ "packages": { "a": { "optional": true, "engines": {} } } }' },
+    ],
+    valid: [
+      {
+        "package-lock.json":
+          '{ "packages": { "a": { "optional": true }, "b": { "engines": {} } } }',
+      },
+    ],
   },
 ];
 
