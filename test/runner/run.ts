@@ -20,7 +20,14 @@ import { GATE_CAMPAIGNS } from "../vitest.config.ts";
 import { formatClosingLines } from "./results.ts";
 import { REGRESSION_SEEDS } from "./seeds.ts";
 import { checkSkip } from "./skips.ts";
-import { campaignStage, regressionStage, runStage, testStage, vitestCommand } from "./stages.ts";
+import {
+  campaignStage,
+  FIRST_COMMANDS_STAGE,
+  regressionStage,
+  runStage,
+  testStage,
+  vitestCommand,
+} from "./stages.ts";
 
 const GATE_STAGES = [
   testStage("quick", ["npm", "test"]),
@@ -35,6 +42,7 @@ const otherCampaigns = CAMPAIGNS.map(({ name }) => name).filter(
 
 const OTHER_STAGES = [
   testStage("other-tests", vitestCommand("--project", "full:*")),
+  FIRST_COMMANDS_STAGE,
   campaignStage("other-campaigns", "--only", otherCampaigns.join()),
   campaignStage("mutants", "--only", mutationCampaign.name),
   testStage("benchmarks", vitestCommand("--project", "benchmarks:*")),

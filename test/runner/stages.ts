@@ -45,6 +45,15 @@ export function campaignStage(title: string, ...flags: string[]): Stage {
   };
 }
 
+/** The stage that runs the README's first two commands. The tests inside it may be skipped. */
+export const FIRST_COMMANDS_STAGE: Stage = {
+  title: "first-commands",
+  command: (report) => ({
+    args: [process.execPath, "test/runner/first-commands.ts", "--json", report],
+  }),
+  parseReport: (json) => JSON.parse(json) as Outcome[],
+};
+
 /** Returns the stage that runs a suite with a seed that once found a bug in it. */
 export function regressionStage({ suite, seed }: RegressionSeed): Stage {
   const title = `${suite} with seed ${seed}`;
