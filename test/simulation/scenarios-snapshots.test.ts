@@ -413,6 +413,25 @@ describe("an interrupted first save", () => {
     },
   );
 
+  it("loses no command of the next replica if a trim passes a second head with new chunks", async () => {
+    await crashAfterHeads(2, async (isLast) => {
+      // After a command, the saver must write its state again, instead of only raising the index.
+      if (!isLast) await fixture.admin.send('journal "a"');
+      const index = await prepareTrim();
+      await (isLast ? startSlowTrim(index) : fixture.admin.trim(index));
+    });
+    const { index, slot } = (await readHead())!;
+    expect(slot).toBe(1);
+    const { replica } = await fixture.replicate(savingJournal());
+    await fixture.propose(replica, "b");
+    replica.close();
+    await fixture.runFor(1_000);
+
+    expect((await fixture.wait(fixture.admin.retention())).firstIndex).toBeGreaterThan(index + 1);
+    expect(await linesOfNewReplica()).toEqual(["a", "b"]);
+    expect(emitWarning).not.toHaveBeenCalled();
+  });
+
   it("is completed by its own saver, whose retry finds the unconfirmed head", async () => {
     const busy = new RaftError("BUSY", "an outage");
     vi.spyOn(SnapshotStore.prototype, "isPassedByTrim").mockImplementationOnce(() => {
