@@ -6,7 +6,10 @@ import { FAST_DISK } from "../support/simulator/faulty-machine.ts";
 import { NEMESES } from "../support/simulator/nemesis/index.ts";
 import { type RunPlan, swarmPlan } from "../support/simulator/plan.ts";
 import { simulate } from "../support/simulator/simulation.ts";
+import { SnapshotHistory } from "../support/simulator/snapshot-history.ts";
+import type { StateMachineModel } from "../support/simulator/state-machine-model.ts";
 import type { StateMachineEvent } from "../support/simulator/state-machine-workload.ts";
+import { stub } from "../support/stub.ts";
 
 const MIN_SEEDS = Number(process.env["RAFT_SEEDS"] ?? 4);
 /** The number of further seeds that may run until each required event has occurred. */
@@ -87,4 +90,17 @@ describe("replicas of state machines under random faults", () => {
       expect(missingEvents()).toEqual([]);
     },
   );
+});
+
+describe("SnapshotHistory", () => {
+  it("reports a start on a head that a trim has passed, unless the replica has warned", () => {
+    const violations: string[] = [];
+    const model = stub<StateMachineModel>({ firstRetainedIndex: 7 });
+    const history = new SnapshotHistory(model, (violation) => violations.push(violation));
+    history.heads.set("a", { index: 5, slot: 0 });
+    history.expectProtection("a", true);
+    expect(violations).toEqual([]);
+    history.expectProtection("a", false);
+    expect(violations).toEqual([expect.stringContaining("without a warning")]);
+  });
 });

@@ -58,9 +58,19 @@ export class SnapshotHistory {
     return this;
   }
 
-  /** Notes that a replica has started. Until then, a trim may pass an unconfirmed head. */
-  expectProtection(name: string): void {
-    if (this.heads.has(name) && !this.isPassed(name)) this.#protectedNames.add(name);
+  /**
+   * Notes that a replica has started. Until then, a trim may pass an unconfirmed head.
+   *
+   * @param hasWarned - Whether the start has warned that the state is unprotected. Only that
+   *   excuses a head that a trim has already passed.
+   */
+  expectProtection(name: string, hasWarned: boolean): void {
+    if (!this.isPassed(name)) {
+      if (this.heads.has(name)) this.#protectedNames.add(name);
+    } else if (!hasWarned)
+      this.#report(
+        `a replica of "${name}" has started without a warning after a trim passed its snapshot`,
+      );
   }
 
   /** Reports whether `name` has a head, and a trim has deleted the entry after it. */
