@@ -54,6 +54,7 @@ describe("the output of raft up", () => {
       "waiting for node 3 to start",
       "no response from node 3 for 10 s",
       /^Restart node 1 with --peers /,
+      /^If --peers does not help, .* help getting-started wsl-and-virtual-machines'\.$/,
     ]);
     fixture.up(3);
     await expectLines(firstNode, fixture, [
