@@ -4,8 +4,9 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createFixture, withoutLogPrefix } from "../support/e2e/cluster-fixture.ts";
+import { GatewayClient } from "../support/e2e/http-fixture.ts";
 import { DEFAULT_TIMEOUT_MS } from "../support/e2e/wait.ts";
-import { partsOf, raftCommandsIn, readDocument, root } from "../support/guides.ts";
+import { partsOf, raftCommandsIn, readDocument, root, sectionOf } from "../support/guides.ts";
 
 const readme = readDocument("README.md");
 const manifest: { scripts: Record<string, string> } = JSON.parse(readDocument("package.json"));
@@ -116,6 +117,55 @@ describe("the README", () => {
 
     const code = await nodes.stop("SIGINT");
     expect(code, nodes.lines.slice(-5).join("\n")).toBe(130);
+  });
+
+  it("has a course assignment that works after the demo, and leaves the demo as it was", async () => {
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const rows = sectionOf(readme, "For students").match(/^\|.*/gm) ?? [];
+    const spans = rows.flatMap((row) => partsOf(row).codeSpans);
+    // A prefix keeps each cluster apart from one that the reader has started.
+    const commands = spans
+      .map((span) => span.replace("--cluster ", `--cluster ${fixture.cluster}-`))
+      .flatMap(raftCommandsIn);
+    expect(commands.map(([name]) => name).join(" ")).toBe("up leader send stop wipe up wipe");
+    const next = () => commands.shift()!;
+    const demoName = `${fixture.cluster}-local`;
+    const startLocal = async (args: string[]) => {
+      const name = args.includes("--cluster") ? [] : ["--cluster", demoName];
+      const nodes = fixture.start([...args, ...name]);
+      await nodes.ready();
+      return nodes;
+    };
+    const demo = await startLocal(["up", "--local", "3"]);
+    await fixture.mustRun(["send", "hello"]);
+
+    const four = await startLocal(next());
+    const findLeader = next();
+    const [leader] = (await fixture.mustRun(findLeader)).split(" ");
+    expect(await fixture.mustRun(next())).toContain("committed");
+    expect((await fixture.run(next())).stderr).toContain(`Killed node ${leader} (the leader).`);
+    await fixture.runUntil(findLeader, new RegExp(`^(?!${leader})[1-4] `));
+    await four.stop("SIGINT");
+    expect((await fixture.run([...next(), "--yes"])).stderr.match(/^Wiped/gm)).toHaveLength(4);
+
+    // This machine plays all four. The tests in four-servers.test.ts use separate ones.
+    const up = next().map((arg) => arg.replaceAll(/HOST\d/g, "127.0.0.1"));
+    const [httpOption = ""] = spans.find((span) => span.startsWith("--http "))?.split(" ") ?? [];
+    const gateway = await GatewayClient.onFreePort();
+    fixture.start([...up, httpOption, String(gateway.port)]);
+    for (const id of ["2", "3", "4"]) fixture.start(up.with(up.indexOf("--id") + 1, id));
+    await fixture.ready();
+    await gateway.ready();
+    const { pathname } = new URL(spans.find((span) => span.startsWith("http:")) ?? "");
+    expect(await (await gateway.fetch(pathname)).json()).toMatchObject({ id: 1 });
+    await Promise.all(fixture.nodes.map((node) => node.stop("SIGINT")));
+    await fixture.mustRun([...next(), "--yes"]);
+
+    // Commands without a cluster name address the demo again, whether it runs or not.
+    expect(await fixture.mustRun(["log"])).toMatch(/^\d+ {2}hello\n$/);
+    await demo.stop("SIGINT");
+    const { code, stdout, stderr } = await fixture.run(["status", "--timeout", "1s"]);
+    expect([code, stdout + stderr]).toEqual([3, expect.stringContaining(demoName)]);
   });
 });
 
