@@ -4,9 +4,9 @@
  * Users start the executable in arbitrary directories. It must never load a `.env` file, a
  * `bunfig.toml`, a `node_modules` directory or a native add-on from there.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 const FORBIDDEN_PATH = /(^|\/)(node_modules|prebuilds|\.env[^/]*|bunfig\.toml|[^/]*\.node)(\/|$)/;
 
@@ -22,7 +22,9 @@ export function checkStartupFiles(file: string): string | null {
   const strace = Bun.which("strace");
   if (strace === null)
     return "Skipped the check of files opened at startup, because strace is not installed.";
-  const directory = mkdtempSync(join(tmpdir(), "raft-bait-"));
+  // TMPDIR can name a directory that is gone, and no other step of the build needs one.
+  const parent = existsSync(tmpdir()) ? tmpdir() : dirname(file);
+  const directory = mkdtempSync(join(parent, "raft-bait-"));
   try {
     createUntrustedFiles(directory);
     const trace = join(directory, "trace");
