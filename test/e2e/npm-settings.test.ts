@@ -16,16 +16,18 @@ function copyOf(paths: readonly string[]): string {
   return directory;
 }
 
-/** Returns the packages that `npm ci` would install for a user. It uses no network. */
-function listInstallation(npmrc = "", variables: Record<string, string> = {}): string[] {
+/** Runs npm in a copy of the project, with a user's .npmrc and variables. Returns its output. */
+function runNpm(args: string[], npmrc: string, variables: Record<string, string> = {}): string {
   const cwd = copyOf(["package.json", "package-lock.json", ".npmrc"]);
   const HOME = temporaryDirectory("home");
   writeFileSync(join(HOME, ".npmrc"), npmrc);
-  const output = execFileSync("npm", ["ci", "--dry-run", "--offline", "--ignore-scripts"], {
-    cwd,
-    env: { ...process.env, HOME, ...variables },
-    encoding: "utf8",
-  });
+  const env = { ...process.env, HOME, ...variables };
+  return execFileSync("npm", args, { cwd, env, encoding: "utf8" });
+}
+
+/** Returns the packages that `npm ci` would install for a user. It uses no network. */
+function listInstallation(npmrc = "", variables: Record<string, string> = {}): string[] {
+  const output = runNpm(["ci", "--dry-run", "--offline", "--ignore-scripts"], npmrc, variables);
   return (output.match(/^add .*/gm) ?? []).toSorted();
 }
 
@@ -60,6 +62,15 @@ describe.skipIf(!listsPackages)("npm ci", () => {
   it.each(OMITTING_SETTINGS)("installs the same packages if a variable sets %s=%s", (name, value) =>
     expectDefault(listInstallation("", { [`npm_config_${name.replaceAll("-", "_")}`]: value })),
   );
+});
+
+describe("the project's .npmrc", () => {
+  // The dry runs cannot show this for peers, because our lockfile marks no package as a peer. After
+  // npm 11.6 has rewritten the lockfile, it marks several that we need.
+  it("lets npm omit no kind of dependency, even if the user's .npmrc omits all", () => {
+    const npmrc = "omit[]=dev\nomit[]=optional\nomit[]=peer\n";
+    expect(runNpm(["config", "get", "omit"], npmrc).trim()).toBe("");
+  });
 });
 
 describe("the build", () => {
