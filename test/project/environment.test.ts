@@ -69,6 +69,23 @@ describe("the launcher of the tests", () => {
     await launcher.waitForLine(/started/);
     expect(await launcher.stop("SIGTERM")).toBe(7);
   });
+
+  it.skipIf(process.platform === "win32")("handles a signal as soon as it has a child", () => {
+    const preload = join(temporaryDirectory("launch"), "signal-after-spawn.ts");
+    writeFileSync(
+      preload,
+      `const { spawn } = Bun;
+      Bun.spawn = (...args) => {
+        const child = spawn(...args);
+        process.kill(process.pid, "SIGTERM");
+        return child;
+      };`,
+    );
+    const args = ["--preload", preload, LAUNCHER, "-e", "await Bun.sleep(60_000)"];
+    const { status, signal } = spawnSync(process.execPath, args, { stdio: "ignore" });
+    // The signal must end the child, whose exit code the launcher then returns.
+    expect({ status, signal }).toEqual({ status: 143, signal: null });
+  });
 });
 
 describe("a unit test", () => {

@@ -8,11 +8,13 @@
  */
 import { testEnvironment } from "./environment.ts";
 
+// Install the handlers first, because a signal could otherwise end this process and leave the child
+// running. They run from the event loop, and therefore only after `tests` has been assigned.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+  process.on(signal, () => tests.kill(signal));
 // Without the option, Bun would add the variables of a user's `.env` file.
 const tests = Bun.spawn([process.execPath, "--no-env-file", ...process.argv.slice(2)], {
   env: testEnvironment(),
   stdio: ["inherit", "inherit", "inherit"],
 });
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
-  process.on(signal, () => tests.kill(signal));
 process.exit(await tests.exited);
