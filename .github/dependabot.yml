@@ -4,6 +4,8 @@ updates:
   - package-ecosystem: npm
     directory: /
     schedule: { interval: weekly }
+    # With npm's min-release-age=7, `npm ci` fails while a locked version is younger than that.
+    cooldown: { default-days: 7 }
     groups:
       # The runtime is part of the executable, so it gets a pull request of its own.
       bun:
