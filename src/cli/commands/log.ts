@@ -1,7 +1,7 @@
 /** `raft log` prints or follows the log. Reads are linearizable unless `--stale` is given. */
 
 import { printableJson, shellQuote } from "../../base/text.ts";
-import type { RaftClient } from "../../client/client.ts";
+import type { LogIndex } from "../../base/types.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
@@ -14,7 +14,12 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type LogSelection, openOfflineLog, readOfflineLog } from "../host/offline-log.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
-import { withEmptyLogHint } from "../output/empty-log-hint.ts";
+import {
+  formatStoreHint,
+  formatUnknownCommitNote,
+  wantsStoreHint,
+  withEmptyLogHint,
+} from "../output/empty-log-hint.ts";
 import { formatEntryLine, formatVerboseEntryLine } from "../output/entries.ts";
 
 /** The approximate amount of output that is collected before each write. */
@@ -79,12 +84,12 @@ export const logCommand: RaftCommand = {
     args.throwIfInvalid();
     if (offlineDirectory !== null) {
       const pages = readOfflineLog(offlineDirectory, options, context);
-      const isUsed = async () =>
-        isStoreUsed(openOfflineLog(offlineDirectory, context).log.storeState());
+      const isUsed = () => isStoreUsed(openOfflineLog(offlineDirectory, context).log.storeState());
       const format = (command: string): string =>
         `${context.executable} ${command} --offline ${shellQuote(offlineDirectory)}`;
-      const shown = withEmptyLogHint(pages, isUsed, format, args, context);
-      return printEntries(shown, args, context);
+      const findHint = async () =>
+        wantsStoreHint(args) && isUsed() ? formatStoreHint(format) : null;
+      return printEntries(withEmptyLogHint(pages, findHint, args, context), args, context);
     }
     const show = (commandClient: CommandClient): Promise<ExitCode> => {
       const { client, timeoutMs } = commandClient;
@@ -98,10 +103,8 @@ export const logCommand: RaftCommand = {
         onUnavailable,
       };
       const pages = client.pages({ ...followOptions, follow: args.isEnabled("follow") });
-      const isUsed = () => isStoreUsedIn(client, timeoutMs);
-      const format = (command: string): string => commandClient.suggestions.command(command);
-      const shown = withEmptyLogHint(pages, isUsed, format, args, context);
-      return printEntries(shown, args, context);
+      const findHint = (next: LogIndex) => findClusterHint(commandClient, options, next, args);
+      return printEntries(withEmptyLogHint(pages, findHint, args, context), args, context);
     };
     return withClient(args, context, show, { targetNodeId: options.node ?? null });
   },
@@ -129,10 +132,27 @@ function readOptions(args: ArgumentReader): LogSelection {
   return { from, to, last, node, all: args.isEnabled("all"), stale: args.isEnabled("stale") };
 }
 
-/** Asks the nodes whether the store has been used. That needs no leader, so `--stale` works. */
-async function isStoreUsedIn(client: RaftClient, timeoutMs: number): Promise<boolean> {
+/**
+ * Asks the nodes why a read has returned no entry. That needs no leader, so `--stale` works.
+ *
+ * @param next - The index at which the read would continue.
+ * @returns The hint, or null if there is none.
+ */
+async function findClusterHint(
+  { client, timeoutMs, suggestions }: CommandClient,
+  options: LogSelection,
+  next: LogIndex,
+  args: ArgumentReader,
+): Promise<string | null> {
+  const isStale = args.isEnabled("stale");
+  if (!isStale && !wantsStoreHint(args)) return null;
   const { reports } = await client.status({ timeoutMs });
-  return reports.some(({ storeState }) => storeState !== undefined && isStoreUsed(storeState));
+  const note = isStale
+    ? formatUnknownCommitNote(reports, options, next, suggestions.executable)
+    : null;
+  if (note !== null || !wantsStoreHint(args)) return note;
+  const isUsed = reports.some(({ storeState }) => storeState && isStoreUsed(storeState));
+  return isUsed ? formatStoreHint((command) => suggestions.command(command)) : null;
 }
 
 /** Prints the entries of all pages to standard output as text, JSON or raw bytes. */

@@ -1,8 +1,12 @@
-/** Tells a user of the key-value store why `raft log` prints nothing. */
+/** Tells the user why `raft log` prints nothing. */
 
+import { shellQuote } from "../../base/text.ts";
+import type { LogIndex } from "../../base/types.ts";
 import { ignoreRaftError } from "../../client/errors.ts";
+import type { LogOptions } from "../../client/options.ts";
 import type { LogPage } from "../../client/types.ts";
-import { advice } from "../../diagnostics/format.ts";
+import { advice, labeled } from "../../diagnostics/format.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 
@@ -10,39 +14,83 @@ import type { CommandContext } from "../command.ts";
 const FOLLOW_DELAY_MS = 1_000;
 
 /**
- * Passes the pages on. If they have no entry although the store has been used, prints a hint to
- * standard error. Output that is meant for a program gets no hint.
+ * Passes the pages on. If they have no entry, prints a hint to standard error.
  *
- * @param formatCommand - Completes a command with the options that select the same log.
+ * @param findHint - Returns the hint, or null if there is none. It receives the index at which the
+ *   read would continue.
  */
 export async function* withEmptyLogHint(
   pages: AsyncIterable<LogPage>,
-  isStoreUsed: () => Promise<boolean>,
-  formatCommand: (command: string) => string,
+  findHint: (next: LogIndex) => Promise<string | null>,
   args: ArgumentReader,
   { terminal, clock }: CommandContext,
 ): AsyncIterable<LogPage> {
-  const isForPerson = !args.isEnabled("json") && !args.isEnabled("raw");
-  const isRange = args.isSpecified("from") || args.isSpecified("to") || args.text("tail") === "0";
-  let isDue = isForPerson && !isRange && !args.isEnabled("all");
+  let isEmpty = true;
+  let next = 0;
   const maybePrintHint = async (): Promise<void> => {
-    const isUsed = isDue && (await isStoreUsed().catch(ignoreRaftError));
-    if (!isDue || isUsed !== true) return;
-    terminal.printMessage(
-      advice(
-        "No entries to show. This command omits the writes to the key-value store.\nTo list the keys, or to see those writes:",
-        formatCommand("kv list"),
-        formatCommand("log --all"),
-      ),
-    );
+    const hint = isEmpty ? await findHint(next).catch(ignoreRaftError) : null;
+    if (isEmpty && typeof hint === "string") terminal.printMessage(hint);
   };
   let needsTimer = args.isEnabled("follow");
   for await (const page of pages) {
     // Wait for the first page, because `--tail` may search a long log for its entries.
     if (needsTimer) clock.after(FOLLOW_DELAY_MS, () => void maybePrintHint());
     needsTimer = false;
-    isDue &&= page.entries().length === 0;
+    isEmpty &&= page.entries().length === 0;
+    ({ next } = page);
     yield page;
   }
   await maybePrintHint();
+}
+
+/**
+ * Reports whether the hint about the store suits the options. It does not if they select a range
+ * or the store's writes, or if the output is meant for a program.
+ */
+export function wantsStoreHint(args: ArgumentReader): boolean {
+  const isForPerson = !args.isEnabled("json") && !args.isEnabled("raw");
+  const isRange = args.isSpecified("from") || args.isSpecified("to") || args.text("tail") === "0";
+  return isForPerson && !isRange && !args.isEnabled("all");
+}
+
+/**
+ * Returns the hint for a log that has only writes to the key-value store.
+ *
+ * @param formatCommand - Completes a command with the options that select the same log.
+ */
+export function formatStoreHint(formatCommand: (command: string) => string): string {
+  return advice(
+    "No entries to show. This command omits the writes to the key-value store.\nTo list the keys, or to see those writes:",
+    formatCommand("kv list"),
+    formatCommand("log --all"),
+  );
+}
+
+/**
+ * Returns a note if a stale read has ended before entries that a node has, and otherwise null. That
+ * happens after a restart without a quorum, because the commit index is not stored (Figure 2).
+ *
+ * @param next - The index at which the read would continue.
+ */
+export function formatUnknownCommitNote(
+  reports: readonly NodeReport[],
+  { node, to = Infinity }: Pick<LogOptions, "node" | "to">,
+  next: LogIndex,
+  executable: string,
+): string | null {
+  const report = reports.find(
+    ({ id, leader, commitIndex, lastIndex }) =>
+      id === (node ?? id) &&
+      leader === null &&
+      commitIndex < next &&
+      next <= Math.min(lastIndex, to),
+  );
+  if (report === undefined) return null;
+  return labeled(
+    "note",
+    advice(
+      `node ${report.id} has entries up to index ${report.lastIndex}, but does not know which are committed\nThe committed ones appear once it hears from a leader. To read the entries without a quorum, stop the node, and run this on its machine:`,
+      `${executable} log --offline ${shellQuote(report.dataPath)}`,
+    ),
+  );
 }

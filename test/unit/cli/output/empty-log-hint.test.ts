@@ -14,20 +14,16 @@ describe("withEmptyLogHint", () => {
     const pages = (async function* () {
       yield await first.promise;
     })();
-    const args = stub<ArgumentReader>({
-      isEnabled: (name: string) => name === "follow",
-      isSpecified: () => false,
-      text: () => "2",
-    });
+    const args = stub<ArgumentReader>({ isEnabled: (name: string) => name === "follow" });
     const after = () => {
       timers.push("hint");
       return () => {};
     };
     const context = stub<CommandContext>({ clock: { after } });
-    const shown = withEmptyLogHint(pages, async () => true, String, args, context);
+    const shown = withEmptyLogHint(pages, async () => "hint", args, context);
     const next = shown[Symbol.asyncIterator]().next();
     expect(timers).toEqual([]);
-    first.resolve(stub<LogPage>({ entries: () => [] }));
+    first.resolve(stub<LogPage>({ next: 1, entries: () => [] }));
     await next;
     expect(timers).toEqual(["hint"]);
   });
