@@ -79,6 +79,8 @@ export class CommandSuggestions {
   readonly isClusterNamed: boolean;
   /** The path of the key file that is in use, or "raft.key" by default. */
   readonly keyFile: string;
+  /** True if the user has named the key file with --key-file. */
+  readonly isKeySpecified: boolean;
   /**
    * The words that say where an administrative command works, with a leading space. Empty if the
    * command is certain to work on the reader's machine.
@@ -91,7 +93,8 @@ export class CommandSuggestions {
     this.cluster = cluster;
     this.isClusterNamed = access.isClusterNamed === true;
     this.keyFile = access.keyFile ?? "raft.key";
-    this.#keyFlag = access.isKeySpecified === true ? ` --key-file ${this.keyFile}` : "";
+    this.isKeySpecified = access.isKeySpecified === true;
+    this.#keyFlag = this.isKeySpecified ? ` --key-file ${this.keyFile}` : "";
     this.adminPlace = access.isAdminRestricted === true ? " (on the machine of any member)" : "";
   }
 

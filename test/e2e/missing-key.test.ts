@@ -62,6 +62,24 @@ describe("a node that was started without the cluster's key file", () => {
   });
 });
 
+describe("a command with a key file, for a cluster without a key", () => {
+  it("gives advice that leads to the cluster", async () => {
+    const fixture = createMachine();
+    await fixture.up(1, "--size", "1", "--cluster", "lab").ready();
+    const keyed = createMachine(fixture);
+    await keyed.mustRun(["key", "new", "--cluster", "prod", "--key-file", keyPath(keyed)]);
+    const status = ["status", "--cluster", "lab", "--timeout", "3s"];
+    const specified = await keyed.run([...status, "--key-file", keyPath(keyed)]);
+    expect(specified.stderr).toContain("use --key-file off");
+    // That value only restores the search, which finds the same file.
+    const { stderr } = await keyed.run([...status, "--key-file", "off"]);
+    expect(stderr).toContain(`move ${keyPath(keyed)} away`);
+    expect(stderr).not.toContain("--key-file off");
+    rmSync(keyPath(keyed));
+    await keyed.mustRun(status);
+  });
+});
+
 describe("raft restore on a machine without the cluster's key file", () => {
   /** Backs up a cluster that has a cluster key and one entry, and stops it. */
   async function backUpAndStopCluster(): Promise<{

@@ -206,7 +206,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
           `${node} runs cluster "${cluster}" with no authentication, but ${machine} uses a cluster key`,
           `Copy ${suggestions.keyFile} to ${host}, and restart the node there. ${formatKeyLocation(cluster)}`,
           keys?.leader !== "local" &&
-            `If the cluster should have no key, use --key-file off on ${machine} instead.`,
+            `If the cluster should have no key, ${formatKeyRemoval(context)}`,
         );
     }
   },
@@ -307,6 +307,16 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
       NEVER_MET_ADVICE,
     ),
 };
+
+/**
+ * Says how a node or a command stops using its key. `--key-file off` alone is not enough for a file
+ * in a default place, because that value only restores the search.
+ */
+function formatKeyRemoval({ self, suggestions, machine }: MessageContext): string {
+  if (self === 0 && suggestions.isKeySpecified) return "use --key-file off instead.";
+  const restart = self === 0 ? "" : `, and restart node ${self} with --key-file off`;
+  return `move ${suggestions.keyFile} away on ${machine} instead${restart}. Any other cluster that uses that file then needs --key-file FILE.`;
+}
 
 /**
  * Formats a key mismatch for a program. The remedy is a client key, because the cluster key would
