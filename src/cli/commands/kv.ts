@@ -44,6 +44,7 @@ export const kvCommand: RaftCommand = {
     "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `\`kv clear\` permanently deletes all keys, leases and history, after confirmation. ${STATE_MACHINES_WARNING} Revisions continue at a higher number. The command needs the cluster key, and works even if the store has stopped or the disks are full.`,
+    "`kv clear` leaves the old writes in the log, where `raft log --all` shows them. See `raft help operations deleting-is-not-erasing`.",
     `${DASH_ADVICE} After "--", a VALUE of - is stored as it is, and standard input is not read.`,
   ],
   positionals: {

@@ -7,7 +7,7 @@ import type { JsonHelp } from "../command.ts";
 
 /** The help paragraph about what happens to trimmed entries. */
 export const TRIMMED_ENTRIES_NOTE =
-  "Trimmed entries are permanently deleted from every node. To keep a copy, run `raft backup` first. Disk space is freed in whole files of up to 32 MB.";
+  "Trimmed entries are permanently deleted, so run `raft backup` first to keep a copy. Their bytes stay on disk until their whole file of up to 32 MB is trimmed. See `raft help operations deleting-is-not-erasing`.";
 
 /** The paragraph of the help of `raft trim` and `raft retention` about users' state machines. */
 export const TRIMMED_COMMANDS_NOTE =

@@ -207,7 +207,8 @@ export class AdminClient {
    * exceeds `policy.bytes`, or when they are older than `policy.ageMs`. If both are null, all
    * user entries are retained. A size limit deletes whole segments of up to 32 MB. Every policy
    * stops at the oldest entry that the key-value store or a state machine with snapshots needs, and
-   * continues after their next snapshots.
+   * continues after their next snapshots. A policy does not erase data: see
+   * `raft help operations deleting-is-not-erasing`.
    *
    * @returns The first retained index, once the leader has deleted the entries before it. With
    *   `dryRun`, the call changes nothing and returns the index that the policy would retain.
@@ -232,8 +233,8 @@ export class AdminClient {
   }
 
   /**
-   * Permanently deletes all entries before `firstEntry` on all members. The retention policy does
-   * not change.
+   * Permanently deletes all entries before `firstEntry`. Their bytes stay on disk until their whole
+   * segment is trimmed. The retention policy does not change.
    *
    * @param firstEntry - The index of the first entry to retain. The entry must be committed.
    * @returns The first retained index.
