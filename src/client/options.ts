@@ -150,7 +150,8 @@ export interface LogOptions {
   readonly node?: NodeId;
   /**
    * If true, any node may respond without confirmation by the leader. A stale read returns only
-   * committed entries, but may miss the newest ones.
+   * committed entries, but may miss the newest ones. A restarted node can miss all entries until it
+   * hears from a leader, so `follow` with `last` can then yield old entries as new.
    */
   readonly stale?: boolean;
   /**

@@ -266,7 +266,7 @@ export const FLAGS = {
     "the leader, or any node with --stale",
   ),
   stale: booleanFlag(
-    "Read without contacting the leader, which works without a quorum but may miss the newest entries",
+    "Read without contacting the leader, which works without a quorum but may miss the newest entries. A restarted node can miss all of them until it hears from a leader, so --follow with --tail can then print old entries as new",
   ),
   offline: valueFlag(
     "DIR",
