@@ -55,7 +55,7 @@ export const membersCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     timeout: customFlag(
       "timeout",
-      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${JOIN_STALL_TIMEOUT_MS / 1_000} s without progress, or after ${ADD_MEMBER_TIMEOUT_MS / 1_000} s if the node is not running`,
+      `Time to wait for the cluster to respond and for a membership change to complete. If you omit it, \`members add\`, \`members promote\` and \`members replace\` keep waiting while the node catches up, and give up after ${JOIN_STALL_TIMEOUT_MS / 1_000} s without progress. \`members add\` and \`members replace\` give up after ${ADD_MEMBER_TIMEOUT_MS / 1_000} s if the node is not running`,
       CHANGE_TIMEOUT_TEXT,
     ),
   },

@@ -37,7 +37,7 @@ export const retentionCommand: RaftCommand = {
   name: "retention",
   overview: [
     "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store or a state machine with snapshots needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
-    "A policy applies to all members, and replaces both earlier limits. If it would delete entries immediately, the command asks for confirmation.",
+    "A policy applies to all members, and replaces both earlier limits. If it would delete user entries immediately, the command asks for confirmation.",
     TRIMMED_ENTRIES_NOTE,
   ],
   notes: [

@@ -17,7 +17,7 @@ import {
 export const trimCommand: RaftCommand = {
   name: "trim",
   overview: [
-    "The command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store, or of a state machine, cannot be trimmed.",
+    "If it would delete user entries, the command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store, or of a state machine, cannot be trimmed.",
     TRIMMED_ENTRIES_NOTE,
   ],
   notes: [TRIMMED_COMMANDS_NOTE, "To trim automatically, use `raft retention`."],
