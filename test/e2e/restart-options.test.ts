@@ -1,7 +1,7 @@
 /** Tests that a node has only the options of its current start, and what its data still decides. */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, rmSync } from "node:fs";
+import { mkdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -126,6 +126,19 @@ describe("raft up", () => {
     await fixture.node(1).stop();
     await fixture.mustRun(["wipe", "--data-dir", "d", "--yes"]);
     await fixture.up(1, "--size", "1").ready();
+  });
+
+  it("lets commands find a node behind a link, whose data the user may delete by hand", async () => {
+    const fixture = createMachine();
+    const disk = join(fixture.directory, "disk");
+    for (const path of [disk, join(fixture.directory, "state/raft")]) mkdirSync(path);
+    symlinkSync(disk, join(fixture.directory, "state/raft/lab"));
+    await fixture.up(1, "--size", "1", "--cluster", "lab").ready();
+    await fixture.mustRun(["send", "hello"]);
+    await fixture.node(1).stop();
+    await expectFailure(fixture, ["wipe", "all", "--yes"], 2, /add --data-dir/);
+    rmSync(join(disk, "1"), { recursive: true });
+    await fixture.restart(1).ready();
   });
 
   it("names the cluster of --local if it starts a node of another one", async () => {

@@ -5,6 +5,7 @@ import { shellQuote } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import { isUnmounted, listOwnRecords } from "../../client/lookup/custom-directories.ts";
+import { listDefaultDirectories } from "../../client/lookup/node-directories.ts";
 import {
   type HostEnvironment,
   platformPath,
@@ -18,6 +19,7 @@ import { parseNodeId } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { checkDataFormat, readLocalIdentity } from "../host/local-nodes.ts";
+import { isUserDataDirectory } from "../host/paths.ts";
 
 type NodeLocation = Pick<NodeOptions, "id" | "key" | "dataDir">;
 
@@ -85,6 +87,15 @@ export function belongsToUnit(
 }
 
 /**
+ * Reports whether a link in the default location leads to the existing directory of a node that has
+ * no `--data-dir`. Commands find such a node only by a record, because they follow no such link: it
+ * could also lead to a backup.
+ */
+export function isBehindLink({ dataDir }: NodeLocation, machine: HostEnvironment): boolean {
+  return !listDefaultDirectories(machine).some(({ directory }) => directory === dataDir);
+}
+
+/**
  * Refuses to replace a node whose disk may merely not be mounted. The new node would lack the data,
  * and several such nodes would bootstrap a second cluster.
  *
@@ -99,6 +110,8 @@ export function checkNoDataIsMissing(
   const namesCluster = args.text("cluster") !== null || args.text("key-file") !== null;
   for (const record of listOwnRecords(machine)) {
     const { cluster, id, directory, file } = record;
+    // As anywhere in the default location, the user may delete the data behind a link by hand.
+    if (isUserDataDirectory(machine, directory, cluster, id) && !isUnmounted(record)) continue;
     const isMeant = (node: NodeLocation): boolean => {
       if (readLocalIdentity(node.dataDir) !== null) return false;
       // With a mistaken ID or directory, the node could not see the member that it must not

@@ -1,8 +1,8 @@
 /**
- * Records the data directories that this user has chosen with `--data-dir`, so that clients find
- * those nodes too. Each record is a file named `HASH-HOST` that contains "CLUSTER ID PATH", a
- * null character and the mount point of the directory. A record is only a hint, and the identity
- * file in the directory says which node is there now.
+ * Records the data directories that this user has chosen with `--data-dir` or with a link in the
+ * default location, so that clients find those nodes too. Each record is a file named `HASH-HOST`
+ * that contains "CLUSTER ID PATH", a null character and the mount point of the directory. A record
+ * is only a hint, and the identity file in the directory says which node is there now.
  */
 
 import { createHash } from "node:crypto";
