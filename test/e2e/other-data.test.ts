@@ -99,6 +99,14 @@ describe("an empty node beside a stopped member of a cluster with its name", () 
     await empty.ready();
   });
 
+  it("prints a command that wipes the old data although its own directory is recorded", async () => {
+    const fixture = await createMachineWithData();
+    const empty = fixture.up(1, "--size", "1", "--cluster", "g4", "--data-dir", "new");
+    const [, , wipe = ""] = START_OLD.exec(await waitForText(empty, START_OLD))!;
+    await fixture.mustRun([...wipe.split(" "), "--yes"]);
+    await empty.ready();
+  });
+
   it("shows its warning if it starts in the background", async () => {
     const fixture = await createMachineWithData();
     const { stderr } = await fixture.run(["up", "--id", "2", "--cluster", "g4", "-d"]);

@@ -17,9 +17,9 @@ import {
   labeled,
   lines as joinLines,
   onHost,
-  shortId,
 } from "../../diagnostics/format.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { familyOf } from "../../base/hosts.ts";
@@ -29,9 +29,14 @@ import {
   interfaceAddresses,
 } from "../../base/os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
-import { clusterIdOf, logIdOf } from "../../formats/cluster-id.ts";
+import { logIdOf } from "../../formats/cluster-id.ts";
 import { successorStartIndex } from "../../formats/successor.ts";
-import { isSurvivor, type LogEnd, reportsWithSameLog } from "../../tools/recovery/checks.ts";
+import {
+  compareLogs,
+  isSurvivor,
+  type LogEnd,
+  reportsWithSameLog,
+} from "../../tools/recovery/checks.ts";
 import { runRecovery } from "../../tools/recovery/recover.ts";
 import type {
   LogCorruption,
@@ -42,7 +47,7 @@ import type {
   Survivor,
 } from "../../tools/recovery/types.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
-import { isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
+import { type Inspection, isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { stopNode } from "../cluster/stop-node.ts";
@@ -63,8 +68,13 @@ import {
   nodeRunningError,
 } from "../host/local-nodes.ts";
 import { withCorruptionReport } from "../host/offline-log.ts";
+import {
+  listOtherCandidates,
+  readChosenDirectory,
+  unclearDirectoryError,
+} from "../host/other-candidates.ts";
 import { wrongClockError } from "../recovery/successor-clock.ts";
-import { formatSuccessorSteps } from "../recovery/successor-steps.ts";
+import { formatOnlyMember, formatSuccessorSteps } from "../recovery/successor-steps.ts";
 import { formatIgnoredNeighbor } from "../recovery/neighbors.ts";
 import { formatLostCopies } from "../output/log-defects.ts";
 import { formatLostRevocations } from "../output/revocations.ts";
@@ -100,8 +110,8 @@ export const recoverCommand: RaftCommand = {
     ...CLIENT_FLAGS,
     "data-dir": customFlag(
       "data-dir",
-      "Data directory of the surviving node",
-      "the directory of the node on this machine that has the most up-to-date log",
+      "Data directory of the surviving node, or off for the default location",
+      "the most up-to-date log among this machine's running nodes and those in the default location. If a stopped node elsewhere has a newer log, or could be meant instead, the command lists both and changes nothing",
     ),
   },
   commonOptions: ["yes", "data-dir", "cluster"],
@@ -110,7 +120,7 @@ export const recoverCommand: RaftCommand = {
   hasSideEffects: true,
   async run(args, context) {
     const run = (commandClient: CommandClient): Promise<ExitCode> =>
-      recoverCluster(commandClient, args.text("data-dir"), args.isEnabled("yes"), context, {
+      recoverCluster(commandClient, readChosenDirectory(args), args.isEnabled("yes"), context, {
         discardsCorrupt: args.isEnabled("discard-corrupt"),
         ignoresNetwork: args.isEnabled("ignore-network"),
         ignoresClock: args.isEnabled("ignore-clock"),
@@ -125,7 +135,7 @@ export const recoverCommand: RaftCommand = {
 /**
  * Runs a recovery on this machine, and prints its outcome.
  *
- * @param dataDir - The value of `--data-dir`, or null to search this machine.
+ * @param dataDir - A path, `OFF` for the default location, or null to search this machine.
  * @param isConfirmed - True to skip the confirmation prompt.
  * @returns The exit code, which is 4 if the user declined.
  * @throws {CommandError} If the recovery is unnecessary, unsafe or impossible.
@@ -224,13 +234,16 @@ function createHost(
 /**
  * Returns the bootstrapped nodes of the cluster on this machine. If `dataDir` is null, the search
  * covers the default data directories and any directories that running nodes report.
+ *
+ * @throws {UsageError} If `dataDir` is null, and the user may mean a directory beyond that search.
  */
 async function findSurvivors(
   cluster: string,
   dataDir: string | null,
   status: ClusterStatus | null,
-  { machine, executable }: CommandContext,
+  context: CommandContext,
 ): Promise<readonly Survivor<LocalNode>[]> {
+  const { machine, executable } = context;
   const findRunningElsewhere = (defaultNodes: readonly LocalNode[]): readonly LocalNode[] => {
     const reportedDirectories = status?.reports.flatMap((report) => report.dataDir ?? []);
     const running = filterRunningNodes(findLocalNodes(machine, reportedDirectories), cluster);
@@ -238,11 +251,11 @@ async function findSurvivors(
       ({ directory }) => !defaultNodes.some((node) => node.directory === directory),
     );
   };
-  const defaultNodes = dataDir === null ? listDefaultNodesChecked(machine, cluster) : [];
-  const nodes =
-    dataDir === null
-      ? [...defaultNodes, ...findRunningElsewhere(defaultNodes)]
-      : [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })];
+  const hasPath = dataDir !== null && dataDir !== OFF;
+  const defaultNodes = hasPath ? [] : listDefaultNodesChecked(machine, cluster);
+  const nodes = hasPath
+    ? [readLocalNode(absolutePath(machine, dataDir), { cluster, id: 1 })]
+    : [...defaultNodes, ...(dataDir === OFF ? [] : findRunningElsewhere(defaultNodes))];
   const named = nodes.flatMap((node) => (node?.cluster === cluster ? node : []));
   const directories = named.map(({ directory }) => directory);
   await checkNoRemoteHolder(directories, "recover");
@@ -260,7 +273,42 @@ async function findSurvivors(
     for (const { directory } of named)
       checkDataFormat(directory, `recover ${directory}`, executable);
   checkSameLog(survivors, cluster);
+  if (dataDir === null) checkNoOtherCandidate(survivors, cluster, context);
   return survivors;
+}
+
+/**
+ * Refuses to recover from the best of `survivors` if a recorded directory has a newer log, as it
+ * does after a node has moved. An unrelated log counts only if that survivor is stopped, because a
+ * running node shows which cluster the user means.
+ *
+ * @throws {UsageError} With a command for each candidate.
+ */
+function checkNoOtherCandidate(
+  survivors: readonly Survivor<LocalNode>[],
+  cluster: string,
+  context: CommandContext,
+): void {
+  const [best] = survivors.toSorted((a, b) => compareLogs(a.data, b.data));
+  const known = survivors.map(({ node }) => node.directory);
+  const others = listOtherCandidates(context.machine, known, cluster, null).flatMap((node) => {
+    const data = tryInspect(node.directory);
+    const record = data?.identity?.bootstrapRecord ?? null;
+    if (data === null || record === null || (data.lastIndex ?? 0) === 0) return [];
+    if (best === undefined) return { node, data };
+    const isSameLog = logIdOf(record) === logIdOf(best.identity.bootstrapRecord!);
+    const couldBeMeant = isSameLog ? compareLogs(data, best.data) < 0 : !best.isRunning;
+    return couldBeMeant ? { node, data } : [];
+  });
+  if (others.length === 0) return;
+  const candidates = [...others, ...(best === undefined ? [] : [best])]
+    .toSorted((a, b) => compareLogs(a.data, b.data))
+    .map(({ node: { id, directory }, data }) => ({
+      description: `Node ${id} in ${directory}: ${formatLogState(data)}.`,
+      cluster,
+      dataDir: directory,
+    }));
+  throw unclearDirectoryError("recover from", candidates, context);
 }
 
 /**
@@ -284,6 +332,11 @@ function checkSameLog(survivors: readonly Survivor<LocalNode>[], cluster: string
 
 function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {
   return `last index ${lastIndex}, term ${lastTerm}`;
+}
+
+function formatLogState(data: Inspection): string {
+  const used = data.lastUsedMs === null ? "" : `, last used ${formatDayAndTime(data.lastUsedMs)}`;
+  return `${formatLogEnd(data)}${used}`;
 }
 
 /** Explains why the recovery was refused, and what to do instead. */
@@ -425,10 +478,10 @@ function formatRemainingNodes(
   { best, survivors, status }: RemainingNodes<LocalNode>,
   { cluster, suggestions }: CommandClient,
 ): readonly string[] {
-  const localLines = survivors.map(({ node: { id }, data }) => {
-    const used = data.lastUsedMs === null ? "" : `, last used ${formatDayAndTime(data.lastUsedMs)}`;
-    return `  Node ${id} (on this machine): ${formatLogEnd(data)}${used}`;
-  });
+  const localLines = survivors.flatMap(({ node: { id, directory }, data }) => [
+    `  Node ${id} (on this machine): ${formatLogState(data)}`,
+    `    Directory: ${directory}`,
+  ]);
   const isLocal = (id: NodeId): boolean => isSurvivor(id, survivors);
   const remoteLines = reportsWithSameLog(status, best.identity)
     .filter(({ id }) => !isLocal(id))
@@ -460,8 +513,7 @@ function formatRemainingNodes(
   ];
 }
 
-function formatRecovered({ cluster, id, bootstrapRecord }: Identity): string {
-  const clusterId = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
-  const predecessor = bootstrapRecord!.predecessor!;
-  return `Recovered the log up to index ${predecessor.index}. Node ${id} is the only member of the new cluster "${cluster}" (ID ${clusterId}). New entries start at index ${successorStartIndex(predecessor)}.`;
+function formatRecovered(identity: Identity): string {
+  const predecessor = identity.bootstrapRecord!.predecessor!;
+  return `Recovered the log up to index ${predecessor.index}. ${formatOnlyMember(identity)} New entries start at index ${successorStartIndex(predecessor)}.`;
 }

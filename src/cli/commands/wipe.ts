@@ -3,22 +3,25 @@
  * and asks for confirmation.
  */
 
+import { dirname } from "node:path";
 import { formatList, formatNodes } from "../../base/lists.ts";
+import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
-import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
-import { absolutePath } from "../../client/lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
+import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
+import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
+import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
-import { checkAccess, isSameFile } from "../../base/os/file-system.ts";
+import { checkAccess } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, formatRetryCommand, type RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
 import {
@@ -35,6 +38,13 @@ import {
   type LocalNode,
 } from "../host/local-nodes.ts";
 import { withLookupErrors } from "../host/lookup-failure.ts";
+import {
+  type Candidate,
+  listOtherCandidates,
+  readChosenDirectory,
+  unclearDirectoryError,
+  withoutDuplicates,
+} from "../host/other-candidates.ts";
 import { saveOldData } from "../recovery/old-data.ts";
 
 /** The declaration of `raft wipe`. */
@@ -56,15 +66,15 @@ export const wipeCommand: RaftCommand = {
     ),
     "data-dir": customFlag(
       "data-dir",
-      "Data directory to delete",
-      "the data directory of the node whose ID you give; without an ID, that of the only node on this machine",
+      "Data directory to delete, or off for the default location",
+      "the default location of the node whose ID you give; without an ID, that of the only node there. If you could also mean a node elsewhere, the command lists both and deletes nothing",
     ),
   },
   commonOptions: ["yes", "save-old", "data-dir", "cluster"],
   examples: [
     ["wipe 1", "Delete the data of node 1, after confirmation"],
     ["wipe 2 --save-old old-node-2", "Keep a copy of the data, for example after a restore"],
-    ["wipe all", "Delete the data of every node of the cluster on this machine"],
+    ["wipe all", "Delete the data of all of the cluster's nodes in the default location"],
   ],
   exitCodes: [4, 7, 8, 130],
   hasSideEffects: true,
@@ -72,22 +82,23 @@ export const wipeCommand: RaftCommand = {
     const target = args.readPositional(args.positionals[0], parseNodeIdOr("all"));
     const cluster = readSpecifiedCluster(args, context);
     const dataDir = args.text("data-dir");
+    const saveOld = args.text("save-old");
     const nodes =
       dataDir === null
         ? chooseNodes(
             listDefaultNodesChecked(context.machine, cluster),
             cluster,
             target,
-            context.executable,
+            saveOld !== null,
+            context,
           )
         : [readSpecifiedNode(absolutePath(context.machine, dataDir), target, cluster)];
-    if (!args.isOnCommandLine("data-dir") && target !== "all") checkIsOnlyMatch(nodes[0]!, context);
-    const saveOld = args.text("save-old");
     if (saveOld !== null && nodes.length > 1)
       throw new UsageError(
         "--save-old can save only one node\nSpecify its ID instead of all.",
         false,
       );
+    checkNoOtherCandidate(nodes, cluster, target, args, context);
     const running = nodes.find(({ lock }) => lock !== null);
     if (running !== undefined) {
       const ids = filterRunningNodes(nodes, running.cluster).map(({ id }) => id);
@@ -151,6 +162,7 @@ function readSpecifiedNode(
 /**
  * Selects the local nodes to wipe: the one node that matches, or all nodes of one cluster.
  *
+ * @param savesOld - True if the user has given `--save-old`, which cannot save several nodes.
  * @throws {CommandError} If no node matches, or if the choice is ambiguous. The message lists the
  *   alternatives.
  */
@@ -158,7 +170,8 @@ export function chooseNodes(
   localNodes: readonly LocalNode[],
   cluster: string | null,
   target: WipeTarget,
-  executable: string,
+  savesOld: boolean,
+  context: CommandContext,
 ): readonly LocalNode[] {
   const id = target === "all" ? null : target;
   const matching = localNodes.filter(
@@ -178,9 +191,14 @@ export function chooseNodes(
     chooseOnlyCluster(matching.map((node) => node.cluster)),
   );
   if (matching.length === 1 || target === "all") return matching;
-  const choices = [...matching.map((node) => node.id), "all"];
-  const commands = choices.map(
-    (choice) => `${executable} wipe ${choice} --cluster ${chosenCluster}`,
+  // The user's own node and a service can have the same ID and cluster name.
+  if (target !== null) {
+    const candidates = matching.map((node) => candidateOf([node]));
+    throw unclearDirectoryError("wipe", candidates, context);
+  }
+  const choices = [...matching.map((node) => String(node.id)), ...(savesOld ? [] : ["all"])];
+  const commands = choices.map((choice) =>
+    formatRetryCommand({ ...context, argv: context.argv.toSpliced(1, 0, choice) }, chosenCluster),
   );
   throw new UsageError(
     `several nodes have data on this machine\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,
@@ -189,28 +207,62 @@ export function chooseNodes(
 }
 
 /**
- * Refuses to choose between two members that have the same ID and cluster name. A message from
- * another machine advises a wipe without knowing the directory.
+ * Refuses to wipe `chosen` if the arguments could also mean a node in another directory. For
+ * example, `raft stop all` finds a node that has a `--data-dir`, and often comes just before a
+ * wipe.
  *
- * @throws {UsageError} If this machine has such a member besides `chosen`.
+ * @throws {UsageError} With a command for each candidate.
  */
-function checkIsOnlyMatch(chosen: LocalNode, { machine, executable }: CommandContext): void {
-  if (readInitialVoters(chosen.directory) === null) return;
-  const others = findLocalNodes(machine).filter(
-    ({ id, cluster, directory }) =>
-      id === chosen.id &&
-      cluster === chosen.cluster &&
-      !isSameFile(directory, chosen.directory) &&
-      readInitialVoters(directory) !== null,
-  );
+function checkNoOtherCandidate(
+  chosen: readonly LocalNode[],
+  cluster: string | null,
+  target: WipeTarget,
+  args: ArgumentReader,
+  context: CommandContext,
+): void {
+  if (args.isOnCommandLine("data-dir")) return;
+  const { machine } = context;
+  const directories = chosen.map(({ directory }) => directory);
+  // A node that has never been part of a cluster has nothing to lose, and a question would offer
+  // the real node for deletion.
+  if (directories.every((each) => readLocalIdentity(each)?.bootstrapRecord === null)) return;
+  const id = target === "all" ? null : target;
+  const recorded =
+    readChosenDirectory(args) === null ? listOtherCandidates(machine, [], cluster, id) : [];
+  const namesakes = target === "all" ? [] : findSameMembers(chosen[0]!, machine);
+  const others = withoutDuplicates([...recorded, ...namesakes], directories);
   if (others.length === 0) return;
-  const commands = [chosen, ...others].map((node) =>
-    formatWipeCommand({ ...node, dataDir: node.directory }, executable),
+  const candidates = [chosen, ...others.map((node) => [node])].map(candidateOf);
+  throw unclearDirectoryError("wipe", candidates, context);
+}
+
+/**
+ * Returns this machine's members that have the ID and cluster name of the member `chosen`. A
+ * message from another machine advises a wipe without knowing the directory.
+ */
+function findSameMembers(chosen: LocalNode, machine: HostEnvironment): readonly NodeDirectory[] {
+  if (readInitialVoters(chosen.directory) === null) return [];
+  return findLocalNodes(machine).filter(
+    ({ id, cluster, directory }) =>
+      id === chosen.id && cluster === chosen.cluster && readInitialVoters(directory) !== null,
   );
-  throw new UsageError(
-    `several directories on this machine have a node ${chosen.id} of cluster "${chosen.cluster}"\n${advice("To choose what to delete, run one of these commands:", ...commands)}`,
-    false,
-  );
+}
+
+/** Describes one node in any directory, or all nodes of a cluster in the default location. */
+function candidateOf(nodes: readonly NodeDirectory[]): Candidate {
+  const { cluster, directory } = nodes[0]!;
+  const subject = `${capitalize(formatNodes(nodes.map(({ id }) => id)))} of cluster "${cluster}"`;
+  if (nodes.length > 1) {
+    const parents = formatList([...new Set(nodes.map((node) => dirname(node.directory)))]);
+    return {
+      description: `${subject} are in the default location, ${parents}.`,
+      cluster,
+      dataDir: OFF,
+    };
+  }
+  const lastUsedMs = tryInspect(directory)?.lastUsedMs ?? null;
+  const used = lastUsedMs === null ? "" : `, and was last used ${formatDayAndTime(lastUsedMs)}`;
+  return { description: `${subject} is in ${directory}${used}.`, cluster, dataDir: directory };
 }
 
 /** Describes the data that wiping a node would delete, for the confirmation prompt. */

@@ -1,11 +1,19 @@
 /** Explains what to do next with a cluster that has just been restored or recovered. */
 
 import { formatNodeFlags, type NodeData } from "../../diagnostics/directory-errors.ts";
-import { advice } from "../../diagnostics/format.ts";
+import { advice, shortId } from "../../diagnostics/format.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
+import { clusterIdOf } from "../../formats/cluster-id.ts";
 import { votersOf } from "../../raft/membership.ts";
+import type { Identity } from "../../storage/directory/identity-file.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
+
+/** Returns the sentence that introduces a restored or recovered node and its new cluster. */
+export function formatOnlyMember({ cluster, id, bootstrapRecord }: Identity): string {
+  const clusterId = bootstrapRecord === null ? "" : shortId(clusterIdOf(bootstrapRecord));
+  return `Node ${id} is the only member of the new cluster "${cluster}" (ID ${clusterId}).`;
+}
 
 /**
  * Returns the steps that start the first member of the new cluster, and add the other voters. They

@@ -145,7 +145,9 @@ function describeStored(
 ): StoredNode {
   const node = selectable(found, machine);
   const { id, cluster, directory, dataDir } = node;
-  const wipeCommand = formatWipeCommand(node, executable);
+  // A new node with a `--data-dir` is recorded, so `raft wipe` would ask which node is meant.
+  const wiped = args.text("data-dir") === null ? node : { ...node, dataDir: directory };
+  const wipeCommand = formatWipeCommand(wiped, executable);
   const service = serviceNameOf(directory);
   if (service !== null)
     return {

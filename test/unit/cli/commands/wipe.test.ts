@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { chooseNodes, wipeCommand } from "../../../../src/cli/commands/wipe.ts";
+import { recordCustomDirectory } from "../../../../src/client/lookup/custom-directories.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { outcomeOf, runCommand } from "../../../support/cli/run-command.ts";
@@ -60,6 +61,19 @@ describe("raft wipe", () => {
     expect(messages.filter((message) => message.includes("the whole cluster"))).toHaveLength(1);
   });
 
+  it("deletes nothing if another cluster has data outside the default location", async () => {
+    const root = temporaryDirectory("wipe");
+    const machine = fakeHost({ environment: { XDG_STATE_HOME: root } });
+    const member = { cluster: "shop", id: 1, ...BOOTSTRAPPED_FIELDS };
+    const shop = createNodeDirectory(join(root, "raft", "shop", "1"), member);
+    const trial = createNodeDirectory(join(root, "trial"), { cluster: "trial", id: 1 });
+    recordCustomDirectory(machine, trial);
+    const context = fakeCommandContext(machine, ["wipe", "all", "--yes"], []);
+    const { error } = await outcomeOf(runCommand(wipeCommand, { _: ["all"], yes: true }, context));
+    expect(error).toContain("./raft wipe all --yes --cluster trial --data-dir");
+    expect(existsSync(join(shop, "identity"))).toBe(true);
+  });
+
   it("lists the possible wipe commands if the arguments match several nodes", () => {
     const location = { directory: "", dataDir: null, lock: null };
     const node = (cluster: string, id: number) => ({ cluster, id, ...location });
@@ -69,7 +83,8 @@ describe("raft wipe", () => {
       nodes = labNodes,
       selection: "all" | 1 | null = null,
     ) => {
-      return () => chooseNodes(nodes, cluster, selection, "./raft");
+      const context = fakeCommandContext(fakeHost(), ["wipe"], []);
+      return () => chooseNodes(nodes, cluster, selection, false, context);
     };
     const labCommands =
       "one of these commands:\n    ./raft wipe 1 --cluster lab\n    ./raft wipe 2 --cluster lab\n    ./raft wipe all --cluster lab";

@@ -1,0 +1,101 @@
+/**
+ * Keeps `raft wipe`, `raft recover` and `raft restore` from guessing between the directory that
+ * their search has chosen and a directory that `raft up` has recorded.
+ *
+ * A record can make a command ask, but never selects a directory, because it may be outdated or
+ * lead through a link to unrelated data.
+ */
+
+import { isSameFile } from "../../base/os/file-system.ts";
+import type { NodeId } from "../../base/types.ts";
+import { listCustomDirectories } from "../../client/lookup/custom-directories.ts";
+import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { OFF } from "../../client/lookup/variables.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { type CommandContext, formatRetryCommand } from "../command.ts";
+import { UsageError } from "../exit-codes.ts";
+
+/**
+ * Returns the data directory that the user has chosen: the path in `--data-dir` or RAFT_DATA_DIR,
+ * or `OFF` if `--data-dir off` selects the default location. Returns null if the user has not
+ * chosen one.
+ */
+export function readChosenDirectory(args: ArgumentReader): string | null {
+  return args.text("data-dir") ?? (args.isOnCommandLine("data-dir") ? OFF : null);
+}
+
+/**
+ * Returns the recorded directories that contain a matching node now, each only once.
+ *
+ * @param known - The directories to omit, under whichever path they were recorded.
+ * @param cluster - The name of the node's cluster, or null for any name.
+ * @param id - The ID of the node, or null for any ID.
+ */
+export function listOtherCandidates(
+  machine: HostEnvironment,
+  known: readonly string[],
+  cluster: string | null,
+  id: NodeId | null,
+): readonly NodeDirectory[] {
+  const matching = listCustomDirectories(machine).filter(
+    (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
+  );
+  return withoutDuplicates(matching, known).toSorted((a, b) =>
+    a.directory.localeCompare(b.directory, "en"),
+  );
+}
+
+/** Omits each node whose directory is in `known` or earlier in the list, under any path. */
+export function withoutDuplicates<Node extends NodeDirectory>(
+  nodes: readonly Node[],
+  known: readonly string[],
+): readonly Node[] {
+  const seen = [...known];
+  return nodes.filter(({ directory }) => {
+    if (seen.some((other) => isSameFile(other, directory))) return false;
+    seen.push(directory);
+    return true;
+  });
+}
+
+/** Data that the user may mean, and the options that select it. */
+export interface Candidate {
+  /** A sentence by which the user recognizes the data, including its directory. */
+  readonly description: string;
+  readonly cluster: string;
+  /** The value of `--data-dir`, which is an absolute path or `OFF`. */
+  readonly dataDir: string;
+}
+
+/**
+ * Returns the error (exit code 2) that repeats the current command line for each candidate. These
+ * commands keep all of the user's options, and have a `--data-dir`, so they do not ask again.
+ *
+ * @param action - Completes "cannot tell which directory to ...", for example "restore into".
+ */
+export function unclearDirectoryError(
+  action: string,
+  candidates: readonly Candidate[],
+  context: CommandContext,
+): UsageError {
+  const retry = { ...context, argv: withoutDataDir(context.argv) };
+  const commands = candidates.map(({ cluster, dataDir }) =>
+    formatRetryCommand(retry, cluster, "--data-dir", dataDir),
+  );
+  const message = lines(
+    `cannot tell which directory to ${action}, so nothing was changed`,
+    ...candidates.map(({ description }) => description),
+    advice(
+      `To choose${candidates.length === 1 ? " it, run" : ", run one of these commands"}:`,
+      ...commands,
+    ),
+  );
+  return new UsageError(message, false);
+}
+
+/** Removes `--data-dir` and its value, because a command rejects a repeated option. */
+function withoutDataDir(argv: readonly string[]): readonly string[] {
+  return argv.filter((text, at) => !/^--data-dir(=|$)/.test(text) && argv[at - 1] !== "--data-dir");
+}
