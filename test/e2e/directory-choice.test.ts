@@ -285,6 +285,27 @@ const RESTORE: Readonly<Record<string, Row>> = {
   },
 };
 
+const VERIFY: Readonly<Record<string, Row>> = {
+  "checks the default location, and names the recorded directory that it has skipped": {
+    data: { [SHOP]: {}, disk: { cluster: "trial" } },
+    command: "verify",
+    prints: /No corruption found[^]*was not checked\n.*\n.* verify ~\/disk\n$/,
+  },
+  "names a recorded directory if the default location is empty": {
+    data: { disk: {} },
+    command: "verify",
+    code: 2,
+    prints: / verify ~\/disk\n/,
+  },
+  "names no directory that it has checked through a service's link, or of another cluster": {
+    data: { disk: {}, other: { cluster: "trial" } },
+    links: { [SERVICE]: "disk" },
+    command: "verify --cluster shop",
+    prints: /No corruption found.\n$/,
+  },
+  "prints nothing with -q": { data: { [SHOP]: {}, disk: {} }, command: "verify -q", prints: /^$/ },
+};
+
 /** Writes the data of a node. */
 async function createNode(directory: string, content: Content): Promise<void> {
   const { cluster = "shop", id = 1, entries = 2, isUnrelated = false } = content;
@@ -340,7 +361,7 @@ async function createMachine({ data, links = {}, records = [], variable }: Row) 
   };
 }
 
-describe.each(Object.entries({ wipe: WIPE, recover: RECOVER, restore: RESTORE }))(
+describe.each(Object.entries({ wipe: WIPE, recover: RECOVER, restore: RESTORE, verify: VERIFY }))(
   "raft %s",
   (name, rows) => {
     it.each(Object.entries(rows))("%s", async (_, row) => {
