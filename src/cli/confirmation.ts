@@ -1,4 +1,4 @@
-/** Asks the user for confirmation before an irreversible action. */
+/** Asks the user for confirmation before an irreversible action, and says what it has affected. */
 
 import { advice } from "../diagnostics/format.ts";
 import { type CommandContext, formatRetryCommand } from "./command.ts";
@@ -49,4 +49,12 @@ export async function confirmAction(
   if (/^y(es)?$/i.test(answer ?? "")) return true;
   context.terminal.printMessage(declinedMessage);
   return false;
+}
+
+/**
+ * Names the cluster on standard error after a command that can delete data, because a key file or a
+ * variable may have selected another cluster than the user meant. Omit it with `--json`.
+ */
+export function reportCluster(cluster: string, { terminal }: CommandContext): void {
+  terminal.printMessage(`This command ran on cluster "${cluster}".`);
 }

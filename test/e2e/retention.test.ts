@@ -75,7 +75,7 @@ describe("raft retention", () => {
     for (const args of [["30d"], ["30GB", "30d", "--yes"], ["30GB", "--json"]])
       expect(await stderrOf(...args)).toMatch(/state machines need snapshots[^]*help state-mach/);
     expect(await stderrOf()).toBe("");
-    expect(await stderrOf("unlimited")).toBe("");
+    expect(await stderrOf("unlimited")).toBe(`This command ran on cluster "${fixture.cluster}".\n`);
   });
 });
 

@@ -36,10 +36,10 @@ export async function confirmTrim(
   // may report an index that is too low.
   const deletesNow = oldest !== null && oldest.index < firstIndex;
   if (isConfirmed || !(deletesNow || deletesMoreLater)) return true;
-  if (deletesNow) await announceDeletion(client, oldest, firstIndex, context);
+  if (deletesNow) await announceDeletion(client, cluster, oldest, firstIndex, context);
   if (deletesMoreLater)
     context.terminal.printMessage(
-      "The entries that exceed the new limits but are needed by the key-value store or a state machine will be permanently deleted as soon as it has a newer snapshot, which can be within seconds.",
+      `The entries of cluster "${cluster}" that exceed the new limits but are needed by the key-value store or a state machine will be permanently deleted as soon as it has a newer snapshot, which can be within seconds.`,
     );
   context.terminal.printMessage(
     "An existing state machine will then fail to start, unless it has snapshots.",
@@ -50,6 +50,7 @@ export async function confirmTrim(
 /** Shows which user entries a trim before `firstIndex` deletes. */
 async function announceDeletion(
   client: Pick<RaftClient, "log">,
+  cluster: string,
   oldest: DatedEntry,
   firstIndex: LogIndex,
   context: CommandContext,
@@ -57,7 +58,7 @@ async function announceDeletion(
   const to = firstIndex - 1;
   const newest = (await readFirstEntry(client, { to, last: 1 }, to)) ?? oldest;
   context.terminal.printMessage(
-    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)}.`,
+    `This will permanently delete all log entries before index ${firstIndex}${formatWritten(oldest, newest)} from cluster "${cluster}".`,
   );
 }
 

@@ -18,6 +18,7 @@ import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
 import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
+import { reportCluster } from "../confirmation.ts";
 import {
   formatRetained,
   formatRetainedJson,
@@ -109,6 +110,7 @@ export const retentionCommand: RaftCommand = {
         ? formatRetainedJson(cluster, after)
         : `${formatPolicy(after.policy, after.defaultLimitBytes)}\n${await describeLog()}`;
       await context.terminal.writeOutput(`${text}\n`);
+      if (policy !== null && !args.isEnabled("json")) reportCluster(cluster, context);
       return 0;
     });
   },

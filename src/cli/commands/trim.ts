@@ -6,6 +6,7 @@ import { parseIndex } from "../args/values.ts";
 import { confirmTrim, formatAfterChange } from "../cluster/trimming.ts";
 import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
+import { reportCluster } from "../confirmation.ts";
 import {
   TRIMMED_COMMANDS_NOTE,
   TRIMMED_ENTRIES_NOTE,
@@ -60,6 +61,7 @@ export const trimCommand: RaftCommand = {
         ? formatRetainedJson(cluster, after)
         : await formatAfterChange(client, after);
       await context.terminal.writeOutput(`${text}\n`);
+      if (!args.isEnabled("json")) reportCluster(cluster, context);
       return 0;
     });
   },

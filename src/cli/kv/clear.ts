@@ -5,7 +5,7 @@ import { lines } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
-import { confirmAction } from "../confirmation.ts";
+import { confirmAction, reportCluster } from "../confirmation.ts";
 import { EXIT, type ExitCode } from "../exit-codes.ts";
 import type { KvRequest } from "./request.ts";
 
@@ -33,5 +33,6 @@ export async function clearStore(
       ? "Deleted nothing, because the store has never been used."
       : `Emptied the key-value store. It continues at revision ${revision}.`;
   await terminal.writeOutput(`${format === "json" ? printableJson({ revision }) : text}\n`);
+  if (format !== "json") reportCluster(cluster, context);
   return EXIT.success;
 }

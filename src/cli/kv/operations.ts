@@ -8,7 +8,7 @@ import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
-import { confirmAction } from "../confirmation.ts";
+import { confirmAction, reportCluster } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
 import { formatListedValue, keyValueJson } from "./keys.ts";
@@ -93,9 +93,9 @@ export async function deleteKeys(
   const { key, isPrefix, isConfirmed, condition } = request;
   if (isPrefix && !isConfirmed && DANGEROUS_PREFIXES.includes(key)) {
     const { count } = await kv.list({ prefix: key }, { limit: 0 });
-    const scope = key === "" ? "in the store" : `that starts with ${quoted(key)}`;
+    const scope = key === "" ? "" : ` that starts with ${quoted(key)}`;
     context.terminal.printMessage(
-      `This will permanently delete every key ${scope} (${formatCount(count, "key")}).`,
+      `This will permanently delete every key${scope} in the store of cluster "${cluster}" (${formatCount(count, "key")}).`,
     );
     if (key === "") context.terminal.printMessage(STATE_MACHINES_WARNING);
     if (!(await confirmAction("Continue?", "Nothing was changed.", cluster, context)))
@@ -109,7 +109,9 @@ export async function deleteKeys(
     deleted === 0
       ? `Deleted nothing, because no key starts with ${quoted(key)}.`
       : `Deleted ${subject} at revision ${revision}.`;
-  return print(request, text, { deleted, revision }, context);
+  const exitCode = await print(request, text, { deleted, revision }, context);
+  if (isPrefix && request.format !== "json") reportCluster(cluster, context);
+  return exitCode;
 }
 
 /** Writes a snapshot of the store. */
