@@ -99,6 +99,44 @@ describe("key rotation", () => {
   });
 });
 
+describe("raft key rotate --finish, if the key file names another cluster", () => {
+  const OWN = ["--cluster", "test", "--key-file", "own.key"];
+
+  /** Starts a rotation on the cluster "test", whose key file names the fixture's cluster. */
+  async function startRotation() {
+    const fixture = createFixture();
+    const pathOf = (name: string) => join(fixture.directory, "work", name);
+    await fixture.mustRun(["key", "new", "--key-file", "own.key"]);
+    fs.copyFileSync(pathOf("own.key"), pathOf("other.key"));
+    await fixture.up(5, "--voters", "5", ...OWN).ready();
+    await fixture.mustRun(["key", "rotate", ...OWN]);
+    return { fixture, pathOf };
+  }
+
+  it("changes nothing until the members of that cluster have the new key too", async () => {
+    const { fixture, pathOf } = await startRotation();
+    await fixture.up(1, "--size", "1", "--key-file", "other.key").ready();
+    const rotating = fs.readFileSync(pathOf("own.key"), "utf8");
+    const refusal = `"${fixture.cluster}" also uses [^]*node 1 does not have the new key`;
+    await expectFailure(fixture, ["key", "rotate", "--finish", ...OWN], 8, new RegExp(refusal));
+    expect(fs.readFileSync(pathOf("own.key"), "utf8")).toBe(rotating);
+    fs.writeFileSync(pathOf("other.key"), rotating);
+    await fixture.runUntil(["key", "rotate", "--finish", ...OWN], 0);
+    await fixture.mustRun(["send", "hello", "--key-file", "own.key"]);
+  });
+
+  it("warns and finishes if that cluster is stopped, and its name runs with another key", async () => {
+    const { fixture } = await startRotation();
+    await fixture.up(1, "--size", "1", "--key-file", "other.key").ready();
+    await fixture.node(1).stop();
+    const neighbor = createFixture({ cluster: fixture.cluster, sameNetworkAs: fixture });
+    await neighbor.mustRun(["key", "new", "--key-file", "raft.key"]);
+    await neighbor.up(7, "--voters", "7", "--key-file", "raft.key").ready();
+    const { code, stderr } = await fixture.run(["key", "rotate", "--finish", ...OWN]);
+    expect([code, stderr]).toEqual([0, expect.stringMatching(/^warning: .* was not checked/)]);
+  });
+});
+
 describe.skipIf(!canMount)("a key file on a read-only mount", () => {
   it("is refused if every user has access to it", async () => {
     const fixture = createFixture();
