@@ -1,12 +1,10 @@
 /** Describes the newest log entries by their kind and the beginning of their text. */
 
 import type { LogIndex } from "../../base/types.ts";
-import { formatCommandLabel } from "../../formats/command-text/command.ts";
-import { beginningOf } from "../../formats/command-text/excerpt.ts";
-import { isInternalCommand } from "../../formats/kv/commands.ts";
-import { ENTRY_KINDS, forEachPayload, RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
+import { labelOfEntry } from "../../formats/command-text/label.ts";
+import { ENTRY_KINDS, forEachPayload, recordHeadersOf } from "../../formats/record.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
-import { type EntryLabel, MAX_LABEL_BYTES } from "../../formats/trace/events.ts";
+import type { EntryLabel } from "../../formats/trace/events.ts";
 
 /**
  * Returns the labels of the entries from `firstIndex` to the end of the log, oldest first. Never
@@ -32,20 +30,9 @@ function labelsOfRecord(record: Uint8Array, firstIndex: LogIndex): EntryLabel[] 
   const labels: EntryLabel[] = [];
   let index = header.firstIndex;
   forEachPayload(record, 0, (from, to) => {
-    if (index >= firstIndex) {
-      const payload = record.subarray(from, to);
-      const isInternal = kind === RECORD_KIND.command && isInternalCommand(payload);
-      const text = formatPayload(kind, payload);
-      labels.push({ index, term, kind: isInternal ? "internal" : ENTRY_KINDS[kind], text });
-    }
+    if (index >= firstIndex)
+      labels.push(labelOfEntry(index, term, ENTRY_KINDS[kind], record.subarray(from, to)));
     index += 1;
   });
   return labels;
-}
-
-const decoder = new TextDecoder();
-
-function formatPayload(kind: number, payload: Uint8Array): string {
-  if (kind === RECORD_KIND.client) return decoder.decode(beginningOf(payload, MAX_LABEL_BYTES));
-  return kind === RECORD_KIND.command ? formatCommandLabel(payload) : "";
 }
