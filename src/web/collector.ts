@@ -2,8 +2,8 @@
  * Polls a running cluster and holds what the page shows. Pages read only this copy, so the load on
  * the cluster does not depend on their number.
  *
- * The status, the locks and each node's events have separate loops, so that a request that waits
- * for a dead node or a missing leader delays nothing else.
+ * The status, the locks, the labels and each node's events have separate loops, so that a request
+ * that waits for a dead node or a missing leader delays nothing else.
  */
 
 import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
@@ -18,6 +18,7 @@ import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";
 import { EventHistory } from "./portable/event-history.ts";
 import { NodeTracker } from "./node-tracker.ts";
 import { ChartData } from "./chart-data.ts";
+import { LogLabels } from "./log-labels.ts";
 
 const TRACE_INTERVAL_MS = 200;
 /** The trace interval for a node that is being stopped, whose last events would be lost. */
@@ -45,7 +46,7 @@ const MAX_LOCK_ROWS = 100;
 export type HealthFormatter = (status: ClusterStatus | RaftError) => Promise<Health>;
 
 /** The client operations that the collector uses. None of them changes the cluster. */
-type CollectorClient = Pick<RaftClient, "status" | "locks" | "trace" | "clusterId">;
+type CollectorClient = Pick<RaftClient, "status" | "locks" | "trace" | "pages" | "clusterId">;
 
 /** A node and the state of the loop that polls its events. */
 interface PolledNode {
@@ -68,6 +69,7 @@ export class Collector {
   readonly #clock: Clock;
   readonly #history = new EventHistory();
   readonly #charts = new ChartData();
+  readonly #logLabels: LogLabels;
   readonly #nodes = new Map<NodeId, PolledNode>();
   readonly #closing = new AbortController();
   /** The latest verdict. Null before `start`, and pending until the first status call has ended. */
@@ -97,6 +99,7 @@ export class Collector {
     this.#client = client;
     this.#formatHealth = formatHealth;
     this.#clock = clock;
+    this.#logLabels = new LogLabels(client, clock);
   }
 
   /** The result of the latest status call. Null unless a node of this cluster responded to it. */
@@ -109,7 +112,7 @@ export class Collector {
     if (this.#health !== null) return this.#health;
     this.#health = this.#fetchStatus();
     this.#health
-      .then(() => Promise.all([this.#pollStatus(), this.#pollLocks()]))
+      .then(() => Promise.all([this.#pollStatus(), this.#pollLocks(), this.#pollLabels()]))
       .catch(this.#rejectFailed);
     return this.#health;
   }
@@ -125,10 +128,8 @@ export class Collector {
   async update(cursor: number): Promise<ClusterUpdate> {
     const health = await this.start();
     const nowMs = this.#clock.monotonicMs();
-    const trackers = [...this.#nodes.values()].flatMap((node) =>
-      node.isListed ? node.tracker : [],
-    );
-    const tails = trackers.flatMap(({ tail }) => tail);
+    const trackers = this.#listedTrackers;
+    const labels = [...this.#logLabels.labels, ...trackers.flatMap(({ log }) => log?.tail ?? [])];
     const reports = this.#status?.reports ?? [];
     return {
       cluster: this.#cluster,
@@ -139,7 +140,7 @@ export class Collector {
       locks: this.#hasLeader ? this.#locks : null,
       services: listServices(reports).map(({ node, kind, state }) => ({ node, kind, state })),
       store: clusterStoreUsage(reports),
-      labels: [...new Map(tails.map((label) => [`${label.index} ${label.term}`, label])).values()],
+      labels: [...new Map(labels.map((label) => [`${label.index} ${label.term}`, label])).values()],
       isSampling: trackers.some((tracker) => tracker.isSampling(nowMs)),
       ...this.#history.read(cursor),
     };
@@ -175,6 +176,10 @@ export class Collector {
 
   get #isOpen(): boolean {
     return !this.#closing.signal.aborted;
+  }
+
+  get #listedTrackers(): NodeTracker[] {
+    return [...this.#nodes.values()].flatMap((node) => (node.isListed ? node.tracker : []));
   }
 
   get #hasLeader(): boolean {
@@ -275,6 +280,18 @@ export class Collector {
       if (report.bootId !== position.bootId) return this.refresh();
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();
       if (!report.hasMore) return;
+    }
+  }
+
+  /** Completes the labels from the log of the running node that has the highest commit index. */
+  async #pollLabels(): Promise<void> {
+    while (this.#isOpen) {
+      const trackers = this.#listedTrackers;
+      const logs = trackers.flatMap(({ log, isTraceable }) => (isTraceable && log) || []);
+      const [newest] = logs.sort((a, b) => b.state.commitIndex - a.state.commitIndex);
+      const isBusy = trackers.some((tracker) => tracker.isSampling(this.#clock.monotonicMs()));
+      if (newest !== undefined) await this.#logLabels.handleReport(newest, isBusy);
+      await sleep(this.#clock, TRACE_INTERVAL_MS, this.#closing.signal);
     }
   }
 

@@ -7,13 +7,8 @@
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../formats/status-report.ts";
-import type {
-  DownCause,
-  EntryLabel,
-  NodeState,
-  TraceEvent,
-  TraceReport,
-} from "../formats/trace/events.ts";
+import type { DownCause, NodeState, TraceEvent, TraceReport } from "../formats/trace/events.ts";
+import type { LogReport } from "./log-labels.ts";
 import type { LiveNode } from "./portable/api.ts";
 
 /**
@@ -48,8 +43,8 @@ interface TrackedProcess {
 /** The collector's knowledge about one node. All times are on the collector's monotonic clock. */
 export class NodeTracker {
   readonly id: NodeId;
-  /** The labels of the newest entries in the node's log. */
-  tail: readonly EntryLabel[] = [];
+  /** The node's log as of its latest trace report. Null for a non-member, or if that is stale. */
+  log: LogReport | null = null;
   readonly #emit: (event: TraceEvent) => void;
   #process: TrackedProcess | null = null;
   #row: NodeStatus | null = null;
@@ -111,7 +106,7 @@ export class NodeTracker {
     this.#state = report.state;
     this.#lastTraceMs = nowMs;
     this.#isAdmin = report.isAdmin;
-    this.tail = report.tail;
+    this.log = report.state && { node: this.id, state: report.state, tail: report.tail };
     return this.#summary() !== before;
   }
 
@@ -133,7 +128,7 @@ export class NodeTracker {
       const process = this.#handleContact(report.bootId, startedMs, nowMs);
       if (process === null || nowMs - this.#lastTraceMs < TRACE_STALE_MS) return;
       this.#state = stateOf(report);
-      this.tail = [];
+      this.log = null;
       return;
     }
     const cause = this.#process?.exitCause ?? (row?.stopped === true ? "stopped" : "unreachable");

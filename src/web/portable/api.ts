@@ -78,7 +78,7 @@ export interface ClusterUpdate {
   readonly services: readonly ServiceSummary[];
   /** The size of the key-value store. Null unless a node has loaded it. */
   readonly store: Readonly<Record<"dataBytes" | "quotaBytes" | "keys", number>> | null;
-  /** The labels of the newest entries in every node's log. */
+  /** The labels of the newest committed entries, and of the newest entries in every node's log. */
   readonly labels: readonly EntryLabel[];
   /** True if a node is currently too busy to record every replication event. */
   readonly isSampling: boolean;

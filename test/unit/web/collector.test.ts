@@ -214,6 +214,22 @@ describe("Collector", () => {
     ]);
   });
 
+  it("has the same labels after a restart of all nodes, and reads them only once", async () => {
+    const fixture = await CleaningFixture.start();
+    const { scenario } = fixture;
+    await scenario.send(fixture.client, "😀".repeat(100));
+    await fixture.wait(fixture.client.kv.put("color", "blue"));
+    const before = await (await CollectorFixture.connect(scenario)).runFor(1_000);
+    for (const id of [1, 2, 3]) scenario.machine(id).kill();
+    for (const id of [1, 2, 3]) scenario.machine(id).start();
+    const page = await CollectorFixture.connect(scenario);
+    expect((await page.runFor(5_000)).labels).toEqual(expect.arrayContaining([...before.labels]));
+    const pages = vi.spyOn(page.client, "pages");
+    await scenario.sendAll(numberedEntries(1, 3));
+    await page.runFor(2_000);
+    expect(pages).not.toHaveBeenCalled();
+  });
+
   it("lists the locks, and no locks without a leader", async () => {
     const { scenario, page, leader, follower } = await watchCluster({ store: true });
     runStoreServices(scenario.cluster);

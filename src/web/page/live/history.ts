@@ -97,20 +97,20 @@ export class GrowingRecording {
     return this.#events.some((event) => "skipped" in event && event.skipped > 0);
   }
 
-  /** Adds the events that the history has received since the last call. Returns false if none. */
+  /** Adds the events and labels that have arrived since the last call. Returns false if none. */
   extend(): boolean {
-    const countBefore = this.#events.length;
+    if (this.isFull) return false;
+    const countBefore = this.#events.length + this.#labels.size;
     for (let hasMore = true; hasMore && !this.isFull;) {
       const next = this.#history.events.read(this.#cursor);
       this.#events = this.#events.concat(next.events);
       ({ cursor: this.#cursor, hasMore } = next);
     }
-    if (this.#events.length === countBefore) return false;
     for (const label of this.#history.labels) {
       if (this.#labels.size >= MAX_REPLAY_LABELS) break;
       this.#labels.set(keyOf(label.index, label.term), label);
     }
-    return true;
+    return this.#events.length + this.#labels.size > countBefore;
   }
 
   /** Returns the events so far, under the name of the cluster. */

@@ -199,6 +199,16 @@ describe("PageHistory and GrowingRecording", () => {
     expect([1, 2, 3].map((index) => history.labelOf(index, 1)?.index)).toEqual([1, undefined, 3]);
   });
 
+  it("add a label to an open replay, even if no event has arrived", () => {
+    const history = new PageHistory();
+    add(history, filler(1));
+    const recording = new GrowingRecording(history);
+    const label = { index: 1, term: 1, kind: "entry", text: "hello" };
+    add(history, [], [label]);
+    expect([recording.extend(), recording.extend()]).toEqual([true, false]);
+    expect(recording.toRecording("").labels).toEqual([label]);
+  });
+
   it("keep the first event of an open replay, which stops growing at its limit", () => {
     const history = new PageHistory();
     const first = startEvent(2, {});

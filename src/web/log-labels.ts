@@ -1,0 +1,131 @@
+/**
+ * Holds the labels of the newest committed entries. A node labels only the last entries in its
+ * cache, which is empty after a restart, so the other labels come from reading a node's log.
+ */
+
+import type { Clock } from "../base/os/clock.ts";
+import type { LogIndex, MonotonicMs } from "../base/types.ts";
+import type { RaftClient } from "../client/client.ts";
+import { ignoreRaftError, isRaftError } from "../client/errors.ts";
+import { labelOfEntry } from "../formats/command-text/label.ts";
+import type { EntryLabel, NodeState, TraceReport } from "../formats/trace/events.ts";
+
+/** The number of indexes that get a label, counted back from the commit index. */
+export const WINDOW_ENTRIES = 128;
+/** The total size of the entries after which the older ones stay without a label. */
+export const READ_BUDGET_BYTES = 4 << 20;
+/** The number of entries in the first read. The budget suffices for that many of any size. */
+const FIRST_READ_ENTRIES = 2;
+/** The factor by which each further read covers more entries. */
+const READ_GROWTH_FACTOR = 4;
+const READ_TIMEOUT_MS = 2_000;
+/** The pause after a failed read. It doubles with each further failure, up to the maximum. */
+const MIN_BACKOFF_MS = 1_000;
+const MAX_BACKOFF_MS = 30_000;
+
+/** The part of a member's trace report that describes its log. */
+export interface LogReport extends Pick<TraceReport, "node" | "tail"> {
+  readonly state: NodeState;
+}
+
+/** Collects the labels of committed entries. Those never change, so each is needed only once. */
+export class LogLabels {
+  readonly #client: Pick<RaftClient, "pages">;
+  readonly #clock: Pick<Clock, "monotonicMs">;
+  /** The labels by index. Null for an index that stays without a label. */
+  readonly #labels = new Map<LogIndex, EntryLabel | null>();
+  #previousReport: LogReport | null = null;
+  /** The first index that is not known to be trimmed. */
+  #firstIndex: LogIndex = 1;
+  /** The size of the entries that have been read since the labels were last complete. */
+  #readBytes = 0;
+  #backoffMs = MIN_BACKOFF_MS;
+  #retryAtMs: MonotonicMs = -Infinity;
+
+  constructor(client: Pick<RaftClient, "pages">, clock: Pick<Clock, "monotonicMs">) {
+    this.#client = client;
+    this.#clock = clock;
+  }
+
+  /** The labels that are known so far, in no particular order. */
+  get labels(): EntryLabel[] {
+    return [...this.#labels.values()].filter((label) => label !== null);
+  }
+
+  /**
+   * Stores the labels in a node's report, and reads the missing ones from that node. The read is
+   * stale, so it needs no leader. It is sent only if the commit index has not changed since the
+   * previous report, because it must not add to the load of a busy cluster.
+   *
+   * @param isBusy - True if any node has recently been too busy to record all of its events.
+   */
+  async handleReport(report: LogReport, isBusy: boolean): Promise<void> {
+    const { commitIndex } = report.state;
+    const previous = this.#previousReport;
+    // If the next report is late, the node may be overloaded rather than idle.
+    if (report === previous) return;
+    this.#previousReport = report;
+    for (const label of report.tail)
+      if (label.index <= commitIndex) this.#labels.set(label.index, label);
+    for (const index of this.#labels.keys())
+      if (index < this.#windowStart(commitIndex)) this.#labels.delete(index);
+
+    const isIdle = !isBusy && commitIndex === previous?.state.commitIndex;
+    if (!isIdle || this.#clock.monotonicMs() < this.#retryAtMs) return;
+    if (await this.#readMissing(report).catch(ignoreRaftError)) {
+      this.#readBytes = 0;
+      this.#backoffMs = MIN_BACKOFF_MS;
+    } else {
+      this.#retryAtMs = this.#clock.monotonicMs() + this.#backoffMs;
+      this.#backoffMs = Math.min(2 * this.#backoffMs, MAX_BACKOFF_MS);
+    }
+  }
+
+  #windowStart(commitIndex: LogIndex): LogIndex {
+    return Math.max(commitIndex - WINDOW_ENTRIES + 1, this.#firstIndex);
+  }
+
+  /**
+   * Reads backward in growing ranges, so that the budget goes to the newest entries. Returns false
+   * if the node has not returned an entry, for example because it has restarted since its report.
+   */
+  async #readMissing(report: LogReport): Promise<boolean> {
+    const { commitIndex } = report.state;
+    let count = FIRST_READ_ENTRIES;
+    for (let to = commitIndex; to >= this.#windowStart(commitIndex); to--) {
+      if (!this.#labels.has(to) && this.#hasBudget) {
+        await this.#read(report, Math.max(this.#windowStart(commitIndex), to - count + 1), to);
+        count *= READ_GROWTH_FACTOR;
+      }
+      if (this.#labels.has(to) || to < this.#firstIndex) continue;
+      if (this.#hasBudget) return false;
+      this.#labels.set(to, null);
+    }
+    return true;
+  }
+
+  get #hasBudget(): boolean {
+    return this.#readBytes < READ_BUDGET_BYTES;
+  }
+
+  /** Labels the untrimmed indexes between `from` and `to` inclusive, as far as the budget lasts. */
+  async #read(report: LogReport, from: LogIndex, to: LogIndex): Promise<void> {
+    const options = { node: report.node, all: true, stale: true, timeoutMs: READ_TIMEOUT_MS };
+    try {
+      for await (const page of this.#client.pages({ ...options, from, to })) {
+        for (const { index, term, kind, bytes } of page.entries()) {
+          this.#labels.set(index, labelOfEntry(index, term, kind, bytes));
+          this.#readBytes += bytes.length;
+        }
+        // A restore, a recovery or a cleaning leaves indexes without an entry.
+        for (let index = from; index <= to && index < page.next; index++)
+          if (!this.#labels.has(index)) this.#labels.set(index, null);
+        if (!this.#hasBudget) return;
+      }
+    } catch (error) {
+      if (!isRaftError(error, "TRIMMED") || error.details.firstIndex <= from) throw error;
+      this.#firstIndex = error.details.firstIndex;
+      if (this.#firstIndex <= to) await this.#read(report, this.#firstIndex, to);
+    }
+  }
+}
