@@ -6,7 +6,7 @@
  * that waits for a dead node or a missing leader delays nothing else.
  */
 
-import type { ClusterId, MonotonicMs, NodeId } from "../base/types.ts";
+import type { ClusterId, LogIndex, MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, isClusterReplaced, RaftError } from "../client/errors.ts";
 import { clusterStoreUsage, listServices } from "../client/status/services.ts";
@@ -77,6 +77,8 @@ export class Collector {
   #status: ClusterStatus | null = null;
   /** The cluster whose events the history has. Null until a member has sent a status report. */
   #clusterId: ClusterId | null = null;
+  /** The start of the latest leader's log. It reveals a trim of entries that have a label. */
+  #leaderFirstIndex: LogIndex = 1;
   #statusPause = new AbortController();
   #locks: readonly LockRow[] | null = null;
   #rejectFailed: (error: unknown) => void = () => undefined;
@@ -141,6 +143,7 @@ export class Collector {
       services: listServices(reports).map(({ node, kind, state }) => ({ node, kind, state })),
       store: clusterStoreUsage(reports),
       labels: [...new Map(labels.map((label) => [`${label.index} ${label.term}`, label])).values()],
+      firstIndex: Math.max(this.#leaderFirstIndex, this.#logLabels.firstIndex),
       isSampling: trackers.some((tracker) => tracker.isSampling(nowMs)),
       ...this.#history.read(cursor),
     };
@@ -207,6 +210,11 @@ export class Collector {
     const status = result instanceof RaftError || isForeign ? null : result;
     this.#status = status;
     this.#charts.handleReports(status?.reports ?? [], startedMs);
+    // A follower that is catching up can lack entries that have not been trimmed.
+    const leader = status?.reports.find(
+      ({ id, role }) => id === status.leader && role === "leader",
+    );
+    if (leader !== undefined) this.#leaderFirstIndex = leader.firstRetainedIndex;
     if (status !== null) this.#updateNodeList(status);
     for (const [id, { tracker, pause }] of this.#nodes) {
       const wasTraceable = tracker.isTraceable;

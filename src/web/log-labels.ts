@@ -9,6 +9,8 @@ import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, isRaftError } from "../client/errors.ts";
 import { labelOfEntry } from "../formats/command-text/label.ts";
 import type { EntryLabel, NodeState, TraceReport } from "../formats/trace/events.ts";
+import { termAt } from "../teaching/trace/node-state.ts";
+import { NO_ENTRY_KIND } from "./portable/api.ts";
 
 /** The number of indexes that get a label, counted back from the commit index. */
 export const WINDOW_ENTRIES = 128;
@@ -32,10 +34,9 @@ export interface LogReport extends Pick<TraceReport, "node" | "tail"> {
 export class LogLabels {
   readonly #client: Pick<RaftClient, "pages">;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  /** The labels by index. Null for an index that stays without a label. */
+  /** The labels by index. Null for an entry that was beyond the budget. */
   readonly #labels = new Map<LogIndex, EntryLabel | null>();
   #previousReport: LogReport | null = null;
-  /** The first index that is not known to be trimmed. */
   #firstIndex: LogIndex = 1;
   /** The size of the entries that have been read since the labels were last complete. */
   #readBytes = 0;
@@ -50,6 +51,11 @@ export class LogLabels {
   /** The labels that are known so far, in no particular order. */
   get labels(): EntryLabel[] {
     return [...this.#labels.values()].filter((label) => label !== null);
+  }
+
+  /** The first index that no read has found to be trimmed. */
+  get firstIndex(): LogIndex {
+    return this.#firstIndex;
   }
 
   /**
@@ -117,9 +123,11 @@ export class LogLabels {
           this.#labels.set(index, labelOfEntry(index, term, kind, bytes));
           this.#readBytes += bytes.length;
         }
-        // A restore, a recovery or a cleaning leaves indexes without an entry.
-        for (let index = from; index <= to && index < page.next; index++)
-          if (!this.#labels.has(index)) this.#labels.set(index, null);
+        for (let index = from; index <= to && index < page.next; index++) {
+          if (this.#labels.has(index)) continue;
+          const term = termAt(report.state, index) ?? 0;
+          this.#labels.set(index, { index, term, kind: NO_ENTRY_KIND, text: "" });
+        }
         if (!this.#hasBudget) return;
       }
     } catch (error) {

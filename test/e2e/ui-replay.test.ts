@@ -349,7 +349,7 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     await page.keyboard.press("End");
     expect(await page.locator("thead th").last().textContent()).toBe("1,234,567");
     const rows = await page.locator("tbody tr").allTextContents();
-    expect(rows[0]).toMatch(/older( term 1 on disk){2}$/);
+    expect(rows[0]).toMatch(/older(… term 1 on disk){2}$/);
     expect(rows[1]).toContain("The log ends at index 1,000.");
     expect(rows[2]).toContain("The log is empty.");
   });

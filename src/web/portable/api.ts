@@ -6,7 +6,7 @@
  * `/api`, as `Authorization: Bearer TOKEN`, and the server responds with status 401 without it.
  */
 
-import type { NodeId, Term } from "../../base/types.ts";
+import type { LogIndex, NodeId, Term } from "../../base/types.ts";
 import type { Flip, FlippedRun, Outcome, Run } from "../../teaching/playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../formats/trace/events.ts";
 import type { FinishedReplay } from "../../teaching/trace/steps.ts";
@@ -47,6 +47,9 @@ export const PAGE_SIGNATURE = "<!-- Written by raft. -->";
  */
 export const PAGE_ORIGIN_HEADER = "raft-page-origin";
 
+/** The kind of the label of an index that a restore, a recovery or a cleaning has left empty. */
+export const NO_ENTRY_KIND = "no entry";
+
 /** The response to `GET /api/live?cursor=N`. The first request of a page has the cursor 0. */
 export interface LiveUpdate extends ClusterUpdate {
   /**
@@ -80,6 +83,8 @@ export interface ClusterUpdate {
   readonly store: Readonly<Record<"dataBytes" | "quotaBytes" | "keys", number>> | null;
   /** The labels of the newest committed entries, and of the newest entries in every node's log. */
   readonly labels: readonly EntryLabel[];
+  /** The first index that is not known to be trimmed. */
+  readonly firstIndex: LogIndex;
   /** True if a node is currently too busy to record every replication event. */
   readonly isSampling: boolean;
   /** The events that the server has collected since `cursor`. */

@@ -1,10 +1,13 @@
 /** Tests the collector and the actions of `raft ui` against a simulated cluster. */
 
 import { describe, expect, it, vi } from "vitest";
+import { FakeDisk } from "../../support/storage/fake-disk.ts";
+import { termAt } from "../../../src/teaching/trace/node-state.ts";
 import { parseAction } from "../../../src/web/actions.ts";
 import type { LiveNode } from "../../../src/web/portable/api.ts";
 import { findLeader } from "../../../src/web/page/live/cluster.ts";
 import { CleaningFixture } from "../../support/simulator/cleaning-fixture.ts";
+import { backUpTo, restoreOn } from "../../support/simulator/recovery-commands.ts";
 import { numberedEntries, ScenarioFixture } from "../../support/simulator/scenario-fixture.ts";
 import { runStoreServices } from "../../support/simulator/store-services.ts";
 import { CollectorFixture } from "../../support/ui/collector-fixture.ts";
@@ -228,6 +231,37 @@ describe("Collector", () => {
     await scenario.sendAll(numberedEntries(1, 3));
     await page.runFor(2_000);
     expect(pages).not.toHaveBeenCalled();
+  });
+
+  it("reports a trim of entries that already have a label, even after a quorum is lost", async () => {
+    const { scenario, page, leader, follower } = await watchCluster();
+    await scenario.sendAll(numberedEntries(1, 5));
+    expect(await page.runFor(1_000)).toMatchObject({ firstIndex: 1, labels: { length: 6 } });
+    await scenario.waitFor("the trim", page.client.trim(4));
+    expect((await page.runFor(2_000)).firstIndex).toBe(4);
+    leader.kill();
+    follower.kill();
+    expect((await page.runFor(5_000)).firstIndex).toBe(4);
+    const laterPage = await CollectorFixture.connect(scenario);
+    expect((await laterPage.runFor(5_000)).firstIndex).toBe(4);
+  });
+
+  it("labels the indexes that a restore has skipped", async () => {
+    // The invariants follow one cluster, and a restore creates another.
+    const scenario = await ScenarioFixture.bootstrapped({}, []);
+    await scenario.sendAll(["hello"]);
+    const backup = new FakeDisk();
+    await scenario.waitFor("the backup", backUpTo(scenario.cluster, backup));
+    restoreOn(scenario.cluster, scenario.machine(1), backup);
+    const { nodes, labels } = await (await CollectorFixture.connect(scenario)).runFor(3_000);
+    const state = nodes[0]!.state!;
+    const index = state.lastIndex - 10;
+    expect(labels).toContainEqual({
+      index,
+      term: termAt(state, index),
+      kind: "no entry",
+      text: "",
+    });
   });
 
   it("lists the locks, and no locks without a leader", async () => {

@@ -139,15 +139,18 @@ describe("LogLabels", () => {
       fixture.firstIndex = first;
       await fixture.runFor(60_000);
       expect(fixture.labeled).toHaveLength(11 - first);
+      expect(fixture.subject.firstIndex).toBe(first);
       expect(fixture.readTimesMs.at(-1)).toBe(POLL_INTERVAL_MS);
     },
   );
 
-  it("reads an index without an entry only once", async () => {
+  it("labels an index without an entry, and reads it only once", async () => {
     const fixture = new Fixture(5);
     fixture.gap = [3, 4];
     await fixture.runFor(60_000);
     expect(fixture.labeled).toEqual([1, 2, 5]);
+    for (const index of fixture.gap)
+      expect(fixture.subject.labels).toContainEqual({ index, term: 1, kind: "no entry", text: "" });
     expect(fixture.readTimesMs.at(-1)).toBe(POLL_INTERVAL_MS);
   });
 });

@@ -7,6 +7,13 @@ import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
 import type { EntryLabel } from "../../../formats/trace/events.ts";
 import { quorumOf, termAt } from "../../../teaching/trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+import { NO_ENTRY_KIND } from "../../portable/api.ts";
+
+/** The kind of the label that the live view gives to an entry that has been trimmed. */
+export const TRIMMED_KIND = "trimmed";
+
+/** The placeholder for the text of an entry whose label is not known. */
+const UNKNOWN_TEXT = "…";
 
 /** The number of colors that the terms take turns with. `tokens.css` defines them. */
 const TERM_COLORS = 8;
@@ -69,9 +76,14 @@ export function describeNode(node: NodeView, scene: Scene, host: string | null =
   return `Node ${node.id}: ${facts.filter(Boolean).join(", ")}`;
 }
 
-/** Returns the text or the kind of an entry, or "" if the recording does not have its label. */
+/** Reports whether a label says that its index has no entry, or no longer has one. */
+export function isAbsent(label: EntryLabel | undefined): boolean {
+  return label?.kind === TRIMMED_KIND || label?.kind === NO_ENTRY_KIND;
+}
+
+/** Returns the text or the kind of an entry, or a placeholder if its label is not known. */
 export function formatLabel(label: EntryLabel | undefined): string {
-  if (label === undefined) return "";
+  if (label === undefined) return UNKNOWN_TEXT;
   if (label.kind === "entry" || label.text !== "") return formatEntryText(label.text, Infinity);
   return label.kind === "noop" ? "no-op" : label.kind;
 }

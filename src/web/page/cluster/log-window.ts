@@ -1,9 +1,10 @@
 /** Chooses the part of the logs that fits on the screen, and looks up the entries in it. */
 
 import type { LogIndex, Term } from "../../../base/types.ts";
-import type { NodeState } from "../../../formats/trace/events.ts";
+import type { EntryLabel, NodeState } from "../../../formats/trace/events.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+import { isAbsent } from "./describe.ts";
 
 /**
  * The narrowest column in which a short text is legible, in rem. The table shows the whole logs if
@@ -98,8 +99,7 @@ export function foldColumns(
   const states = scene.nodes.flatMap(({ state }) => state ?? []);
   const isInternal = (index: LogIndex) => {
     const terms = states.flatMap((state) => termAt(state, index) ?? []);
-    const kinds = terms.map((term) => labelOf(index, term)?.kind ?? "entry");
-    return kinds.length > 0 && !kinds.some((kind) => UNFOLDED_KINDS.has(kind));
+    return terms.length > 0 && terms.every((term) => isFoldable(labelOf(index, term)));
   };
   const looksLikePrevious = (index: LogIndex) =>
     states.every(
@@ -119,6 +119,25 @@ export function foldColumns(
   }
   const later = range(last + 1, indexes.length - columns.length);
   return [...columns, ...later.map((index) => ({ index, foldedCount: 0 }))];
+}
+
+function isFoldable(label: EntryLabel | undefined): boolean {
+  return label !== undefined && !isAbsent(label) && !UNFOLDED_KINDS.has(label.kind);
+}
+
+/**
+ * Returns "trimmed" or "no entry" if that is known about an index within the node's log. Returns
+ * null otherwise.
+ */
+export function absenceAt(
+  state: NodeState | null,
+  index: LogIndex,
+  labelOf: Replay["labelOf"],
+): string | null {
+  if (state === null || index > state.lastIndex) return null;
+  // A node no longer lists the terms of the part of its log that it has deleted.
+  const label = labelOf(index, termAt(state, index) ?? 0);
+  return isAbsent(label) ? label!.kind : null;
 }
 
 /** Returns the end of the first log that has changed between two scenes, or null if none has. */

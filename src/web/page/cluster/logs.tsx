@@ -10,6 +10,7 @@ import type { ComparedEntry, NodeView, Replay, Scene } from "../../../teaching/t
 import { Icon } from "../shell/controls.tsx";
 import { formatLabel, formatRole, formatShortLabel, termColor } from "./describe.ts";
 import {
+  absenceAt,
   type CellStatus,
   chooseColumns,
   type LogColumn,
@@ -54,8 +55,11 @@ export function LogTable(props: LogTableProps): VNode {
   const root = useRef<HTMLDivElement>(null);
   const widthRem = useWidthRem(root) - NODE_COLUMN_REM;
   const textLengthAt = (index: LogIndex) => {
-    const terms = scene.nodes.flatMap(({ state }) => (state && termAt(state, index)) ?? []);
-    return Math.max(0, ...terms.map((term) => formatShortLabel(labelOf(index, term)).length));
+    const states = scene.nodes.flatMap(({ state }) => state ?? []);
+    const terms = states.flatMap((state) => termAt(state, index) ?? []);
+    const texts = terms.map((term) => formatShortLabel(labelOf(index, term)));
+    const absences = states.flatMap((state) => absenceAt(state, index, labelOf) ?? []);
+    return Math.max(0, ...[...texts, ...absences].map((text) => text.length));
   };
   const indexes = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
   const columns = props.foldsInternal
@@ -202,6 +206,8 @@ function summarizeHiddenLog(node: NodeView, first: LogIndex): string | null {
 
 function Cell({ node, labelOf, index, foldedCount }: RowProps & LogColumn): VNode {
   const state = node.state!;
+  const absence = absenceAt(state, index, labelOf);
+  if (absence !== null) return <div class="no-entry">{absence}</div>;
   const term = termAt(state, index);
   const oldTerm = overwrittenTermAt(node, index);
   const entry = (entryTerm: Term, status: EntryProps["status"]) => (
@@ -224,7 +230,7 @@ function Cell({ node, labelOf, index, foldedCount }: RowProps & LogColumn): VNod
 }
 
 interface EntryProps {
-  /** Undefined if the recording does not have the entry's label. */
+  /** Undefined if the entry's label is not known. */
   readonly label: EntryLabel | undefined;
   readonly term: Term;
   readonly status: CellStatus;

@@ -8,8 +8,8 @@ import { type EntryLabel, MAX_LABEL_BYTES } from "../../../formats/trace/events.
 import { formatMessage, MESSAGE_NAMES } from "../../../formats/trace/format.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { Arrow, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
-import { formatLabel, formatRole } from "../cluster/describe.ts";
-import { overwrittenTermAt, statusAt } from "../cluster/log-window.ts";
+import { formatLabel, formatRole, TRIMMED_KIND } from "../cluster/describe.ts";
+import { absenceAt, overwrittenTermAt, statusAt } from "../cluster/log-window.ts";
 import type { Subject } from "../cluster/selection.ts";
 
 type Field = readonly [name: string, value: string | number];
@@ -42,6 +42,15 @@ export const FIELD_MEANINGS: Readonly<Record<string, string>> = {
 const MAX_CHARACTER_BYTES = 4;
 
 const PHASES = { sent: "in flight", received: "just arrived", dropped: "lost" };
+
+/** The fields of a trimmed entry. */
+const TRIMMED: readonly Field[] = [["deleted by", "a trim or the retention policy"]];
+
+/** The fields of an index without an entry. A restore's jump hides all entries before it. */
+const NO_ENTRY: readonly Field[] = [
+  ["cause", "a restore or recovery has skipped this index, or its internal entry was cleaned up"],
+  ["earlier entries", "see raft log"],
+];
 
 /** Describes a subject as it is in `scene`, which must have the subject's node. */
 export function describeSubject(
@@ -115,11 +124,14 @@ function describeEntry(
   labelOf: Replay["labelOf"],
 ): SubjectDescription {
   const title = `Entry ${formatNumber(index)} of node ${node.id}`;
+  const absence = absenceAt(node.state, index, labelOf);
+  if (absence !== null)
+    return { title, status: absence, fields: absence === TRIMMED_KIND ? TRIMMED : NO_ENTRY };
   const currentTerm = node.state === null ? undefined : termAt(node.state, index);
   const term = currentTerm ?? overwrittenTermAt(node, index);
   if (term === undefined) {
-    const absence = isUnlisted(node, index) ? "trimmed, or too old to be listed" : "not in the log";
-    return { title, status: node.state === null ? "unknown" : withAge(absence, node), fields: [] };
+    const status = isUnlisted(node, index) ? "trimmed, or too old to be listed" : "not in the log";
+    return { title, status: node.state === null ? "unknown" : withAge(status, node), fields: [] };
   }
   const nodesUpTo = (limit: "durableIndex" | "commitIndex") =>
     scene.nodes.filter(
@@ -145,7 +157,7 @@ function isUnlisted({ state }: NodeView, index: LogIndex): boolean {
 
 /** Returns the text of an entry. A node cuts a long client entry short without marking it. */
 function commandField(label: EntryLabel | undefined): Field {
-  if (label === undefined) return ["command", "not recorded"];
+  if (label === undefined) return ["command", "not known to this page; see raft log"];
   const freeBytes = MAX_LABEL_BYTES - new TextEncoder().encode(label.text).length;
   const mayBeCut = label.kind === "entry" && freeBytes < MAX_CHARACTER_BYTES;
   return [mayBeCut ? "command begins with" : "command", formatLabel(label) || '""'];

@@ -1,9 +1,10 @@
 /** Derives what the live view shows and permits from the nodes of an update. */
 
-import type { NodeId, Term } from "../../../base/types.ts";
+import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import { isOldLeader, latestLeaderTerm, quorumOf } from "../../../teaching/trace/node-state.ts";
-import type { Scene } from "../../../teaching/trace/steps.ts";
+import type { Replay, Scene } from "../../../teaching/trace/steps.ts";
 import type { LiveNode } from "../../portable/api.ts";
+import { TRIMMED_KIND } from "../cluster/describe.ts";
 
 /** The running node that leads the latest term. */
 export interface Leader {
@@ -43,6 +44,15 @@ export function shortfallWithout(id: NodeId, nodes: readonly LiveNode[]): Quorum
   ).length;
   const quorum = quorumOf(state);
   return remaining < quorum ? { voterCount: state.voters.length, quorum, remaining } : null;
+}
+
+/**
+ * Returns a lookup that labels every entry before `firstIndex` as trimmed. The replay does not use
+ * it, because its steps may be from before the trim.
+ */
+export function withTrimmed(labelOf: Replay["labelOf"], firstIndex: LogIndex): Replay["labelOf"] {
+  return (index, term) =>
+    index < firstIndex ? { index, term, kind: TRIMMED_KIND, text: "" } : labelOf(index, term);
 }
 
 /** Returns the picture of the nodes. It has no messages, because they are too fast to watch. */

@@ -13,7 +13,7 @@ import { useShortcuts } from "../shell/shortcuts.ts";
 import { ActionBar, type Actions, adviceOf } from "./actions.tsx";
 import { obstacleToActions } from "./availability.ts";
 import { Chart } from "./chart.tsx";
-import { sceneOf } from "./cluster.ts";
+import { sceneOf, withTrimmed } from "./cluster.ts";
 import { Remedies, VerdictBanner } from "./health.tsx";
 import { NodeActions } from "./node-actions.tsx";
 import { LocksPanel, ServicesPanel } from "./panels.tsx";
@@ -56,7 +56,7 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
   const hosts = new Map(update.nodes.map(({ id, host }) => [id, host]));
   const problems = [...adviceOf(actions.result), ...verdict.problems];
   const { subject } = selection;
-  const { labelOf } = history;
+  const labelOf = withTrimmed(history.labelOf, update.firstIndex);
   const actionProps = {
     update: latest.update ?? update,
     obstacle: obstacleToActions(latest.connection === "connected", actions.pending !== null),

@@ -27,7 +27,7 @@ const LEGEND: Definitions = [
   ["Dotted line", "Two nodes that cannot communicate."],
   [
     "Cell",
-    "A log entry, with its term as a number and a color. The cluster's own entries are in italics.",
+    "A log entry, with its term as a number and a color. The cluster's own entries are in italics. “…” stands for a text that is not known to this page.",
   ],
   ["Hatched cell", "An entry that a leader has just overwritten."],
   [

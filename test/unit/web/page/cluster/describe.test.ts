@@ -87,6 +87,10 @@ describe("formatShortLabel", () => {
     expect(shorten("command", text)).toBe(short);
   });
 
+  it("returns a placeholder if the label is not known", () => {
+    expect(formatShortLabel(undefined)).toBe("…");
+  });
+
   it("leaves the text of a client entry unchanged", () => {
     expect(shorten("entry", "revoke lease 7")).toBe("revoke lease 7");
   });

@@ -78,6 +78,11 @@ describe("foldColumns", () => {
     expect(fold(sceneOf({ lastIndex: 9 }), kinds)).toEqual(["2", "3", "4", "5-9"]);
   });
 
+  it("folds neither trimmed entries nor indexes without an entry", () => {
+    const kinds = { 6: "trimmed", 7: "trimmed", 8: "no entry", 9: "no entry" };
+    expect(fold(sceneOf({ lastIndex: 9 }), kinds)).toEqual(["6", "7", "8", "9"]);
+  });
+
   it("adds empty columns if the whole log then fits", () => {
     expect(fold(sceneOf({ lastIndex: 9 }), { 1: "noop" })).toEqual(["1", "2-9", "10", "11"]);
   });

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { NodeView } from "../../../../../src/teaching/trace/steps.ts";
 import type { Subject } from "../../../../../src/web/page/cluster/selection.ts";
 import { describeSubject } from "../../../../../src/web/page/inspector/fields.ts";
+import { withTrimmed } from "../../../../../src/web/page/live/cluster.ts";
 import { nodeState, sceneOf } from "../../../../support/browser/scenes.ts";
 
 const LOG = { lastIndex: 5, commitIndex: 5 };
@@ -47,6 +48,20 @@ describe("describeSubject", () => {
     expect(inspect(ENTRY, TRIMMED).status).toBe("trimmed, or too old to be listed");
     expect(inspect({ ...ENTRY, index: 6 }, TRIMMED).status).toBe("not in the log");
     expect(inspect({ ...ENTRY, node: 2 }, TRIMMED)).toHaveProperty("no information from", "node 1");
+  });
+
+  it("names raft log if the text of an entry is not known", () => {
+    const { fields } = describeSubject(ENTRY, sceneOf(LOG), () => undefined);
+    expect(fields).toContainEqual(["command", expect.stringContaining("raft log")]);
+  });
+
+  it("does not call a trimmed entry or an index without an entry committed", () => {
+    const labelOf = withTrimmed((index, term) => ({ index, term, kind: "no entry", text: "" }), 3);
+    for (const scene of [sceneOf(LOG), sceneOf(TRIMMED.state)]) {
+      const statusAt = (index: number) =>
+        describeSubject({ ...ENTRY, index }, scene, labelOf).status;
+      expect([2, 3, 6].map(statusAt)).toEqual(["trimmed", "no entry", "not in the log"]);
+    }
   });
 
   it("says if a text may be only the beginning of the entry, and shows an empty one", () => {
