@@ -9,7 +9,10 @@ const WINDOW_MS = 60_000;
 /** The shortest sample. It is below a second, because the reports do not arrive evenly. */
 const MIN_SAMPLE_MS = 900;
 
-type Counters = Pick<NodeReport, "bootId" | "commitIndex" | "commitLatency">;
+type Counters = Pick<
+  NodeReport,
+  "bootId" | "leader" | "firstIndex" | "commitIndex" | "commitLatency"
+>;
 
 /** Computes each sample as the difference between the nodes' counters at two times. */
 export class ChartData {
@@ -38,10 +41,21 @@ export class ChartData {
       sumMs += commitLatency.sumMs - before.commitLatency.sumMs;
     }
     const seconds = (timeMs - previous.timeMs) / 1_000;
-    const commitRate = isComparable ? (this.#commitIndex - previousCommitIndex) / seconds : null;
+    const increase = this.#commitIndex - previousCommitIndex;
+    // An increase from an outdated commit index can include entries that were committed long ago.
+    const isMeasured = isComparable && (increase === 0 || previous.reports.some(knowsCommitIndex));
+    const commitRate = isMeasured ? increase / seconds : null;
     this.samples = [
       ...this.samples.filter((sample) => timeMs - sample.timeMs < WINDOW_MS),
       { timeMs, commitRate, latencyMs: count > 0 ? sumMs / count : null },
     ];
   }
+}
+
+/**
+ * Reports whether a node's commit index is current. After a restart, it is below the node's first
+ * index until a leader has committed an entry.
+ */
+function knowsCommitIndex({ leader, firstIndex, commitIndex }: Counters): boolean {
+  return leader !== null && commitIndex >= firstIndex;
 }
