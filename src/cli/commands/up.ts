@@ -62,7 +62,7 @@ import {
 } from "../output/logger.ts";
 import { protectOutput } from "../ui/secret-output.ts";
 import { logCommits, withoutCommits } from "../up/commit-lines.ts";
-import { belongsToUnit, isBehindLink } from "../up/existing-data.ts";
+import { belongsToUnit, needsRecord } from "../up/existing-data.ts";
 import { describeKeyChange, KeyWatcher } from "../up/key-watcher.ts";
 import { followParent, runLocalCluster, withoutDuplicates } from "../up/local-cluster.ts";
 import { isLocalChild, readUpSettings, UP_FLAGS, type UpSettings } from "../up/node-options.ts";
@@ -279,7 +279,7 @@ async function runNode(
     context,
   );
   if (options.isInLocalCluster === true && !isChild) log(loopbackNotice(options));
-  if (service === null && (options.hasCustomDataDir || isBehindLink(options, context.machine)))
+  if (service === null && needsRecord(options, context.machine))
     recordCustomDirectory(context.machine, options.dataDir);
   const { peers, listen, loopbackOnly } = options;
   // An IPv6 address among their peers makes the services use IPv6 too.

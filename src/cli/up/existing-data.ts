@@ -87,11 +87,15 @@ export function belongsToUnit(
 }
 
 /**
- * Reports whether a link in the default location leads to the existing directory of a node that has
- * no `--data-dir`. Commands find such a node only by a record, because they follow no such link: it
- * could also lead to a backup.
+ * Reports whether commands can find the existing directory of a node only by a record. That is the
+ * case with a `--data-dir`, and behind a link in the default location. Commands follow no such
+ * link, because it could also lead to a backup.
  */
-export function isBehindLink({ dataDir }: NodeLocation, machine: HostEnvironment): boolean {
+export function needsRecord(
+  { dataDir, hasCustomDataDir }: Pick<NodeOptions, "dataDir" | "hasCustomDataDir">,
+  machine: HostEnvironment,
+): boolean {
+  if (hasCustomDataDir) return true;
   return !listDefaultDirectories(machine).some(({ directory }) => directory === dataDir);
 }
 
