@@ -108,7 +108,9 @@ describe("raft key rotate --finish, if the key file names another cluster", () =
     const pathOf = (name: string) => join(fixture.directory, "work", name);
     await fixture.mustRun(["key", "new", "--key-file", "own.key"]);
     fs.copyFileSync(pathOf("own.key"), pathOf("other.key"));
-    await fixture.up(5, "--voters", "5", ...OWN).ready();
+    // With two members, this machine stores addresses at which the key is valid under any name.
+    for (const id of [5, 6]) fixture.up(id, "--voters", "5,6", ...OWN);
+    await fixture.ready();
     await fixture.mustRun(["key", "rotate", ...OWN]);
     return { fixture, pathOf };
   }
@@ -117,8 +119,10 @@ describe("raft key rotate --finish, if the key file names another cluster", () =
     const { fixture, pathOf } = await startRotation();
     await fixture.up(1, "--size", "1", "--key-file", "other.key").ready();
     const rotating = fs.readFileSync(pathOf("own.key"), "utf8");
+    const peers = ["--peers", "127.0.0.1"];
     const refusal = `"${fixture.cluster}" also uses [^]*node 1 does not have the new key`;
-    await expectFailure(fixture, ["key", "rotate", "--finish", ...OWN], 8, new RegExp(refusal));
+    for (const flags of [OWN, [...OWN, ...peers]])
+      await expectFailure(fixture, ["key", "rotate", "--finish", ...flags], 8, new RegExp(refusal));
     expect(fs.readFileSync(pathOf("own.key"), "utf8")).toBe(rotating);
     fs.writeFileSync(pathOf("other.key"), rotating);
     await fixture.runUntil(["key", "rotate", "--finish", ...OWN], 0);
