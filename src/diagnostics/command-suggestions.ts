@@ -11,6 +11,8 @@ interface Access {
   readonly keyFile: string;
   /** True if the user has named that file with --key-file, which other commands then need too. */
   readonly isKeySpecified: boolean;
+  /** True if --key-file or its variable has named the key file. */
+  readonly isKeyNamed: boolean;
   /**
    * True if the reader may be on a machine from which the cluster refuses administrative commands.
    * A cluster without a key accepts them only from its members' machines, and a client key never
@@ -79,8 +81,8 @@ export class CommandSuggestions {
   readonly isClusterNamed: boolean;
   /** The path of the key file that is in use, or "raft.key" by default. */
   readonly keyFile: string;
-  /** True if the user has named the key file with --key-file. */
-  readonly isKeySpecified: boolean;
+  /** True if --key-file or its variable has named the key file, so that no search has found it. */
+  readonly isKeyNamed: boolean;
   /**
    * The words that say where an administrative command works, with a leading space. Empty if the
    * command is certain to work on the reader's machine.
@@ -93,8 +95,8 @@ export class CommandSuggestions {
     this.cluster = cluster;
     this.isClusterNamed = access.isClusterNamed === true;
     this.keyFile = access.keyFile ?? "raft.key";
-    this.isKeySpecified = access.isKeySpecified === true;
-    this.#keyFlag = this.isKeySpecified ? ` --key-file ${this.keyFile}` : "";
+    this.isKeyNamed = access.isKeyNamed === true;
+    this.#keyFlag = access.isKeySpecified === true ? ` --key-file ${this.keyFile}` : "";
     this.adminPlace = access.isAdminRestricted === true ? " (on the machine of any member)" : "";
   }
 

@@ -71,6 +71,8 @@ describe("a command with a key file, for a cluster without a key", () => {
     const status = ["status", "--cluster", "lab", "--timeout", "3s"];
     const specified = await keyed.run([...status, "--key-file", keyPath(keyed)]);
     expect(specified.stderr).toContain("use --key-file off");
+    const byVariable = await keyed.run(status, { env: { RAFT_KEY_FILE: keyPath(keyed) } });
+    expect(byVariable.stderr).toContain("use --key-file off");
     // That value only restores the search, which finds the same file.
     const { stderr } = await keyed.run([...status, "--key-file", "off"]);
     expect(stderr).toContain(`move ${keyPath(keyed)} away`);

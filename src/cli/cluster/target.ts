@@ -70,6 +70,7 @@ export function readTarget(
     keyFile: found === null ? "raft.key" : shellQuote(found.path),
     isClusterNamed: specifiedCluster !== null || found !== null,
     isKeySpecified: args.isSpecified("key-file"),
+    isKeyNamed: search.specifiedPath !== null,
     isAdminRestricted: !isOnOneMachine && (key.auth === "none" || key.node === null),
   });
   return { cluster, key, keyPath: found?.path ?? null, reloadKey, suggestions };

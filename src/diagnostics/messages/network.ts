@@ -313,7 +313,7 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
  * in a default place, because that value only restores the search.
  */
 function formatKeyRemoval({ self, suggestions, machine }: MessageContext): string {
-  if (self === 0 && suggestions.isKeySpecified) return "use --key-file off instead.";
+  if (self === 0 && suggestions.isKeyNamed) return "use --key-file off instead.";
   const restart = self === 0 ? "" : `, and restart node ${self} with --key-file off`;
   return `move ${suggestions.keyFile} away on ${machine} instead${restart}. Any other cluster that uses that file then needs --key-file FILE.`;
 }
