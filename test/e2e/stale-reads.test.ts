@@ -25,7 +25,9 @@ describe("raft log --stale on a node that has restarted without a quorum", () =>
     for (const flags of selections)
       expect(await fixture.run(["log", "--stale", ...flags]), flags.join(" ")).toMatchObject(note);
     const beyondLog = await fixture.run(["log", "--stale", "--from", "1000"]);
-    expect(beyondLog).toMatchObject({ code: 0, stdout: "", stderr: "" });
+    const polling = await fixture.run(["log", "--stale", "--from", "2", "--json"]);
+    for (const result of [beyondLog, polling])
+      expect(result).toMatchObject({ code: 0, stdout: "", stderr: "" });
 
     const [, directory = ""] = NOTE.exec((await fixture.run(["log", "--stale"])).stderr) ?? [];
     await fixture.node(1).stop();

@@ -144,10 +144,12 @@ async function findClusterHint(
   next: LogIndex,
   args: ArgumentReader,
 ): Promise<string | null> {
-  const isStale = args.isEnabled("stale");
-  if (!isStale && !wantsStoreHint(args)) return null;
+  // Without a quorum, the status takes a second, which a program that polls must not wait for.
+  const isPolling = args.isSpecified("from") && (args.isEnabled("json") || args.isEnabled("raw"));
+  const wantsNote = args.isEnabled("stale") && !isPolling;
+  if (!wantsNote && !wantsStoreHint(args)) return null;
   const { reports } = await client.status({ timeoutMs });
-  const note = isStale
+  const note = wantsNote
     ? formatUnknownCommitNote(reports, options, next, suggestions.executable)
     : null;
   if (note !== null || !wantsStoreHint(args)) return note;
