@@ -100,8 +100,12 @@ export class LogLabels {
     let count = FIRST_READ_ENTRIES;
     for (let to = commitIndex; to >= this.#windowStart(commitIndex); to--) {
       if (!this.#labels.has(to) && this.#hasBudget) {
+        const bytesBefore = this.#readBytes;
         await this.#read(report, Math.max(this.#windowStart(commitIndex), to - count + 1), to);
-        count *= READ_GROWTH_FACTOR;
+        // A range is read forward, so its newest entries would be the ones beyond the budget.
+        const entryBytes = Math.max((this.#readBytes - bytesBefore) / count, 1);
+        const affordable = Math.ceil((READ_BUDGET_BYTES - this.#readBytes) / entryBytes);
+        count = Math.min(count * READ_GROWTH_FACTOR, affordable);
       }
       if (this.#labels.has(to) || to < this.#firstIndex) continue;
       if (this.#hasBudget) return false;

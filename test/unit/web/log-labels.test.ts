@@ -91,7 +91,8 @@ describe("LogLabels", () => {
       fixture.payload = new Uint8Array(size);
       await fixture.runFor(60_000);
       expect(fixture.sentBytes).toBe(READ_BUDGET_BYTES);
-      expect(fixture.labeled.slice(-2)).toEqual([99, 100]);
+      const count = READ_BUDGET_BYTES / size;
+      expect(fixture.labeled).toEqual(Array.from({ length: count }, (_, i) => 101 - count + i));
       fixture.commitIndex += 2;
       await fixture.runFor(1_000);
       expect(fixture.labeled.slice(-2)).toEqual([101, 102]);
