@@ -144,11 +144,23 @@ const WIPE: Readonly<Record<string, Row>> = {
     command: "wipe all --yes",
     changes: [SHOP],
   },
-  "deletes no directory that only a record names": {
+  "names a directory that only a record knows, but neither deletes nor offers it": {
     data: { disk: {} },
     command: "wipe all --yes",
     code: 2,
-    prints: /add --data-dir DIR/,
+    prints: /is in ~\/disk \(2 entries, last used .*\n.*add --data-dir DIR.*\n$/,
+  },
+  "says that a candidate is running": {
+    data: { [SHOP]: {}, disk: { cluster: "prod", isRunning: true } },
+    command: "wipe all --yes",
+    code: 2,
+    prints: /"prod" is in ~\/disk \(2 entries, running\)/,
+  },
+  "names the nodes below the --data-dir of raft up --local, but deletes none": {
+    data: { "disk/1": {}, "disk/2": { id: 2 } },
+    command: "wipe all --data-dir disk --yes",
+    code: 2,
+    prints: /one node at a time.* ~\/disk\/1 or ~\/disk\/2/,
   },
   "follows no link in the user's default location": {
     data: { disk: {} },
@@ -204,6 +216,7 @@ const RECOVER: Readonly<Record<string, Row>> = {
     data: { [SHOP]: {}, disk: { entries: 3 } },
     command: "recover --data-dir off --yes",
     changes: [SHOP],
+    prints: /--id 1 --cluster shop --data-dir off\n/,
   },
   "takes no running node outside the default location with --data-dir off": {
     data: { disk: { isRunning: true } },

@@ -157,11 +157,14 @@ export async function recoverCluster(
     return 4;
   }
   if (outcome.type !== "recovered") throw refusalError(outcome, commandClient, context);
+  const { node } = outcome;
+  // The printed options keep `--data-dir off`, which may have overridden another directory.
+  const toStart = { ...node, dataDir: node.dataDir ?? dataDir };
   const lines = [
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
     ...formatLostRevocations(outcome.identity.requiresKey, "this node's log", suggestions),
-    ...formatSuccessorSteps(outcome.node, outcome.node.directory, context.executable),
+    ...formatSuccessorSteps(toStart, node.directory, context.executable),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   return 0;

@@ -24,6 +24,7 @@ import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
 import { type CommandContext, formatRetryCommand, type RaftCommand } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, UsageError } from "../exit-codes.ts";
+import { findNodesUnder } from "../host/data-search.ts";
 import {
   checkNoRemoteHolder,
   findLocalNodes,
@@ -32,6 +33,7 @@ import {
   lockDataDirectory,
   readLocalIdentity,
   readLocalNode,
+  readLockState,
   listDefaultNodesChecked,
   filterRunningNodes,
   nodeRunningError,
@@ -43,7 +45,7 @@ import {
   listOtherCandidates,
   readChosenDirectory,
   unclearDirectoryError,
-  withoutDuplicates,
+  withDistinctDirectories,
 } from "../host/other-candidates.ts";
 import { saveOldData } from "../recovery/old-data.ts";
 
@@ -146,7 +148,14 @@ function readSpecifiedNode(
   const id = target === "all" ? null : target;
   checkAccess(directory, false);
   const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
-  if (node === null) throw new CommandError(`${directory} is not a raft data directory`, 2);
+  if (node === null) {
+    const below = findNodesUnder(directory, cluster, 1).map((each) => each.directory);
+    const hint =
+      below.length === 0
+        ? ""
+        : `\nWipe one node at a time, with its own directory: ${formatList(below, "or")}.`;
+    throw new CommandError(`${directory} is not a raft data directory${hint}`, 2);
+  }
   if (tryInspect(directory)?.isBackup === true)
     throw new CommandError(
       `cannot wipe ${directory}: it is a backup, not the data directory of a node\nNothing was deleted.`,
@@ -178,6 +187,7 @@ export function chooseNodes(
     (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
   );
   if (matching.length === 0) {
+    checkNoRecordedMatch(cluster, id, context.machine);
     const nodeText = id === null ? "any node" : `node ${id}`;
     const subject = cluster === null ? nodeText : `${nodeText} of cluster "${cluster}"`;
     const others = localNodes.map((node) => `node ${node.id} of cluster "${node.cluster}"`);
@@ -207,6 +217,27 @@ export function chooseNodes(
 }
 
 /**
+ * Names the recorded nodes that match, so that their data does not seem to be gone. It offers no
+ * command to paste, because the user may only have repeated the wipe of another node.
+ *
+ * @throws {CommandError} With exit code 2 if there is such a node.
+ */
+function checkNoRecordedMatch(
+  cluster: string | null,
+  id: NodeId | null,
+  machine: HostEnvironment,
+): void {
+  const recorded = listOtherCandidates(machine, [], cluster, id);
+  if (recorded.length === 0) return;
+  const message = [
+    "nothing was deleted, because the only matching data is outside the default location, or behind a link",
+    ...recorded.map((node) => candidateOf([node]).description),
+    "To delete such a node, add --data-dir DIR with its directory.",
+  ];
+  throw new CommandError(message.join("\n"), 2);
+}
+
+/**
  * Refuses to wipe `chosen` if the arguments could also mean a node in another directory. For
  * example, `raft stop all` finds a node that has a `--data-dir`, and often comes just before a
  * wipe.
@@ -230,7 +261,7 @@ function checkNoOtherCandidate(
   const recorded =
     readChosenDirectory(args) === null ? listOtherCandidates(machine, [], cluster, id) : [];
   const namesakes = target === "all" ? [] : findSameMembers(chosen[0]!, machine);
-  const others = withoutDuplicates([...recorded, ...namesakes], directories);
+  const others = withDistinctDirectories([...recorded, ...namesakes], directories);
   if (others.length === 0) return;
   const candidates = [chosen, ...others.map((node) => [node])].map(candidateOf);
   throw unclearDirectoryError("wipe", candidates, context);
@@ -260,9 +291,17 @@ function candidateOf(nodes: readonly NodeDirectory[]): Candidate {
       dataDir: OFF,
     };
   }
-  const lastUsedMs = tryInspect(directory)?.lastUsedMs ?? null;
-  const used = lastUsedMs === null ? "" : `, and was last used ${formatDayAndTime(lastUsedMs)}`;
-  return { description: `${subject} is in ${directory}${used}.`, cluster, dataDir: directory };
+  const { entries = null, lastUsedMs = null } = tryInspect(directory) ?? {};
+  const facts = [
+    ...(entries === null ? [] : [formatEntryCount(entries)]),
+    ...(readLockState(directory) !== null
+      ? ["running"]
+      : lastUsedMs === null
+        ? []
+        : [`last used ${formatDayAndTime(lastUsedMs)}`]),
+  ];
+  const details = facts.length === 0 ? "" : ` (${facts.join(", ")})`;
+  return { description: `${subject} is in ${directory}${details}.`, cluster, dataDir: directory };
 }
 
 /** Describes the data that wiping a node would delete, for the confirmation prompt. */

@@ -42,13 +42,13 @@ export function listOtherCandidates(
   const matching = listCustomDirectories(machine).filter(
     (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
   );
-  return withoutDuplicates(matching, known).toSorted((a, b) =>
+  return withDistinctDirectories(matching, known).toSorted((a, b) =>
     a.directory.localeCompare(b.directory, "en"),
   );
 }
 
 /** Omits each node whose directory is in `known` or earlier in the list, under any path. */
-export function withoutDuplicates<Node extends NodeDirectory>(
+export function withDistinctDirectories<Node extends NodeDirectory>(
   nodes: readonly Node[],
   known: readonly string[],
 ): readonly Node[] {
@@ -88,7 +88,9 @@ export function unclearDirectoryError(
     `cannot tell which directory to ${action}, so nothing was changed`,
     ...candidates.map(({ description }) => description),
     advice(
-      `To choose${candidates.length === 1 ? " it, run" : ", run one of these commands"}:`,
+      commands.length === 1
+        ? "If you mean that data, run:"
+        : "Run only the commands for the data that you mean:",
       ...commands,
     ),
   );
