@@ -182,7 +182,8 @@ const RECOVER: Readonly<Record<string, Row>> = {
     data: { [SHOP]: {}, disk: { entries: 3 } },
     command: "recover --yes",
     asks: [["disk"], [SHOP]],
-    prints: /in ~\/disk: last index 3,.*\n.* in ~\/state\/raft\/shop\/1: last index 2,/,
+    prints:
+      /in ~\/disk: last index 3,.*\n.* in ~\/state\/raft\/shop\/1: last index 2,.*\n.*run one of/,
   },
   "asks if a recorded directory has an unrelated log": {
     data: { [SHOP]: {}, disk: { entries: 1, isUnrelated: true } },

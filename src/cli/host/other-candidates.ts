@@ -69,6 +69,13 @@ export interface Candidate {
   readonly dataDir: string;
 }
 
+/** What the user does with several candidates. Only a wipe can be meant for more than one. */
+const INSTRUCTIONS = {
+  wipe: "Run only the commands for the data that you mean:",
+  "recover from": "To choose, run one of these commands:",
+  "restore into": "To choose, run one of these commands:",
+} as const;
+
 /**
  * Returns the error (exit code 2) that repeats the current command line for each candidate. These
  * commands keep all of the user's options, and have a `--data-dir`, so they do not ask again.
@@ -76,7 +83,7 @@ export interface Candidate {
  * @param action - Completes "cannot tell which directory to ...", for example "restore into".
  */
 export function unclearDirectoryError(
-  action: string,
+  action: keyof typeof INSTRUCTIONS,
   candidates: readonly Candidate[],
   context: CommandContext,
 ): UsageError {
@@ -88,9 +95,7 @@ export function unclearDirectoryError(
     `cannot tell which directory to ${action}, so nothing was changed`,
     ...candidates.map(({ description }) => description),
     advice(
-      commands.length === 1
-        ? "If you mean that data, run:"
-        : "Run only the commands for the data that you mean:",
+      commands.length === 1 ? "If you mean that data, run:" : INSTRUCTIONS[action],
       ...commands,
     ),
   );
