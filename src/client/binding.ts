@@ -12,6 +12,7 @@ import type { ClusterId, MonotonicMs } from "../base/types.ts";
 import { type PeerName, formatPeer, shortId } from "../diagnostics/format.ts";
 import { formatTwoClusters } from "../diagnostics/request-failures.ts";
 import type { Response } from "../formats/responses.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import { whichIsSuccessor } from "../formats/successor.ts";
 import type { NodeConnection } from "../network/transport/types.ts";
 import type { ClientNetwork } from "./environment.ts";
@@ -42,6 +43,8 @@ export class ClusterBinding {
   #contestedSinceMs: MonotonicMs | null = null;
   /** The time at which a response from the client's own cluster last made the client reconnect. */
   #reconnectedMs: MonotonicMs = -Infinity;
+  /** The empty nodes whose own status reports have shown another cluster name. */
+  readonly #nodesOfOtherNames = new WeakSet<NodeConnection>();
 
   /**
    * Creates the binding for a client of the cluster called `name`.
@@ -72,6 +75,7 @@ export class ClusterBinding {
 
   /** Reports whether the node is known to belong to another cluster. */
   isForeign(node: NodeConnection): boolean {
+    if (this.#nodesOfOtherNames.has(node)) return true;
     return this.#clusterId !== null && clusterOf(node) !== null && !this.isOwn(node);
   }
 
@@ -91,6 +95,11 @@ export class ClusterBinding {
       // A superseded node does not count in `conflict`, so waiting for it would never end.
       if (this.isOwn(from) && !isSuperseded(from)) this.#reconnectedMs = nowMs;
       this.#network.reconnect(from);
+      return false;
+    }
+    if (response.type === "status" && hasOtherName(from, response.report, this.#name)) {
+      // A relayed report says nothing about the node that has relayed it.
+      if (response.report.id === from.remote.identity.id) this.#nodesOfOtherNames.add(from);
       return false;
     }
     if (this.isOwn(from)) {
@@ -192,6 +201,14 @@ export class ClusterBinding {
  */
 export function isSuperseded({ remote: { hello } }: NodeConnection): boolean {
   return hello.successors.some(({ resumed }) => !resumed);
+}
+
+/**
+ * Reports whether an empty node has sent a status report with another cluster name than `name`. The
+ * transport cannot reject such a node, because its hello names no cluster (WIRE.md, rule 12).
+ */
+export function hasOtherName(from: NodeConnection, report: NodeReport, name: string): boolean {
+  return clusterOf(from) === null && report.cluster !== name;
 }
 
 function clusterOf({ remote }: NodeConnection): ClusterId | null {

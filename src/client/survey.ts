@@ -15,6 +15,7 @@ import type { Request } from "../formats/requests.ts";
 import type { Response } from "../formats/responses.ts";
 import type { NodeReport } from "../formats/status-report.ts";
 import type { NodeConnection } from "../network/transport/types.ts";
+import { hasOtherName } from "./binding.ts";
 import type { ClientEnvironment, ClientNetwork } from "./environment.ts";
 import type { ClientOptions } from "./options.ts";
 
@@ -40,19 +41,19 @@ export class Survey {
    * arrives.
    */
   readonly #responses: Map<number, Response | null>;
-  readonly #userHost: string | null;
+  readonly #options: Pick<ClientOptions, "key" | "userHost">;
   #nextAttemptId = 1;
 
   private constructor(
     network: ClientNetwork,
     clock: Clock,
     responses: Map<number, Response | null>,
-    userHost: string | null,
+    options: Pick<ClientOptions, "key" | "userHost">,
   ) {
     this.#network = network;
     this.#clock = clock;
     this.#responses = responses;
-    this.#userHost = userHost;
+    this.#options = options;
   }
 
   /**
@@ -82,7 +83,7 @@ export class Survey {
       },
     });
     try {
-      return await use(new Survey(network, env.clock, responses, options.userHost ?? null));
+      return await use(new Survey(network, env.clock, responses, options));
     } finally {
       await network.close();
     }
@@ -97,6 +98,7 @@ export class Survey {
     const pending = this.#network.nodes().map(async (connection) => {
       const response = await this.request(connection, { type: "status", targetId: null });
       if (response?.type !== "status") return [];
+      if (hasOtherName(connection, response.report, this.#options.key.cluster)) return [];
       return [{ connection, hello: connection.remote.hello, report: response.report }];
     });
     return (await Promise.all(pending)).flat().toSorted((a, b) => a.hello.id - b.hello.id);
@@ -118,7 +120,8 @@ export class Survey {
   /** Sends an idempotent request to one process. Returns null if it does not respond in 2 s. */
   async request(to: NodeConnection, request: Request): Promise<Response | null> {
     const attemptId = this.#nextAttemptId++;
-    const caller = isAdminRequest(request) ? { userHost: this.#userHost, address: null } : null;
+    const userHost = this.#options.userHost ?? null;
+    const caller = isAdminRequest(request) ? { userHost, address: null } : null;
     const frame = {
       type: "request",
       attemptId,

@@ -307,3 +307,55 @@ describe("RaftClient that has not used a cluster yet", () => {
     expect(cluster.committed()).toEqual(["added"]);
   });
 });
+
+describe("RaftClient that reaches an empty node with its key and another cluster name", () => {
+  /** Starts node `id` on a further machine as an empty node of "other", and returns its host. */
+  function startOtherNode(cluster: InterceptedCluster, id: number, peers: string[] = []): string {
+    const machine = cluster.addMachine(id);
+    Object.assign(machine.overrides, { key: { ...cluster.key, cluster: "other" }, peers });
+    machine.start();
+    return machine.host;
+  }
+
+  it("reports its own cluster as unreachable, and then does not stop that node", async () => {
+    const cluster = new InterceptedCluster();
+    const client = await cluster.connect({ peers: [startOtherNode(cluster, 4)] });
+    expect((await expectFailure(cluster, client.status())).code).toBe("UNREACHABLE");
+    expect(cluster.requestsOf("status").length).toBeGreaterThan(0);
+    await expectFailure(cluster, client.stopNode(4));
+    expect(cluster.machine(4).running).toBe(true);
+  });
+
+  it("omits that node from a survey", async () => {
+    const cluster = new InterceptedCluster();
+    await cluster.bootstrap();
+    const client = await cluster.connect({ peers: [startOtherNode(cluster, 4)] });
+    const nodes = await cluster.settled(client.survey((survey) => survey.nodes()));
+    expect(nodes.map(({ hello }) => hello.id)).toEqual([1, 2, 3]);
+  });
+
+  it("ignores a report that its own empty node relays, and keeps using its own node", async () => {
+    const cluster = new InterceptedCluster();
+    cluster.machine(1).start();
+    startOtherNode(cluster, 4, [cluster.machine(1).host]);
+    await cluster.runFor(2_000);
+    cluster.cutRequestsTo(4);
+    const client = await cluster.connect();
+    for (let round = 0; round < 2; round++) {
+      const { reports } = await cluster.settled(client.status());
+      expect(reports.map(({ id }) => id)).toEqual([1]);
+    }
+    expect(cluster.requestsOf("status").map(({ request }) => request.targetId)).toContain(4);
+  });
+
+  it("still uses the report of a member that an older build has added under that name", async () => {
+    const cluster = new InterceptedCluster();
+    await cluster.bootstrap();
+    cluster.alter("status", ({ report }, node) =>
+      node === 3 ? { report: { ...report, cluster: "other" } } : {},
+    );
+    const client = await cluster.connect();
+    const { reports } = await cluster.settled(client.status());
+    expect(reports.map(({ id }) => id).toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
+  });
+});
