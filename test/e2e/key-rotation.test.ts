@@ -108,7 +108,7 @@ describe("raft key rotate --finish, if the key file names another cluster", () =
     const pathOf = (name: string) => join(fixture.directory, "work", name);
     await fixture.mustRun(["key", "new", "--key-file", "own.key"]);
     fs.copyFileSync(pathOf("own.key"), pathOf("other.key"));
-    // With two members, this machine stores addresses at which the key is valid under any name.
+    // With two members, this machine stores addresses that the check of the other name also dials.
     for (const id of [5, 6]) fixture.up(id, "--voters", "5,6", ...OWN);
     await fixture.ready();
     await fixture.mustRun(["key", "rotate", ...OWN]);
