@@ -284,6 +284,31 @@ const RESTORE: Readonly<Record<string, Row>> = {
     command: "restore source --id 1 --save-old old",
     changes: ["disk", "old"],
   },
+  "refuses RAFT_DATA_DIR if it has another cluster's data, even with --save-old": {
+    data: { ...SOURCE, disk: {} },
+    variable: "disk",
+    command: "restore source --id 1 --cluster trial --save-old old",
+    code: 8,
+    prints: /~\/disk: it belongs to node 1 of cluster "shop"\n.*"trial" its own directory.*\n$/,
+  },
+  "names the cluster that owns its --data-dir, and does not advise stopping that node": {
+    data: { ...SOURCE, disk: { isRunning: true } },
+    command: "restore source --id 1 --cluster trial --data-dir disk",
+    code: 8,
+    prints: /^error: .* it belongs to node 1 of cluster "shop"\n.*its own directory.*\n$/,
+  },
+  "refuses a link in the default location that leads to another cluster's data": {
+    data: { ...SOURCE, disk: {} },
+    links: { [TRIAL]: "disk" },
+    command: "restore source --id 1 --cluster trial --data-dir off --save-old old",
+    code: 8,
+    prints: /it belongs to node 1 of cluster "shop"/,
+  },
+  "renames a cluster in place if the command line has --data-dir and --save-old": {
+    data: { ...SOURCE, disk: {} },
+    command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
+    changes: ["disk", "old"],
+  },
   "writes through a recorded link in the default location": {
     data: { ...SOURCE, "disk/1": { isRecorded: false } },
     links: { "state/raft/shop": "disk" },
