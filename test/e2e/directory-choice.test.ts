@@ -304,6 +304,19 @@ const RESTORE: Readonly<Record<string, Row>> = {
     code: 8,
     prints: /it belongs to node 1 of cluster "shop"/,
   },
+  "ends with a caution about the ports if the new cluster has another name": {
+    data: SOURCE,
+    command: "restore source --id 1 --cluster trial",
+    changes: [TRIAL],
+    prints:
+      /--id 1 --cluster trial\n[^]*add-the-other-nodes\nCaution: If cluster "shop" .*\n +--port off --http off --etcd off\n$/,
+  },
+  "has no such caution if the name stays": {
+    data: SOURCE,
+    command: "restore source --id 1",
+    changes: [SHOP],
+    prints: /add-the-other-nodes\n$/,
+  },
   "renames a cluster in place if the command line has --data-dir and --save-old": {
     data: { ...SOURCE, disk: {} },
     command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
