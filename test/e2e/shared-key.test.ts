@@ -1,8 +1,10 @@
 /** Tests that clusters with one key and different names stay apart, even with listed peers. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
 
 /** Starts a one-node cluster with a key. `trial` has the options that reach it as "trial". */
 async function startRealCluster() {
@@ -21,5 +23,81 @@ describe("a process that has a cluster's key and addresses, but another name", (
     const clear = ["kv", "clear", "--yes", "--timeout", "2s", ...trial];
     await expectFailure(fixture, clear, 3, 'cannot reach cluster "trial"');
     expect(await fixture.mustRun(["kv", "get", "color"])).toBe("blue\n");
+  });
+
+  it("can neither show nor stop an empty node of that cluster", async () => {
+    const { fixture, trial, otherPort } = await startRealCluster();
+    await fixture.up(4, "--join-only", "--port", otherPort).waitForLine(/not_member/);
+    for (const command of [["status"], ["stop", "4"]]) {
+      const args = [...command, "--timeout", "2s", ...trial];
+      await expectFailure(fixture, args, 3, 'cannot reach cluster "trial"');
+    }
+    expect(await fixture.mustRun(["status"])).toMatch(/^ *4 +non-member/m);
+  });
+});
+
+describe("a trial restore beside a running node whose options are in raft.env", () => {
+  it("leaves that node its data and its ports, from the restore to the wipe", async () => {
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
+    const pathOf = (name: string): string => join(fixture.directory, name);
+    const [port, http, etcd] = await freePorts(3);
+    const variables = {
+      RAFT_ID: 1,
+      RAFT_CLUSTER: fixture.cluster,
+      RAFT_PEERS: `127.0.0.1:${port}`,
+      RAFT_DATA_DIR: pathOf("real"),
+      RAFT_PORT: port,
+      RAFT_HTTP: http,
+      RAFT_ETCD: etcd,
+    };
+    const lines = Object.entries(variables).map(([name, value]) => `${name}=${value}\n`);
+    mkdirSync(pathOf("config/raft"), { recursive: true });
+    writeFileSync(pathOf("config/raft/raft.env"), lines.join(""), { mode: 0o644 });
+    await fixture.mustRun(["key", "new", "--key-file", pathOf("config/raft/raft.key")]);
+    let real = fixture.start(["up", "--size", "1"]);
+    await real.ready();
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await fixture.mustRun(["backup", pathOf("backup")]);
+
+    const name = ["--cluster", "trial"];
+    const directory = ["--data-dir", pathOf("trial")];
+    const restore = ["restore", pathOf("backup"), "--id", "1", ...name];
+    await expectFailure(fixture, restore, 8, `node 1 of cluster "${fixture.cluster}"`);
+    const output = await fixture.mustRun([...restore, ...directory]);
+    const printed = output.match(/(?<=^ +)--.*/gm)!.flatMap((line) => line.split(" "));
+    const trial = fixture.start(["up", ...printed]);
+    await trial.ready();
+    expect(await fixture.mustRun(["kv", "get", "color", ...name])).toBe("blue\n");
+
+    await real.stop();
+    real = fixture.start(["up"]);
+    await real.ready();
+    const post = (url: string, body: string): Promise<unknown> =>
+      until(`${url} accepts a write`, async () => {
+        const request = { method: "POST", body, keepalive: false };
+        return (await fetch(url, request).catch(() => null))?.ok;
+      });
+    const writeThroughPorts = async (text: string): Promise<void> => {
+      await post(`http://127.0.0.1:${http}/log`, text);
+      const put = JSON.stringify({ key: btoa(text), value: btoa("written") });
+      await post(`http://127.0.0.1:${etcd}/v3/kv/put`, put);
+    };
+    await writeThroughPorts("during");
+
+    const clear = ["kv", "clear", "--yes", ...name];
+    await fixture.mustRun(clear);
+    expect(await fixture.mustRun(["kv", "list", ...name])).toBe("");
+    await fixture.mustRun(["stop", "1", ...name]);
+    expect((await trial.exited).code).toBe(0);
+    // Only the real node now responds at the address in RAFT_PEERS.
+    await expectFailure(fixture, [...clear, "--timeout", "2s"], 3, 'cannot reach cluster "trial"');
+    await fixture.mustRun(["wipe", "1", "--yes", ...name, ...directory]);
+    await writeThroughPorts("after");
+
+    expect(await fixture.mustRun(["kv", "list", "--keys-only"])).toBe("after\ncolor\nduring\n");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("during\nafter\n");
+    expect(await fixture.mustRun(["status"])).toContain(`127.0.0.1:${port}`);
+    expect(real.isUp).toBe(true);
+    expect(trial.lines.join("\n")).not.toContain("EADDRINUSE");
   });
 });
