@@ -159,6 +159,30 @@ describe("a restore of a cluster that served etcd's API", () => {
   });
 });
 
+describe("raft recover beside a trial restore under the same name", () => {
+  it("says which log was restored, and up to which index", async () => {
+    const fixture = await startCluster(1);
+    const [backup, trial] = [join(fixture.directory, "backup"), join(fixture.directory, "trial")];
+    await fixture.mustRun(["send", "in the backup"]);
+    await fixture.mustRun(["backup", backup]);
+    await fixture.mustRun(["send", "only in the real log"]);
+    await fixture.node(1).stop();
+    const restored = await fixture.mustRun(["restore", backup, "--id", "1", "--data-dir", trial]);
+    const origin = `This log was restored or recovered, and took the entries ${restored.match(/up to index \d+/)![0]} from`;
+    await fixture.up(1, "--data-dir", trial).ready();
+    // The write waits until the record that skips the indexes is on disk.
+    await fixture.mustRun(["send", "only in the trial"]);
+    await fixture.node(1).stop();
+
+    const question = await expectFailure(fixture, ["recover", "--yes"], 2, "cannot tell which");
+    const [first, second] = question.match(/Node 1 in .*/g)!;
+    expect(first).toMatch(new RegExp(`trial: last index \\d{15,}, .* ${origin}`));
+    expect(second).toMatch(/: last index \d, (?!.*restored)/);
+    const chosen = ["recover", "--data-dir", trial];
+    await expectFailure(fixture, chosen, 2, `Directory: ${trial}\n    ${origin}`);
+  });
+});
+
 describe("--save-old", () => {
   it("says where the old data is if the restore fails after the wipe", async () => {
     const fixture = await startCluster(1);

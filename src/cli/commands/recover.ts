@@ -307,7 +307,10 @@ function checkNoOtherCandidate(
   const candidates = [...others, ...(best === undefined ? [] : [best])]
     .toSorted((a, b) => compareLogs(a.data, b.data))
     .map(({ node: { id, directory }, data }) => ({
-      description: `Node ${id} in ${directory}: ${formatLogState(data)}.`,
+      description: [
+        `Node ${id} in ${directory}: ${formatLogState(data)}.`,
+        ...formatLogOrigin(data),
+      ].join(" "),
       cluster,
       dataDir: directory,
     }));
@@ -340,6 +343,18 @@ function formatLogEnd({ lastTerm, lastIndex }: LogEnd): string {
 function formatLogState(data: Inspection): string {
   const used = data.lastUsedMs === null ? "" : `, last used ${formatDayAndTime(data.lastUsedMs)}`;
   return `${formatLogEnd(data)}${used}`;
+}
+
+/**
+ * Returns the sentence that identifies a restored or recovered log, or none for any other log. Its
+ * term and index jump at its first start, so it can look newer than a log with more entries.
+ */
+function formatLogOrigin({ identity }: Inspection): readonly string[] {
+  const predecessor = identity?.bootstrapRecord?.predecessor ?? null;
+  if (predecessor === null) return [];
+  return [
+    `This log was restored or recovered, and took the entries up to index ${predecessor.index} from its predecessor.`,
+  ];
 }
 
 /** Explains why the recovery was refused, and what to do instead. */
@@ -484,6 +499,7 @@ function formatRemainingNodes(
   const localLines = survivors.flatMap(({ node: { id, directory }, data }) => [
     `  Node ${id} (on this machine): ${formatLogState(data)}`,
     `    Directory: ${directory}`,
+    ...formatLogOrigin(data).map((sentence) => `    ${sentence}`),
   ]);
   const isLocal = (id: NodeId): boolean => isSurvivor(id, survivors);
   const remoteLines = reportsWithSameLog(status, best.identity)
