@@ -192,6 +192,14 @@ describe("raft up --local", () => {
     const separate = fixture.start(/raft (up .*)/.exec(stderr)![1]!.split(" "), { env });
     await separate.waitForLine(/bootstrap\.completed/);
     expect(separate.lines.join("\n")).toContain('cluster "local"');
+    expect(stderr).not.toContain("--ui");
+  });
+
+  it("keeps the --ui of the demo in that way out", async () => {
+    const fixture = await createMachineWithData();
+    const env = { RAFT_CLUSTER: "g4" };
+    const { stderr } = await fixture.run(["up", "--local", "1", "--ui"], { env });
+    expect(stderr).toMatch(/raft up --local 1 --cluster local --ui\n/);
   });
 });
 

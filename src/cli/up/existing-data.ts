@@ -59,10 +59,11 @@ export function checkIsLocalData(
       args.text(name) === null ? [] : ` --${name} ${OFF}`,
     );
     const name = cluster === LOCAL_CLUSTER ? "demo" : LOCAL_CLUSTER;
+    const page = args.isEnabled("ui") ? " --ui" : "";
     const message = advice(
       `cannot use --local on the data of node ${id} of cluster "${cluster}", because --local did not create that node\n` +
         `The data in ${path} is unchanged. To run a separate cluster on this machine:`,
-      `${executable} up --local ${args.text("local")} --cluster ${name}${defaults.join("")}`,
+      `${executable} up --local ${args.text("local")} --cluster ${name}${defaults.join("")}${page}`,
     );
     throw new CommandError(message, EXIT.rejected);
   }
