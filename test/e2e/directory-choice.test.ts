@@ -83,6 +83,11 @@ const WIPE: Readonly<Record<string, Row>> = {
     command: "wipe 1 --yes",
     asks: [[SHOP], ["disk"]],
   },
+  "asks if only some of the nodes in the default location have been part of a cluster": {
+    data: { [SHOP]: { entries: 0 }, [SHOP_2]: { id: 2 }, disk: { cluster: "trial" } },
+    command: "wipe all --yes",
+    asks: [[SHOP, SHOP_2], ["disk"]],
+  },
   "keeps --save-old in the commands for two directories": {
     data: { [SHOP]: {}, disk: {} },
     command: "wipe 1 --save-old old --yes",
