@@ -1,7 +1,7 @@
 /** Tests that a node has only the options of its current start, and what its data still decides. */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -13,6 +13,11 @@ const canMount = spawnSync("unshare", ["--mount", "true"]).status === 0;
 /** Creates a machine on which only the options name the cluster. */
 function createMachine() {
   return createFixture({ cluster: "lab", env: { RAFT_CLUSTER: "" } });
+}
+
+/** Returns a wrapper that mounts an empty disk at `directory`, which only its process can see. */
+function withDiskAt(directory: string): readonly string[] {
+  return ["unshare", "--mount", "sh", "-c", `mount -t tmpfs none ${directory} && exec "$0" "$@"`];
 }
 
 function isOpen(port: string): Promise<boolean> {
@@ -104,8 +109,7 @@ describe("raft up", () => {
     const fixture = createFixture();
     const disk = join(fixture.directory, "disk");
     mkdirSync(disk);
-    const mount = `mount -t tmpfs none ${disk} && exec "$0" "$@"`;
-    const wrapper = ["unshare", "--mount", "sh", "-c", mount];
+    const wrapper = withDiskAt(disk);
     const up = ["up", "--id", "1", "--size", "1", "--data-dir", join(disk, "1")];
     await fixture.start(up, { wrapper }).ready();
     await fixture.node(1).stop();
@@ -139,6 +143,18 @@ describe("raft up", () => {
     await expectFailure(fixture, ["wipe", "all", "--yes"], 2, /add --data-dir/);
     rmSync(join(disk, "1"), { recursive: true });
     await fixture.restart(1).ready();
+  });
+
+  it.skipIf(!canMount)("starts no empty node behind a link to an unmounted disk", async () => {
+    const fixture = createMachine();
+    const disk = join(fixture.directory, "disk");
+    for (const path of [disk, join(fixture.directory, "state/raft")]) mkdirSync(path);
+    symlinkSync(disk, join(fixture.directory, "state/raft/lab"));
+    const up = ["up", "--id", "1", "--size", "1", "--cluster", "lab"];
+    await fixture.start(up, { wrapper: withDiskAt(disk) }).ready();
+    await fixture.node(1).stop();
+    await expectFailure(fixture, up, 8, /DATA_DIR_MISSING/);
+    expect(readdirSync(disk)).toEqual([]);
   });
 
   it("names the cluster of --local if it starts a node of another one", async () => {
