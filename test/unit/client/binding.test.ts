@@ -351,8 +351,8 @@ describe("RaftClient that reaches an empty node with its key and another cluster
   it("still uses the report of a member that an older build has added under that name", async () => {
     const cluster = new InterceptedCluster();
     await cluster.bootstrap();
-    cluster.alter("status", ({ report }, node) =>
-      node === 3 ? { report: { ...report, cluster: "other" } } : {},
+    cluster.alter("status", ({ report }) =>
+      report.id === 3 ? { report: { ...report, cluster: "other" } } : {},
     );
     const client = await cluster.connect();
     const { reports } = await cluster.settled(client.status());
