@@ -144,9 +144,14 @@ export class AdminClient {
     limit: TimeLimit,
     asLeader: boolean,
   ): Promise<void> {
-    const { bootId } = await this.rpc.request({ type: "leader" }, id, limit);
+    const { rpc } = this;
+    let { bootId } = await rpc.request({ type: "leader" }, id, limit);
+    // An empty node may have another cluster name, which only its report shows. The client ignores
+    // such a report, so the request then fails.
+    if (rpc.tracker.connection(id)?.remote.hello.clusterId === null)
+      bootId = (await rpc.request({ type: "status", targetId: null }, id, limit)).report.bootId;
     const request = { type: "stop", bootId, kill, by: this.userHost, asLeader } as const;
-    await this.rpc.request(request, id, limit).catch((error: unknown) => {
+    await rpc.request(request, id, limit).catch((error: unknown) => {
       // The rejection "outdated" means that the process has already exited, which is the requested
       // result.
       if (rejectionOf(error)?.code !== "outdated") throw error;

@@ -317,12 +317,19 @@ describe("RaftClient that reaches an empty node with its key and another cluster
     return machine.host;
   }
 
-  it("reports its own cluster as unreachable, and then does not stop that node", async () => {
+  it("reports its own cluster as unreachable, and asks that node only once", async () => {
     const cluster = new InterceptedCluster();
     const client = await cluster.connect({ peers: [startOtherNode(cluster, 4)] });
     expect((await expectFailure(cluster, client.status())).code).toBe("UNREACHABLE");
-    expect(cluster.requestsOf("status").length).toBeGreaterThan(0);
+    expect(cluster.requestsOf("status")).toHaveLength(1);
+  });
+
+  it("does not stop that node, even if it has not seen the node's report yet", async () => {
+    const cluster = new InterceptedCluster();
+    await cluster.bootstrap();
+    const client = await cluster.connect({ peers: [startOtherNode(cluster, 4)] });
     await expectFailure(cluster, client.stopNode(4));
+    expect(cluster.requestsOf("leader").map(({ node }) => node)).toContain(4);
     expect(cluster.machine(4).running).toBe(true);
   });
 
