@@ -203,7 +203,11 @@ export function readUpSettings(
     version: context.version,
   });
   const [first = id, ...others] = isParent ? initialVoters : [id];
-  const wanted = { ...ports, page, isParent, localDirectory: isChild ? directory : null };
+  // An older build may have added this node under a wrong name. Its gateway and its page are
+  // clients, and can reach it only under the name in its bootstrap record.
+  const clientCluster = readLocalIdentity(directory)?.bootstrapRecord?.cluster ?? cluster;
+  const localDirectory = isChild ? directory : null;
+  const wanted = { ...ports, page, isParent, localDirectory, clientCluster };
   const nodes: UpSettings["nodes"] = [settingsOf(first), ...others.map(settingsOf)];
   // A variable cannot waive the key, because it would look harmless until the key goes missing.
   const waivesKey = reader.isOff("key-file") && reader.isOnCommandLine("key-file");
@@ -291,20 +295,20 @@ function readServices(
     readonly isParent: boolean;
     /** The directory of the `--local` cluster, if this process runs one of its nodes. */
     readonly localDirectory: string | null;
+    /** The cluster name with which the HTTP gateway and the web UI connect. */
+    readonly clientCluster: string;
   },
   target: Omit<ClusterTarget, "reloadKey">,
 ): readonly ServiceSettings[] {
-  const { http, etcd, page, isParent, localDirectory } = wanted;
+  const { http, etcd, page, isParent, localDirectory, clientCluster } = wanted;
   const { cluster, keyPath } = target;
-  const targetArgs = [
-    `--cluster=${cluster}`,
-    ...(keyPath === null ? [] : [`--key-file=${keyPath}`]),
-  ];
+  const keyArgs = keyPath === null ? [] : [`--key-file=${keyPath}`];
   // The explicit timeout keeps a service from inheriting RAFT_TIMEOUT, which does not apply to
   // `raft up`.
-  const clientArgs = [...targetArgs, `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`];
+  const timeout = `--timeout=${DEFAULT_SEND_TIMEOUT_MS}ms`;
+  const clientArgs = [`--cluster=${clientCluster}`, ...keyArgs, timeout];
   if (etcd !== null) checkCredentials(etcd, target);
-  const store = storeService(etcd, localDirectory, targetArgs);
+  const store = storeService(etcd, localDirectory, [`--cluster=${cluster}`, ...keyArgs]);
   // The other ports of `--local` belong to its parent process, so that they outlive any one node.
   if (localDirectory !== null) return [store];
   const services: ServiceSettings[] = [];
