@@ -322,6 +322,12 @@ const RESTORE: Readonly<Record<string, Row>> = {
     changes: [SHOP],
     prints: /add-the-other-nodes\n$/,
   },
+  "names the running owner even with --data-dir and --save-old": {
+    data: { ...SOURCE, disk: { isRunning: true } },
+    command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
+    code: 8,
+    prints: /^warning: ~\/disk belongs to node 1 of cluster "shop"\n[^]*is in use/,
+  },
   "renames a cluster in place if the command line has --data-dir and --save-old": {
     data: { ...SOURCE, disk: {} },
     command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
