@@ -1,12 +1,21 @@
 /** Tests that one reachable node is enough on a LAN that delivers no multicast or broadcast. */
 
 import { describe, expect, it, type TestContext } from "vitest";
-import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import {
+  bootstrapLan,
+  createLan,
+  type LanHost,
+  noLanReason,
+  waitForSavedAddresses,
+} from "../support/e2e/lan-fixture.ts";
+
+/** Returns the address to which a test may move a host. */
+const newAddressOf = ({ id }: LanHost): string => `10.77.0.${100 + id}`;
 
 function createLanWithoutMulticast(count: number, { onTestFinished }: TestContext): LanHost[] {
   const machines = createLan(count, onTestFinished);
   for (const machine of machines) {
-    machine.dropMulticastAndBroadcast();
+    machine.dropMulticastAndBroadcast(newAddressOf(machine));
     machine.env["RAFT_TIMEOUT"] = "20s";
   }
   return machines;
@@ -116,6 +125,22 @@ describe.skipIf(noLanReason !== null).concurrent("nodes on a LAN without multica
     );
     await first.node(1).kill();
     await others[0]!.mustRun(["send", "without node 1"]);
+  });
+
+  it("reconnect after all addresses have changed, if the others name the first node's new one", async (context) => {
+    const machines = createLanWithoutMulticast(3, context);
+    const [first, second, third] = machines as [LanHost, LanHost, LanHost];
+    await bootstrapLan(machines, "--peers", first.address);
+    await first.mustRun(["send", "at the old addresses"]);
+    for (const machine of machines) await waitForSavedAddresses(machine);
+    for (const machine of machines) await machine.node(machine.id).stop();
+    for (const machine of machines) machine.changeAddress(newAddressOf(machine));
+    first.up(1);
+    for (const machine of [second, third]) machine.up(machine.id, "--peers", newAddressOf(first));
+    await first.runUntil(["status", "--check"], 0);
+    await first.node(1).kill();
+    await second.mustRun(["send", "without node 1"]);
+    expect(await third.mustRun(["log", "--raw"])).toBe("at the old addresses\nwithout node 1\n");
   });
 
   it.for([

@@ -140,12 +140,16 @@ export class LanHost extends ProcessFixture {
   /**
    * Drops incoming multicast and broadcast packets, as cloud networks do. The neighbor discovery of
    * IPv6 keeps working.
+   *
+   * @param laterAddresses - The addresses of the same IP family that the host will get later. It
+   *   receives packets only at these and at its original address.
    */
-  dropMulticastAndBroadcast(): void {
+  dropMulticastAndBroadcast(...laterAddresses: readonly string[]): void {
+    const own = `{ ${[this.address, ...laterAddresses].join(", ")} }`;
     this.#applyRules(`table inet cloud {
       chain input {
         type filter hook input priority 0;
-        iifname "eth0" ${this.#nftHeader} daddr != ${this.address} meta l4proto != icmpv6 drop;
+        iifname "eth0" ${this.#nftHeader} daddr != ${own} meta l4proto != icmpv6 drop;
       }
     }`);
   }
