@@ -332,6 +332,7 @@ const RESTORE: Readonly<Record<string, Row>> = {
     data: { ...SOURCE, disk: {} },
     command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
     changes: ["disk", "old"],
+    prints: /node 1 of cluster "shop"\n +With --save-old, the new cluster "trial" replaces that/,
   },
   "writes through a recorded link in the default location": {
     data: { ...SOURCE, "disk/1": { isRecorded: false } },
