@@ -373,8 +373,9 @@ export class Core {
   }
 
   /**
-   * Records that a peer has connected with a new process. A leader then probes the peer's log
-   * again, because the messages in flight to the old process are lost.
+   * Records a new connection to a peer, which has either restarted or only reconnected. A leader
+   * then probes the peer's log again or repeats its snapshot, because the messages in flight are
+   * lost.
    */
   reportPeerRestarted(peer: NodeIdentity, nowMs: MonotonicMs): void {
     this.#advanceTime(nowMs);

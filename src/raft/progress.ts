@@ -87,7 +87,7 @@ export interface Progress {
   pollRound: number;
   /** The time of the follower's last reply to a new round, or of the creation of this record. */
   lastContactMs: MonotonicMs;
-  /** The process that sent the last reply. Null until the follower replies. */
+  /** The process that sent the last reply. Null until the follower's current process replies. */
   bootId: BootId | null;
   /** The highest commit index that the leader has sent to the follower. */
   sentCommitIndex: LogIndex;
