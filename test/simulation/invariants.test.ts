@@ -6,6 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { RECORD_KIND, type RecordKind } from "../../src/formats/record.ts";
 import { encodeChunk } from "../../src/formats/store-log.ts";
+import type { TracedMessage } from "../../src/formats/trace/events.ts";
 import type { Vote } from "../../src/raft/types.ts";
 import { configurationOf, FakeReplica, incarnationOf } from "../support/simulator/fake-replica.ts";
 import { InvariantFixture, recordOf } from "../support/simulator/invariant-fixture.ts";
@@ -13,6 +14,7 @@ import * as implementation from "../support/simulator/invariants/implementation.
 import * as paper from "../support/simulator/invariants/paper.ts";
 import { replicaCanStart } from "../support/simulator/invariants/store.ts";
 import type { DurableRecord } from "../support/simulator/record-tree.ts";
+import { stub } from "../support/stub.ts";
 
 function voteFor(id: number): Vote {
   return { id, incarnation: incarnationOf(id), bootId: "b".repeat(32) };
@@ -94,6 +96,71 @@ describe("the simulator's check of the durable index", () => {
     expect(fixture.onStateChange(replica)).toBeNull();
     replica.durableIndex = 2;
     expect(fixture.onStateChange(replica)).toContain("its disk holds nothing there");
+  });
+
+  it("also reports such an entry below a snapshot that is only in memory", () => {
+    const fixture = new InvariantFixture(paper.durableIndex);
+    fixture.logs.set(1, [recordOf(1, 1, 11)]);
+    const below = (durableIndex: number) => new FakeReplica({ baseIndex: 10, durableIndex });
+    expect(fixture.onStateChange(below(1))).toBeNull();
+    expect(fixture.onStateChange(below(2))).toContain("entry 2 as durable; its disk ends at 1");
+    expect(fixture.onStateChange(below(10))).toContain("entry 10 as durable; its disk ends at 1");
+    fixture.tip = recordOf(1, 2, 12);
+    expect(fixture.onStateChange(below(1))).toContain("its disk has term 1 there instead of 2");
+  });
+});
+
+describe("the simulator's check of messages", () => {
+  /** Returns a fixture in which node 1 has term 1, no vote and one entry on its disk. */
+  function createFixture(): InvariantFixture {
+    const fixture = new InvariantFixture(paper.durableMessages);
+    fixture.hardState = { term: 1, votedFor: null };
+    fixture.logs.set(1, [recordOf(1, 1, 11)]);
+    return fixture;
+  }
+  const message = (fields: Partial<TracedMessage>) => stub<TracedMessage>({ term: 1, ...fields });
+
+  it("reports a term that is not on disk, except in a pre-vote", () => {
+    const fixture = createFixture();
+    expect(fixture.onSend(message({ type: "heartbeat" }))).toBeNull();
+    expect(fixture.onSend(message({ type: "preVote", term: 2 }))).toBeNull();
+    const violation = "node 1 sends term 2; its disk has term 1";
+    expect(fixture.onSend(message({ type: "heartbeat", term: 2 }))).toBe(violation);
+  });
+
+  it.each([
+    [1, message({ type: "vote" })],
+    [2, message({ type: "voteReply", result: "granted" })],
+  ])("reports a vote for node %i that is not on disk", (candidate, vote) => {
+    const fixture = createFixture();
+    fixture.votes.set(1, new Map([[1, [voteFor(3)]]]));
+    expect(fixture.onSend(vote)).toContain(
+      `votes for node ${candidate} in term 1; its disk has no`,
+    );
+    fixture.votes.set(1, new Map([[1, [voteFor(candidate)]]]));
+    expect(fixture.onSend(vote)).toBeNull();
+  });
+
+  it("reports an acknowledged entry that is not on disk, even below a snapshot in memory", () => {
+    const fixture = createFixture();
+    const ack = (matchIndex: number) =>
+      message({ type: "appendReply", result: "matched", matchIndex });
+    const installing = new FakeReplica({ baseIndex: 10 });
+    expect(fixture.onSend(ack(1), installing)).toBeNull();
+    expect(fixture.onSend(ack(2), installing)).toContain(
+      "acknowledges entry 2; its disk ends at 1",
+    );
+    const replaced = new FakeReplica({ termRuns: [{ firstIndex: 1, term: 2 }] });
+    expect(fixture.onSend(ack(1), replaced)).toContain("its disk has term 1 there instead of 2");
+  });
+
+  it("reports a durable index that the disk has never reached", () => {
+    const fixture = createFixture();
+    const reply = (durableIndex: number) => message({ type: "heartbeatReply", durableIndex });
+    expect(fixture.onSend(reply(2))).toContain("reports entry 2 as durable; its disk ends at 1");
+    fixture.onSync();
+    fixture.logs.set(1, []);
+    expect(fixture.onSend(reply(1))).toBeNull();
   });
 });
 

@@ -45,6 +45,13 @@ export class CommittedLog {
     return this.tip?.header.lastIndex ?? 0;
   }
 
+  /** Returns the term of the committed entry at `index`, or undefined if it is not known. */
+  termAt(index: LogIndex): Term | undefined {
+    let record = index > this.lastIndex ? null : this.tip;
+    while (record !== null && record.header.firstIndex > index) record = record.previous;
+    return record?.header.term;
+  }
+
   /** Records the current commit index of a node. Returns null if that index has not increased. */
   observe(machine: FaultyMachine, replica: Replica): CommitAdvance | null {
     const { core, log } = replica;

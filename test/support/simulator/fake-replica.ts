@@ -45,6 +45,7 @@ export class FakeReplica implements ObservedCore, ObservedLog {
   term: Term = 1;
   commitIndex: LogIndex = 0;
   durableIndex: LogIndex = 0;
+  baseIndex: LogIndex = 0;
   firstReadableIndex: LogIndex = 1;
   /** The chained checksum of each log entry, starting at index 1. The length is the last index. */
   checksums: readonly number[] = [];
@@ -54,7 +55,6 @@ export class FakeReplica implements ObservedCore, ObservedLog {
   readonly matchIndexes = new Map<NodeId, LogIndex>();
   readonly core: ObservedCore = this;
   readonly log: ObservedLog = this;
-  readonly baseIndex = 0;
   readonly repair = stub<DiskLog["repair"]>({ corruptRanges: [] });
   readonly isStateKnown = true;
   readonly configuration = configurationOf(0, 1, 2, 3);
@@ -89,7 +89,8 @@ export class FakeReplica implements ObservedCore, ObservedLog {
     return this.termRuns;
   }
 
-  termAt(index: LogIndex): Term {
+  termAt(index: LogIndex): Term | undefined {
+    if (index < this.baseIndex) return undefined;
     return this.termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 1;
   }
 }

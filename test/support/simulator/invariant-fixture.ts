@@ -2,6 +2,7 @@
 
 import type { LogIndex, NodeId, Term } from "../../../src/base/types.ts";
 import { RECORD_KIND } from "../../../src/formats/record.ts";
+import type { TracedMessage } from "../../../src/formats/trace/events.ts";
 import type { Vote } from "../../../src/raft/types.ts";
 import { stub } from "../stub.ts";
 import type { CommitAdvance, CommittedLog } from "./committed-log.ts";
@@ -93,6 +94,10 @@ export class InvariantFixture {
     return this.tip?.header.lastIndex ?? 0;
   }
 
+  termAt(index: LogIndex): Term | undefined {
+    return index === this.lastIndex ? this.tip?.header.term : undefined;
+  }
+
   /** Reports to the invariant that the state of `replica`, which runs as node `id`, has changed. */
   onStateChange(replica: FakeReplica, id = 1): string | null | undefined {
     return this.#check.onStateChange?.(machineOf(id), replica.asReplica);
@@ -100,6 +105,11 @@ export class InvariantFixture {
 
   onSample(replica: FakeReplica): string | null | undefined {
     return this.#check.onSample?.(machineOf(1), replica.asReplica);
+  }
+
+  /** Reports to the invariant that node 1 sends `message` to node 2. */
+  onSend(message: TracedMessage, replica = new FakeReplica()): string | null | undefined {
+    return this.#check.onSend?.(machineOf(1), replica.asReplica, 2, message);
   }
 
   onSync(): string | null | undefined {
@@ -134,7 +144,13 @@ export class InvariantFixture {
       logs.get(id)?.find(({ header }) => header.lastIndex === index) ?? null;
     const disk = stub<DurableDisk>({
       incarnation: incarnationOf(id),
-      log: { at, checksumAt: (index: LogIndex) => at(index)?.header.checksum ?? null },
+      log: {
+        at,
+        checksumAt: (index: LogIndex) => at(index)?.header.checksum ?? null,
+        get lastIndex() {
+          return logs.get(id)?.at(-1)?.header.lastIndex ?? 0;
+        },
+      },
       get votes() {
         return new Map([...(votes.get(id) ?? [])].map(([term, cast]) => [term, [...cast]]));
       },

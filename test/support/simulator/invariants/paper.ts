@@ -8,11 +8,14 @@
 
 import type { Incarnation, LogIndex, NodeId, Term } from "../../../../src/base/types.ts";
 import { isSessionKind } from "../../../../src/formats/record.ts";
+import type { TracedMessage } from "../../../../src/formats/trace/events.ts";
+import type { Replica } from "../../../../src/node/replica/replica.ts";
 import type { Core } from "../../../../src/raft/core.ts";
 import { majorityOf, votersOf } from "../../../../src/raft/membership.ts";
 import type { Member } from "../../../../src/raft/types.ts";
 import { SafetyChecker } from "../../../../src/teaching/simulator/safety-checker.ts";
 import type { DurableDisk } from "../durable-disks.ts";
+import type { FaultyMachine } from "../faulty-machine.ts";
 import type { DurableRecord } from "../record-tree.ts";
 import { type Observations, checkUnreadableEntry, type Invariant } from "./invariant.ts";
 
@@ -209,17 +212,24 @@ export const committedIsDurable: Invariant = {
 
 /**
  * Checks that the entries which a Raft core counts as durable are really on its disk (thesis §3.8).
+ * A leader counts itself toward the quorum with this index.
  */
 export const durableIndex: Invariant = {
   name: "Durable index",
-  createCheck({ disks }) {
+  createCheck(observations) {
+    const { disks } = observations;
     const seen = new WeakMap<Core, LogIndex>();
     return {
-      onStateChange(machine, { core, log }) {
+      onStateChange(machine, replica) {
+        const { core, log } = replica;
         const { durableIndex: index } = core;
         if (seen.get(core) === index) return null;
         seen.set(core, index);
-        if (index <= log.baseIndex) return null;
+        // The log has no checksum below its snapshot, and that snapshot may be only in memory.
+        if (index <= log.baseIndex) {
+          const problem = explainMissingEntry(observations, machine, replica, index);
+          return problem && `node ${machine.id} counts entry ${index} as durable; ${problem}`;
+        }
         const local = log.checksumAt(index);
         if (local === undefined) return checkUnreadableEntry(machine, log, index);
         const onDisk = disks.of(machine).log.at(index);
@@ -231,6 +241,84 @@ export const durableIndex: Invariant = {
   },
 };
 
+/**
+ * Checks that the term, the vote and the stored entries that a Raft message reports are on the disk
+ * of its sender (Figure 2: persistent state is written before a node responds).
+ *
+ * AppendEntries and requests for votes do not claim that their entries are stored. A leader sends
+ * its entries while it writes them (thesis §10.2.1).
+ */
+export const durableMessages: Invariant = {
+  name: "Durable messages",
+  createCheck(observations) {
+    const { disks } = observations;
+    /** The highest last index that each disk has had, before any truncation. */
+    const longest = new WeakMap<DurableDisk, LogIndex>();
+    const longestOf = (disk: DurableDisk): LogIndex =>
+      Math.max(longest.get(disk) ?? 0, disk.log.lastIndex);
+    return {
+      onSync(machine) {
+        const disk = disks.of(machine);
+        longest.set(disk, longestOf(disk));
+        return null;
+      },
+      onSend(machine, replica, to, message) {
+        const { id } = machine;
+        const disk = disks.of(machine);
+        const violation = checkHardState(id, to, message, disk);
+        if (violation !== null) return violation;
+        if (message.type === "appendReply" && message.result === "matched") {
+          const { matchIndex: index } = message;
+          const problem = explainMissingEntry(observations, machine, replica, index);
+          if (problem !== null) return `node ${id} acknowledges entry ${index}; ${problem}`;
+        }
+        // A reply that has waited for the sync of its term may be older than a truncation.
+        if (!("durableIndex" in message) || message.durableIndex <= longestOf(disk)) return null;
+        return `node ${id} reports entry ${message.durableIndex} as durable; its disk ends at ${disk.log.lastIndex}`;
+      },
+    };
+  },
+};
+
+/** Returns a violation unless `disk` has the term and the vote that node `id` sends to `to`. */
+function checkHardState(
+  id: NodeId,
+  to: NodeId,
+  message: TracedMessage,
+  { hardState, votes }: DurableDisk,
+): string | null {
+  // The messages of a pre-vote name a term that may not have begun.
+  if (message.type === "preVote" || message.type === "preVoteReply") return null;
+  const { term } = message;
+  const durableTerm = hardState?.hardState.term ?? 0;
+  if (term > durableTerm) return `node ${id} sends term ${term}; its disk has term ${durableTerm}`;
+  const isGranted = message.type === "voteReply" && message.result === "granted";
+  if (!isGranted && message.type !== "vote") return null;
+  const candidate = isGranted ? to : id;
+  if (votes.get(term)?.some((vote) => vote.id === candidate) === true) return null;
+  return `node ${id} votes for node ${candidate} in term ${term}; its disk has no such vote`;
+}
+
+/**
+ * Explains why a power cut would take the entry at `index` from the node on `machine`. Returns null
+ * if the entry would survive. This also works for entries that a snapshot has replaced in memory.
+ */
+function explainMissingEntry(
+  { disks, committed }: Observations,
+  machine: FaultyMachine,
+  { core, log }: Replica,
+  index: LogIndex,
+): string | null {
+  const stored = disks.of(machine).log;
+  if (index > stored.lastIndex) return `its disk ends at ${stored.lastIndex}`;
+  const record = stored.at(index);
+  // A durable snapshot covers the entry, or corruption hides the entry or its term.
+  if (record === null || !core.isLogStateKnown || !log.isStateKnown) return null;
+  const term = core.termAt(index) ?? committed.termAt(index);
+  if (term === undefined || term === record.header.term) return null;
+  return `its disk has term ${record.header.term} there instead of ${term}`;
+}
+
 interface MatchState {
   readonly incarnation: Incarnation;
   readonly term: Term;
@@ -240,7 +328,8 @@ interface MatchState {
 /**
  * Checks that a leader's matchIndex for a follower never decreases within a term, and that the
  * matched entry is on the follower's disk (Figure 2, §5.3). A follower in a later term is exempt,
- * because it may have truncated the entry.
+ * because it may have truncated the entry. For an entry that the leader has trimmed,
+ * `durableMessages` checks the follower's acknowledgment instead.
  *
  * TLA+: MonotonicMatchIndexProp.
  */
