@@ -6,6 +6,7 @@ import {
   computeChecksum,
   startsSuccessorCluster,
   readRecordHeader,
+  type RecordHeader,
 } from "../../../src/formats/record.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import {
@@ -110,20 +111,22 @@ export class DurableLog {
     const first = readBatchHeader(bytes, header.headerBytes, seed);
     if (first === null || !first.isFirst) return false;
     const { firstIndex, checksumBefore: checksum, firstBatch: batchNumber } = header;
-    const kept = header.previousSegment === 0 ? 1 : firstIndex;
-    if (header.previousSegment === 0) this.#snapshotEnd = { index: firstIndex - 1, checksum };
-    this.#entries.length = Math.min(this.#entries.length, kept);
-    while (this.#entries.length < firstIndex) this.#entries.push(undefined);
-    const baseConfiguration = header.snapshot?.configurations.at(-1) ?? null;
-    this.#cursor = {
+    const cursor = {
       segmentNumber,
       seed,
       offset: header.headerBytes,
       batchNumber,
       index: firstIndex,
       checksum,
-      baseConfiguration,
+      baseConfiguration: header.snapshot?.configurations.at(-1) ?? null,
     };
+    // A power cut can leave both headers without the records. Such a segment replaces nothing.
+    if (findRecords(bytes, cursor, first.length) === null) return false;
+    const kept = header.previousSegment === 0 ? 1 : firstIndex;
+    if (header.previousSegment === 0) this.#snapshotEnd = { index: firstIndex - 1, checksum };
+    this.#entries.length = Math.min(this.#entries.length, kept);
+    while (this.#entries.length < firstIndex) this.#entries.push(undefined);
+    this.#cursor = cursor;
     return true;
   }
 
@@ -135,33 +138,17 @@ export class DurableLog {
     if (!isExpectedBatch(bytes, cursor) && !this.#skipLostSyncMarker(bytes, cursor)) return false;
     const batch = readBatchHeader(bytes, cursor.offset, cursor.seed);
     if (batch === null) return false;
-    const from = cursor.offset + BATCH_HEADER_BYTES;
-    const end = from + batch.length;
-    const records: DurableRecord[] = [];
-    let previous = this.at(cursor.index - 1);
-    let { checksum, index } = cursor;
-    for (let offset = from; offset < end;) {
-      const header = readRecordHeader(bytes, offset);
-      if (typeof header === "string" || header.firstIndex !== index) return false;
-      assert(
-        !startsSuccessorCluster(header),
-        "a record of a successor cluster is never written to its predecessor's disks",
-      );
-      if (offset + header.bytes > end) return false;
-      if (computeChecksum(bytes, offset, header.bytes, checksum) !== header.checksum) return false;
-      previous = this.#tree.intern(bytes, offset, header, previous, cursor.baseConfiguration);
-      records.push(previous);
-      ({ checksum } = header);
-      index = header.lastIndex + 1;
-      offset += header.bytes;
+    const records = findRecords(bytes, cursor, batch.length);
+    if (records === null) return false;
+    let record = this.at(cursor.index - 1);
+    for (const { offset, header } of records) {
+      record = this.#tree.intern(bytes, offset, header, record, cursor.baseConfiguration);
+      for (let count = header.count; count > 0; count--) this.#entries.push(record);
+      cursor.index = header.lastIndex + 1;
+      cursor.checksum = header.checksum;
     }
-    for (const record of records) {
-      for (let count = record.header.count; count > 0; count--) this.#entries.push(record);
-    }
-    cursor.offset = end;
+    cursor.offset += BATCH_HEADER_BYTES + batch.length;
     cursor.batchNumber += 1;
-    cursor.index = index;
-    cursor.checksum = checksum;
     return true;
   }
 
@@ -181,6 +168,38 @@ export class DurableLog {
     cursor.batchNumber = next.batchNumber;
     return true;
   }
+}
+
+/**
+ * Returns the offset and the header of each record in the batch at `cursor`, or null if a record is
+ * incomplete or corrupt.
+ *
+ * @param length - The total size of the batch's records in bytes.
+ */
+function findRecords(
+  bytes: Uint8Array,
+  cursor: Cursor,
+  length: number,
+): readonly { readonly offset: number; readonly header: RecordHeader }[] | null {
+  const from = cursor.offset + BATCH_HEADER_BYTES;
+  const end = from + length;
+  const records = [];
+  let { checksum, index } = cursor;
+  for (let offset = from; offset < end;) {
+    const header = readRecordHeader(bytes, offset);
+    if (typeof header === "string" || header.firstIndex !== index) return null;
+    assert(
+      !startsSuccessorCluster(header),
+      "a record of a successor cluster is never written to its predecessor's disks",
+    );
+    if (offset + header.bytes > end) return null;
+    if (computeChecksum(bytes, offset, header.bytes, checksum) !== header.checksum) return null;
+    records.push({ offset, header });
+    ({ checksum } = header);
+    index = header.lastIndex + 1;
+    offset += header.bytes;
+  }
+  return records;
 }
 
 function isExpectedBatch(
