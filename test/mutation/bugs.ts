@@ -9,6 +9,7 @@ import { CLEANING_BUGS } from "./cleaning-bugs.ts";
 import { STORE_BUGS } from "./store-bugs.ts";
 
 const RANDOM_RAFT_TEST = "test/simulation/raft-random.test.ts";
+const INTERRUPTED_FLUSH_TEST = "test/simulation/scenarios-interrupted-flush.test.ts";
 const SIMULATOR = "simulator";
 /** The simulator with many clients, for bugs that appear only under load. */
 const SIMULATOR_UNDER_LOAD = "simulator under load";
@@ -78,6 +79,23 @@ export const BUGS: readonly Bug[] = [
       "  peer.matchIndex = Math.max(peer.matchIndex, reply.hintIndex);\n" +
       "  if (state.leadership !== null) advanceCommitIndex(state, state.leadership);\n",
     detectedBy: [RANDOM_RAFT_TEST],
+  },
+  {
+    name: "interrupted-write-counts",
+    description: "A follower acknowledges the entries of a write that a snapshot has interrupted.",
+    file: "src/raft/install-snapshot.ts",
+    find: "Math.min(matchingIndex, durability.durableIndex)",
+    replace: "matchingIndex",
+    detectedBy: ["test/unit/raft/replication.test.ts", INTERRUPTED_FLUSH_TEST],
+  },
+  {
+    name: "reconnect-ends-snapshot",
+    description:
+      "A follower that reconnects while it installs a snapshot counts as having lost data.",
+    file: "src/raft/replication.ts",
+    find: 'if (peer.state === "snapshot" && !isNewProcess) peer.retryAtMs = Infinity;\n  else ',
+    replace: "",
+    detectedBy: ["test/unit/raft/lost-data.test.ts", INTERRUPTED_FLUSH_TEST],
   },
   {
     name: "leader-counts-memory",
