@@ -5,6 +5,7 @@ import {
   startCluster,
   type RunningProcess,
   createFixture,
+  until,
 } from "../support/e2e/cluster-fixture.ts";
 
 interface BenchReport {
@@ -15,6 +16,7 @@ interface BenchReport {
   readonly leaderChanges: number;
   readonly longestPauseUs: number;
   readonly acknowledged: number;
+  readonly trimmed: number;
   readonly firstIndex: number;
   readonly lastIndex: number;
 }
@@ -42,7 +44,7 @@ describe("raft bench", () => {
       for (const seconds of ["0.3", "3", "30"]) {
         const commandLine = ["bench", "--json", "--seconds", seconds, ...load.split(" ")];
         report = JSON.parse(await fixture.mustRun(commandLine)) as BenchReport;
-        expect(report, load).toMatchObject({ verified: true, interrupted: false });
+        expect(report, load).toMatchObject({ verified: true, trimmed: 0, interrupted: false });
         if (report.entriesPerSecond > 0) break;
       }
       expect(report.entriesPerSecond).toBeGreaterThan(0);
@@ -66,6 +68,30 @@ describe("raft bench", () => {
     expect(stderr).toBe(
       "Warming up...\nMeasuring...\nWaiting for the last acknowledgments...\nVerifying the log...\n",
     );
+  });
+
+  it("verifies the other entries and succeeds if some have been trimmed", async () => {
+    const fixture = await startCluster(1);
+    const client = await fixture.client();
+    const runWithTrim = async (...flags: string[]) => {
+      const before = (await client.status()).nodes[0]!.lastIndex! + 10;
+      const running = fixture.start(["bench", "--rate", "100", "--seconds", "5", ...flags]);
+      for await (const { index } of client.follow({ from: before })) if (index >= before) break;
+      // Pause the benchmark, so that it cannot verify its entries before the trim.
+      process.kill(running.pid, "SIGSTOP");
+      await client.trim(before);
+      await until("the trim", async () => (await client.status()).nodes[0]!.firstIndex === before);
+      process.kill(running.pid, "SIGCONT");
+      expect((await running.exited).code).toBe(0);
+      return { running, before };
+    };
+    const { running, before } = await runWithTrim("--json");
+    const report = await waitForReport(running);
+    expect(report).toMatchObject({ verified: false, trimmed: before - report.firstIndex });
+    // The second run starts on a log that has entries.
+    const text = (await runWithTrim()).running.stdoutLines.join("\n");
+    const counts = /Partly verified: (\d+) of (\d+) .*\n.* trim deleted (\d+) entries/.exec(text)!;
+    expect(Number(counts[1]) + Number(counts[3])).toBe(Number(counts[2]));
   });
 
   it("reports partial results after Ctrl-C or a loss of quorum", async () => {
