@@ -195,6 +195,16 @@ describe("raft up --local", () => {
     expect(stderr).not.toContain("--ui");
   });
 
+  it.each([[[]], [["--http", "off", "--etcd", "off"]]])(
+    "switches off the real node's ports in that way out (options: %j)",
+    async (flags) => {
+      const fixture = await createMachineWithData();
+      const env = { RAFT_CLUSTER: "g4", RAFT_HTTP: "8080", RAFT_ETCD: "2379" };
+      const { stderr } = await fixture.run(["up", "--local", "1", ...flags], { env });
+      expect(stderr).toMatch(/raft up --local 1 --cluster local --http off --etcd off\n/);
+    },
+  );
+
   it("keeps the --ui of the demo in that way out", async () => {
     const fixture = await createMachineWithData();
     const env = { RAFT_CLUSTER: "g4" };
