@@ -38,7 +38,12 @@ export function formatIdentityProblem(
     return `corrupt data in ${path}: ${reason}\nThe node cannot start. Nothing was changed.\n${rejoinAdvice(suggestions.executable)}`;
   const failed = explainUnusable(path, reason);
   if (found === null) return `${failed}\nChoose an empty directory with --data-dir DIR.`;
-  return `${failed}\nOnly the node with ${formatNodeFlags({ ...found, dataDir: null })} can use it. Any other node needs a directory of its own.`;
+  return `${failed}\n${formatOnlyOwner(found)}`;
+}
+
+/** Explains that only `owner` can use a data directory, which the preceding sentence must name. */
+export function formatOnlyOwner(owner: NodeOfCluster): string {
+  return `Only the node with ${formatNodeFlags({ ...owner, dataDir: null })} can use it. Any other node needs a directory of its own.`;
 }
 
 /** Returns the options of `raft up` that select a node's data. Its other options are not known. */

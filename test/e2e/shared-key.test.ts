@@ -37,6 +37,34 @@ describe("a process that has a cluster's key and addresses, but another name", (
   });
 });
 
+describe("an error of a trial beside a real node", () => {
+  it.each([
+    ["stop", 2],
+    ["stop 1", 3],
+  ])("names that node, but offers no command (%s)", async (command, code) => {
+    const { fixture } = await startRealCluster();
+    const args = [...command.split(" "), "--timeout", "1s"];
+    const fact = `a node 1 of cluster "${fixture.cluster}" is running`;
+    const typed = await expectFailure(fixture, [...args, "--cluster", "trial"], code, fact);
+    expect(typed).not.toContain(`--cluster ${fixture.cluster}`);
+    // A user who has not typed the name may well mean that node.
+    const { stderr } = await fixture.run(args, { env: { RAFT_CLUSTER: "trial" } });
+    expect(stderr).toContain(`stop 1 --cluster ${fixture.cluster}`);
+  });
+
+  it.each([[[]], [["-d"]]])(
+    "does not offer to stop that node for its directory (up %j)",
+    async (flags) => {
+      const { fixture } = await startRealCluster();
+      const args = ["up", "--id", "1", "--cluster", "trial", ...flags];
+      const env = { RAFT_DATA_DIR: fixture.dataDirOf(1) };
+      const { code, stderr } = await fixture.run(args, { env });
+      expect([code, stderr]).toEqual([8, expect.stringContaining("needs a directory of its own")]);
+      expect(stderr).not.toContain("raft stop");
+    },
+  );
+});
+
 describe("raft up --local on a machine with a key", () => {
   /** Starts two local nodes, and returns the lines of their warnings about the cluster's name. */
   async function warningsOf(fixture: ProcessFixture, flags: string[], env = {}): Promise<string[]> {
