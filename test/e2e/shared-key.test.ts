@@ -35,6 +35,11 @@ describe("a process that has a cluster's key and addresses, but another name", (
     }
     expect(await fixture.mustRun(["status"])).toMatch(/^ *4 +non-member/m);
   });
+
+  it("is told to check the name and the key if it is a new node", async () => {
+    const { fixture, trial } = await startRealCluster();
+    await fixture.up(4, ...trial).waitForLine(/restart node 4 with that cluster's name and key/);
+  });
 });
 
 describe("an error of a trial beside a real node", () => {
