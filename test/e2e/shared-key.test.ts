@@ -6,6 +6,7 @@ import { freePorts } from "../bench/free-ports.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
 import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { commandsOf, readDocument, sectionOf } from "../support/guides.ts";
 
 /** Starts a one-node cluster with a key. `trial` has the options that reach it as "trial". */
 async function startRealCluster() {
@@ -16,6 +17,12 @@ async function startRealCluster() {
   await fixture.mustRun(["kv", "put", "color", "blue"]);
   const trial = ["--cluster", "trial", "--peers", `127.0.0.1:${port},127.0.0.1:${otherPort}`];
   return { fixture, trial, otherPort: `${otherPort}` };
+}
+
+/** Returns the commands of the guide's rehearsal, in which `paths` replaces the guide's paths. */
+function rehearsalCommands(paths: Readonly<Record<string, string>>): string[][] {
+  const guide = sectionOf(readDocument("src/docs/operations.md"), "Rehearse a restore");
+  return commandsOf(guide).map((args) => args.map((arg) => paths[arg] ?? arg));
 }
 
 describe("a process that has a cluster's key and addresses, but another name", () => {
@@ -119,17 +126,25 @@ describe("a trial restore beside a running node whose options are in raft.env", 
     let real = fixture.start(["up", "--size", "1"]);
     await real.ready();
     await fixture.mustRun(["kv", "put", "color", "blue"]);
+    await fixture.mustRun(["send", "before"]);
     await fixture.mustRun(["backup", pathOf("backup")]);
 
     const name = ["--cluster", "trial"];
-    const directory = ["--data-dir", pathOf("trial")];
-    const restore = ["restore", pathOf("backup"), "--id", "1", ...name];
-    await expectFailure(fixture, restore, 8, `node 1 of cluster "${fixture.cluster}"`);
-    const output = await fixture.mustRun([...restore, ...directory]);
-    const printed = output.match(/(?<=^ +)--.*/gm)!.flatMap((line) => line.split(" "));
-    const trial = fixture.start(["up", ...printed]);
+    const inherited = ["restore", pathOf("backup"), "--id", "1", ...name];
+    await expectFailure(fixture, inherited, 8, `node 1 of cluster "${fixture.cluster}"`);
+    const steps = rehearsalCommands({
+      "/mnt/nas/raft": pathOf("backup"),
+      "~/trial": pathOf("trial"),
+    });
+    expect(steps.map(([command]) => command).join()).toBe("restore,up,kv,log,stop,wipe");
+    const runStep = (step: number, ...flags: string[]) =>
+      fixture.mustRun([...steps[step]!, ...flags]);
+    const printed = (await runStep(0)).match(/(?<=^ +)--.*/gm)!.flatMap((line) => line.split(" "));
+    expect(steps[1]).toEqual(["up", ...printed]);
+    const trial = fixture.start(steps[1]!);
     await trial.ready();
-    expect(await fixture.mustRun(["kv", "get", "color", ...name])).toBe("blue\n");
+    expect(await runStep(2)).toBe("color\n");
+    expect(await runStep(3)).toContain("before");
 
     await real.stop();
     real = fixture.start(["up"]);
@@ -149,15 +164,15 @@ describe("a trial restore beside a running node whose options are in raft.env", 
     const clear = ["kv", "clear", "--yes", ...name];
     await fixture.mustRun(clear);
     expect(await fixture.mustRun(["kv", "list", ...name])).toBe("");
-    await fixture.mustRun(["stop", "1", ...name]);
+    await runStep(4);
     expect((await trial.exited).code).toBe(0);
     // Only the real node now responds at the address in RAFT_PEERS.
     await expectFailure(fixture, [...clear, "--timeout", "2s"], 3, 'cannot reach cluster "trial"');
-    await fixture.mustRun(["wipe", "1", "--yes", ...name, ...directory]);
+    await runStep(5, "--yes");
     await writeThroughPorts("after");
 
     expect(await fixture.mustRun(["kv", "list", "--keys-only"])).toBe("after\ncolor\nduring\n");
-    expect(await fixture.mustRun(["log", "--raw"])).toBe("during\nafter\n");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("before\nduring\nafter\n");
     expect(await fixture.mustRun(["status"])).toContain(`127.0.0.1:${port}`);
     expect(real.isUp).toBe(true);
     expect(trial.lines.join("\n")).not.toContain("EADDRINUSE");
