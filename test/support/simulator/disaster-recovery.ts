@@ -16,6 +16,7 @@ import { HEALTHY_LINK } from "../../../src/teaching/simulator/network.ts";
 import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { SafetyChecker } from "../../../src/teaching/simulator/safety-checker.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
+import type { LogCorruption } from "../../../src/tools/recovery/types.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";
@@ -116,15 +117,16 @@ class DisasterRecovery {
       [source, pick(this.#random, this.#oldMachines)].map((machine) => this.#send(machine)),
     );
     const check = prepareCheck?.(source);
-    const newMachine = await this.#recover(source);
+    const { newMachine, corruption } = await this.#recover(source);
     await this.#waitUntil(() => hasLeader(this.#newMachines));
     await this.#send(newMachine);
     const replica = replicaOf(newMachine);
     if (replica !== null && this.#random() < 0.5) appendTrim(replica, trimLimitOf(replica));
+    const isIntact = corruption === null || (await this.#trimCorruption(newMachine, corruption));
     // Add no nodes if the plan has only one initial member, because such a node bootstraps its own
     // cluster without contacting any other node.
-    const ids =
-      this.#cluster.plan.nodes === 1 ? [] : this.#oldMachines.slice(0, 2).map(({ id }) => id);
+    const canGrow = isIntact && this.#cluster.plan.nodes > 1;
+    const ids = canGrow ? this.#oldMachines.slice(0, 2).map(({ id }) => id) : [];
     for (const id of ids) await this.#addVoter(id);
     await this.#send(newMachine);
     // Make the links reliable, so that leaders stay in office and connected nodes reach each other.
@@ -159,12 +161,21 @@ class DisasterRecovery {
   }
 
   /** Creates the new cluster on a new machine from a copy of the disk of `source`. */
-  async #recover(source: FaultyMachine): Promise<FaultyMachine> {
+  async #recover(
+    source: FaultyMachine,
+  ): Promise<{ readonly newMachine: FaultyMachine; readonly corruption: LogCorruption | null }> {
     source.kill();
     const newMachine = this.#addNewMachine(source.id);
     newMachine.copyDisk(source);
     // A record that was trimmed before its repair may still be in a file.
-    const options = { discardsCorrupt: true };
+    let corruption: LogCorruption | null = null;
+    const options: Parameters<typeof recoverOn>[2] = {
+      discardsCorrupt: true,
+      confirm: async (_node, findings) => {
+        ({ corruption } = findings);
+        return true;
+      },
+    };
     let outcome = await recoverOn(this.#cluster, newMachine, options);
     // An earlier fault may have left entries from the future. The command then advises this option.
     if (outcome.type === "wrong clock")
@@ -175,7 +186,19 @@ class DisasterRecovery {
     this.#safetyChecker = new SafetyChecker(report, outcome.identity.bootstrapRecord?.predecessor);
     this.#cutPower(newMachine);
     newMachine.start();
-    return newMachine;
+    return { newMachine, corruption };
+  }
+
+  /**
+   * Trims the corrupt part of the recovered log, as `raft recover` advises, because no node can
+   * join before that. Returns false if the store or a state machine still needs those entries.
+   */
+  async #trimCorruption(machine: FaultyMachine, { nextFileFrom }: LogCorruption): Promise<boolean> {
+    const replica = replicaOf(machine);
+    if (replica === null || trimLimitOf(replica) < nextFileFrom) return false;
+    appendTrim(replica, nextFileFrom);
+    await this.#waitUntil(() => replica.log.baseIndex + 1 >= nextFileFrom);
+    return true;
   }
 
   /** Adds a machine for the new cluster, partitioned from all machines of the old cluster. */
