@@ -73,7 +73,7 @@ export function formatCorruption(
 /** Explains how to bring back a node whose data cannot be repaired. */
 export function rejoinAdvice(executable: string): string {
   return advice(
-    "Unless the other voters form a quorum, keep this data, because it may be the only copy of some entries. If they do, delete it and replace the member, as described in:",
+    "Keep this data, because it may be the only copy of some entries. If the other voters form a quorum, wipe the node with --save-old and replace the member, as described in:",
     `${executable} help operations replace-a-machine`,
   );
 }

@@ -60,6 +60,9 @@ export function restartAdvice(peers: readonly PeerName[], stopped: boolean): str
 /**
  * Returns a clause that tells the user to restart nodes without their data. It gives `wipe` the
  * cluster and the ID of a single node, but no paths, because they depend on each node's machine.
+ *
+ * Use it only for nodes without entries, or for a user who gives up a log on purpose. For any other
+ * node, use {@link formatSaveClause}.
  */
 export function formatWipeClause(
   peers: readonly PeerName[],
@@ -70,7 +73,21 @@ export function formatWipeClause(
   return `stop ${nodes}${onHosts(peers)}, permanently delete ${their} data with '${executable} wipe${id} --cluster ${cluster}', and start ${them} again`;
 }
 
+/**
+ * Returns a clause that tells the user to wipe the stopped node `id` and keep a copy of its data.
+ * A member may have the last copy of some entries, even if the other members form a quorum.
+ *
+ * @param data - The words with which the clause refers to the node's data.
+ */
+export function formatSaveClause(
+  id: NodeId,
+  { executable, cluster }: CommandSuggestions,
+  data = "its data",
+): string {
+  return `move ${data} aside with '${executable} wipe ${id} --cluster ${cluster} --save-old old-node-${id}'`;
+}
+
 /** Explains how to replace a member whose data cannot be repaired. */
 export function rebuildAdvice(peer: PeerName, suggestions: CommandSuggestions): string {
-  return `To rebuild a node from the other members, ${formatWipeClause([peer], suggestions)}. It then prints the command that lets it rejoin.`;
+  return `To rebuild a node from the other members, stop node ${peer.id}${onHosts([peer])}, ${formatSaveClause(peer.id, suggestions)}, and start it again. It then prints the command that lets it rejoin.`;
 }

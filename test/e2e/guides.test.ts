@@ -142,7 +142,7 @@ describe("the operations guide", () => {
     expect(await memberIds(fixture)).toEqual([1, 2, 3, 4]);
     await runOperation(fixture, "Remove a machine");
     await fixture.node(3).stop();
-    await fixture.mustRun(["wipe", "3", "--yes"]);
+    await fixture.mustRun(["wipe", "3", "--save-old", "old-node-3", "--yes"]);
     await runOperation(fixture, "Replace a machine");
     expect(await memberIds(fixture)).toEqual([1, 2, 3]);
   });

@@ -96,14 +96,16 @@ describe("a node that has lost data", () => {
     await restarted.waitForLine(/its disk lost entr.*, which it had acknowledged/);
     const votingDisabled = new RegExp(`node ${id} does not vote: its disk lost entries`);
     await fixture.node(leader).waitForLine(votingDisabled);
-    const status = normalizeOutput(await fixture.runUntil(["status"], /does not vote/), fixture);
+    const advice = await fixture.runUntil(["status"], /does not vote/);
+    const status = normalizeOutput(advice, fixture);
     expect(status).toMatch(/degraded: .*2 of 3 voters.*cannot tolerate a failure/);
     expect(status).toMatch(
       new RegExp(`Node ${id} does not vote: its disk lost entr.*\\n.*stop node ${id} .*raft wipe`),
     );
     await fixture.mustRun(["send", "five"]);
     await restarted.stop();
-    await fixture.mustRun(["wipe", String(id), "--yes"]);
+    await fixture.mustRun([.../raft (wipe [^']*)'/.exec(advice)![1]!.split(" "), "--yes"]);
+    await fixture.mustRun(["verify", `old-node-${id}`]);
     await fixture.restart(id).waitForLine(/cannot rejoin cluster/);
     await replaceMember(fixture, id);
     expect(await readLogAt(fixture, id)).toBe("one\ntwo\nthree\nfour\nfive\n");

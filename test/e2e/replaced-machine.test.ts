@@ -18,6 +18,7 @@ describe.skipIf(noLanReason !== null)("a machine whose node was replaced", () =>
     expect(stderr).toMatch(/node 3 of cluster "\S+" was replaced, and now runs on /);
     expect(code).toBe(8);
     await old.mustRun([.../raft (wipe [^']*)'/.exec(stderr)![1]!.split(" "), "--yes"]);
+    await old.mustRun(["verify", "old-node-3"]);
     await first.runUntil(["status", "--check"], 0);
 
     const stop = await first.run(["stop", "3"]);

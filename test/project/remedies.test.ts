@@ -1,6 +1,7 @@
 /**
- * Checks that no remedy can change another cluster than the one that it is about. The test reads
- * every text in the source code, so it also covers messages that no other test provokes.
+ * Checks that no remedy can change another cluster than the one that it is about, or delete the
+ * last copy of a log by accident. The tests read every text in the source code, so they also cover
+ * messages that no other test provokes.
  */
 
 import { readdirSync } from "node:fs";
@@ -12,7 +13,7 @@ import { EXIT_MEANINGS } from "../../src/cli/exit-codes.ts";
 import { loadAllCommands } from "../../src/cli/registry.ts";
 import { CommandSuggestions } from "../../src/diagnostics/command-suggestions.ts";
 import { formatWipeCommand } from "../../src/diagnostics/directory-errors.ts";
-import { readDocument, root } from "../support/guides.ts";
+import { guidePaths, readDocument, root } from "../support/guides.ts";
 
 /** The texts that look like a changing command, but are no remedy, by what they are instead. */
 const EXEMPT: Readonly<Record<string, readonly string[]>> = {
@@ -152,16 +153,17 @@ function findUnsafeCommands(source: string, loader: "ts" | "tsx" = "ts"): readon
     .filter((command) => !/ --cluster \S|\$\{format(Data|Node)Flags\}| --help$/.test(command));
 }
 
+const sourcePaths = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
+  .map((name) => `src/${name.replaceAll("\\", "/")}`)
+  .filter((path) => /(?<!\.d|_pb)\.tsx?$/.test(path) && !HELP_FILES.test(path));
+
 describe("a remedy", () => {
   it("has --cluster in every command that changes something and accepts that option", () => {
-    const found = readdirSync(join(root, "src"), { recursive: true, encoding: "utf8" })
-      .map((name) => `src/${name.replaceAll("\\", "/")}`)
-      .filter((path) => /(?<!\.d|_pb)\.tsx?$/.test(path) && !HELP_FILES.test(path))
-      .flatMap((path) =>
-        findUnsafeCommands(readDocument(path), path.endsWith("x") ? "tsx" : "ts").map(
-          (command) => `${path}: ${command}`,
-        ),
-      );
+    const found = sourcePaths.flatMap((path) =>
+      findUnsafeCommands(readDocument(path), path.endsWith("x") ? "tsx" : "ts").map(
+        (command) => `${path}: ${command}`,
+      ),
+    );
     const exempt = Object.values(EXEMPT).flatMap((texts) => texts.map((text) => `src/${text}`));
     expect([...new Set(found)].toSorted()).toEqual(exempt.toSorted());
   });
@@ -177,6 +179,71 @@ describe("a remedy", () => {
     expect(retry("lock", "a", "--", "job", "--cluster")).toBe(
       `raft lock a --cluster ${cluster} -- job --cluster`,
     );
+  });
+});
+
+/** Matches a wipe command, or words that ask for a wipe. "Wipe nothing" and "do not wipe" do
+ *  not. */
+const WIPE =
+  /(raft|[eE]xecutable\}) wipe\b|(?<!not )\bwipe (it|them|th(e|is|at|ose))\b|formatWipe/i;
+
+/** Reports whether a text has a sentence or a line that wipes a node and keeps no copy. */
+function hasPlainWipe(text: string): boolean {
+  return text
+    .split(/\.\s|\n\n|\n *(?=(?:sudo |\$ )?\S*raft )/)
+    .some((part) => WIPE.test(part.replaceAll(/\s+/g, " ")) && !part.includes("--save-old"));
+}
+
+/**
+ * The files whose texts wipe a node without `--save-old`, by the reason. diagnostics.test.ts checks
+ * the messages of the diagnostics one by one.
+ */
+const FILES_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
+  "the errors of the command itself": ["cli/commands/wipe.ts"],
+  "a node without entries, or a log that the user gives up on purpose": [
+    "cli/output/name-conflict.ts",
+    "diagnostics/directory-errors.ts",
+    "diagnostics/messages/bootstrap.ts",
+    "diagnostics/messages/storage.ts",
+    "diagnostics/remedies.ts",
+  ],
+};
+
+/** The sections of the guides that mention a wipe without `--save-old`, by the reason. */
+const SECTIONS_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
+  "a description of the command": ["Choose the data directory", "Shared home directories"],
+  "the end of a trial or an exercise": [
+    "Clean up",
+    "On three machines",
+    "Rehearse a restore",
+    "Reset",
+    "Try it on one machine",
+  ],
+  "data that the user gives up on purpose": [
+    "Old data is in the way",
+    "Remove a machine",
+    "Remove a service",
+    "The cluster is unreachable (exit code 3)",
+    "The data was written by another version",
+    "The old data seems to be gone",
+  ],
+};
+
+describe("advice to wipe a node", () => {
+  it("has --save-old in every message, unless no log is lost by accident", () => {
+    const found = sourcePaths.filter((path) =>
+      listTexts(readDocument(path), path.endsWith("x") ? "tsx" : "ts").some(hasPlainWipe),
+    );
+    const exempt = Object.values(FILES_WITH_PLAIN_WIPE).flat();
+    expect(new Set(found)).toEqual(new Set(exempt.map((path) => `src/${path}`)));
+  });
+
+  it("has --save-old in every guide, unless no log is lost by accident", () => {
+    const found = guidePaths
+      .filter((path) => !path.endsWith("changelog.md"))
+      .flatMap((path) => readDocument(path).split(/^#+ /m).filter(hasPlainWipe))
+      .map((section) => section.split("\n")[0]!);
+    expect(new Set(found)).toEqual(new Set(Object.values(SECTIONS_WITH_PLAIN_WIPE).flat()));
   });
 });
 

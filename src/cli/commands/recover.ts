@@ -472,7 +472,7 @@ function formatDiscardAdvice(
     stored !== null && isIncomplete({ ...stored, firstIndex: Math.max(stored.firstIndex, index) });
   const isLost = isIncompleteFrom(intactFrom);
   return joinLines(
-    "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so copy their data directories before you wipe those nodes.",
+    "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so wipe those nodes only with --save-old.",
     advice(
       `No node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${id}, delete all entries before index ${nextFileFrom}, including the intact ones:`,
       suggestions.command(`trim --before ${nextFileFrom}`),

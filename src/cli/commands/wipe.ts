@@ -75,7 +75,7 @@ export const wipeCommand: RaftCommand = {
   commonOptions: ["yes", "save-old", "data-dir", "cluster"],
   examples: [
     ["wipe 1", "Delete the data of node 1, after confirmation"],
-    ["wipe 2 --save-old old-node-2", "Keep a copy of the data, for example after a restore"],
+    ["wipe 2 --save-old old-node-2", "Keep a copy of the data, as you should to rebuild a member"],
     ["wipe all", "Delete the data of all of the cluster's nodes in the default location"],
   ],
   exitCodes: [4, 7, 8, 130],

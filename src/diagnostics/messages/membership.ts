@@ -8,7 +8,7 @@ import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../base/os/clock.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
-import { formatMachineOf, guide, wordsFor } from "../remedies.ts";
+import { formatMachineOf, formatSaveClause, guide, wordsFor } from "../remedies.ts";
 import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
 
 /** Any of the membership diagnostics that this file describes. */
@@ -237,7 +237,7 @@ function formatReplaced(
   { cluster, suggestions }: MessageContext,
 ): string {
   const isCertain = replacement === "certain";
-  const wipe = `permanently delete this node's data with '${suggestions.executable} wipe ${peer.id} --cluster ${cluster}'`;
+  const wipe = formatSaveClause(peer.id, suggestions, "this node's data");
   return lines(
     `node ${peer.id} of cluster "${cluster}" ${isCertain ? "was" : "may have been"} replaced, and now runs ${onHost(peer)}`,
     isCertain

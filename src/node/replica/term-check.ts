@@ -33,6 +33,6 @@ export function assertTermMatches(core: Core, index: LogIndex, term: Term): void
   assert(
     coreTerm === undefined || coreTerm === term,
     `the files of this node contradict each other: entry ${index} is stored with term ${term}, but the log's metadata says term ${coreTerm}. ` +
-      "The node stopped without truncating or sending any entry. Wipe this node and replace it as a member",
+      "The node stopped without truncating or sending any entry. Wipe this node with --save-old, and replace it as a member",
   );
 }
