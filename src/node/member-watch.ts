@@ -54,7 +54,7 @@ function isQuorumLoss({ type }: Diagnostic): boolean {
 export interface MemberWatchDependencies {
   readonly self: Pick<NodeIdentity, "id">;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
-  readonly core: Pick<Core, "status" | "timings" | "isLogStateKnown">;
+  readonly core: Pick<Core, "status" | "timings" | "isLogStateKnown" | "isDiverged">;
   /** Returns the highest index that a leader is known to have committed. */
   readonly leaderCommitIndex: () => LogIndex;
   readonly peers: Pick<Peers, "statusOf" | "nameOf">;
@@ -223,11 +223,14 @@ export class MemberWatch {
     const type = "voting disabled";
     const problems = status.peers.flatMap(({ id, state }): Diagnostic[] => {
       const reason = VOTING_DISABLED_REASONS[state];
-      const lostData = state === "lost data";
-      return reason === undefined ? [] : [{ type, peers: [peers.nameOf(id)], reason, lostData }];
+      if (reason === undefined) return [];
+      const [lostData, diverged] = [state === "lost data", state === "diverged"];
+      return [{ type, peers: [peers.nameOf(id)], reason, lostData, diverged }];
     });
     const { votingDisabledReason: reason, hasLostData: lostData } = status;
-    if (reason !== null) problems.push({ type, peers: [peers.nameOf(self.id)], reason, lostData });
+    const diverged = this.#deps.core.isDiverged;
+    if (reason !== null)
+      problems.push({ type, peers: [peers.nameOf(self.id)], reason, lostData, diverged });
     if (status.leader !== null || bootstrapper.isNonMember) return problems;
     const causes = this.#diagnoseNoLeader(members, status, nowMs);
     this.#trackQuorumLoss(causes);

@@ -1,9 +1,11 @@
 /** Runs the procedures of the user guides against the executable, with all nodes on one machine. */
 
+import { cpSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
-import { commandsOf, readDocument, sectionOf } from "../support/guides.ts";
+import { expectEqualLogs } from "../support/e2e/assertions.ts";
+import { commandsOf, partsOf, raftCommandsIn, readDocument, sectionOf } from "../support/guides.ts";
 import {
   startCluster,
   type ProcessFixture,
@@ -11,8 +13,11 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 
 /** Runs the commands of one section, confirms every prompt, and returns the standard output. */
-async function runSection(fixture: ProcessFixture, guide: string, title: string): Promise<string> {
-  const commands = commandsOf(sectionOf(readDocument(`src/docs/${guide}.md`), title));
+function runSection(fixture: ProcessFixture, guide: string, title: string): Promise<string> {
+  return runCommands(fixture, commandsOf(sectionOf(readDocument(`src/docs/${guide}.md`), title)));
+}
+
+async function runCommands(fixture: ProcessFixture, commands: string[][]): Promise<string> {
   expect(commands).not.toEqual([]);
   let output = "";
   for (const command of commands) {
@@ -170,5 +175,99 @@ describe("the operations guide", () => {
     const output = await runOperation(fixture, "Test a backup");
     expect(output).toMatch(/ has 1 key .*\ndb\/password\n *\d+ +in the backup\n$/);
     expect(fixture.nodes).toHaveLength(1);
+  });
+});
+
+describe("the section 'Two logs differ' of the troubleshooting guide", () => {
+  const section = sectionOf(readDocument("src/docs/troubleshooting.md"), "Two logs differ");
+  const [saveAndCompare = [], keepCluster = [], keepSaved = []] = partsOf(section).codeBlocks.map(
+    ({ lines }) => lines,
+  );
+
+  /** Rolls back the logs of nodes 2 and 3, so that node 1 has the only copy of an entry and a
+   *  key. */
+  async function startWithTwoLogs(): Promise<ProcessFixture> {
+    const fixture = await startCluster(3);
+    const others = [2, 3];
+    const write = async (text: string): Promise<void> => {
+      await fixture.mustRun(["send", text]);
+      await fixture.mustRun(["kv", "put", `${text}-key`, "yes"]);
+    };
+    const listSegments = (directory: string): string[] =>
+      readdirSync(directory).filter((name) => name.endsWith(".log"));
+    const copySegments = (from: string, to: string): void => {
+      for (const name of listSegments(from)) cpSync(join(from, name), join(to, name));
+    };
+    const snapshotOf = (id: number): string => join(fixture.directory, `snapshot-${id}`);
+    const client = await fixture.client();
+    await write("shared");
+    await expectEqualLogs(fixture, (await client.retention()).lastIndex);
+    for (const id of others) copySegments(fixture.dataDirOf(id), snapshotOf(id));
+    await write("lost");
+    await expectEqualLogs(fixture, (await client.retention()).lastIndex);
+    // Node 1 must not restart, because only its process knows which entries are committed.
+    await fixture.node(1).pause();
+    for (const id of others) await fixture.node(id).kill();
+    // The terms and votes stay, so that the result does not depend on the elections so far.
+    for (const id of others) {
+      const directory = fixture.dataDirOf(id);
+      for (const name of listSegments(directory)) rmSync(join(directory, name));
+      copySegments(snapshotOf(id), directory);
+      fixture.restart(id);
+    }
+    await fixture.ready(others);
+    await write("later");
+    fixture.node(1).resume();
+    return fixture;
+  }
+
+  /** Runs the first block of the section, and returns the output of its comparisons. */
+  async function saveAndCompareLogs(fixture: ProcessFixture): Promise<string> {
+    const prelude = `raft() { "${fixture.executable}" "$@"; }; cd "${fixture.directory}"`;
+    const env = { RAFT_TIMEOUT: "20s" };
+    let output = "";
+    for (const line of saveAndCompare)
+      if (line.startsWith("raft ")) await runCommands(fixture, raftCommandsIn(line));
+      else
+        output += (await fixture.run(["-c", `${prelude}; ${line}`], { program: "bash", env }))
+          .stdout;
+    return output;
+  }
+
+  const readData = async (fixture: ProcessFixture): Promise<string> =>
+    (await fixture.mustRun(["log", "--raw"])) +
+    (await fixture.mustRun(["kv", "list", "--keys-only"]));
+
+  it("follows a warning, shows what differs, and goes on with the cluster's log", async () => {
+    const fixture = await startWithTwoLogs();
+    const warning = /ode 1 does not vote: .* may be the only copy .* a restart can delete them/;
+    const status = await fixture.runUntil(["status"], warning);
+    expect(status).toMatch(/raft wipe 1 .*--save-old old-node-1'.* two-logs-differ'/);
+    await fixture.node(1).waitForLine(warning);
+    await fixture.node((await fixture.leader()).id).waitForLine(warning);
+    const differences = (await saveAndCompareLogs(fixture)).match(/^[<>] .*/gm);
+    expect(differences?.map((line) => line.replace(/ +\d+ +/, " "))).toEqual([
+      "< lost",
+      "> later",
+      "< lost-key\tyes",
+      "> later-key\tyes",
+    ]);
+
+    await runCommands(fixture, keepCluster.flatMap(raftCommandsIn));
+    await fixture.waitUntilHealthy();
+    expect(await readData(fixture)).toBe("shared\nlater\nlater-key\nshared-key\n");
+  });
+
+  it("has working steps for going on with the saved log", async () => {
+    const fixture = await startWithTwoLogs();
+    await fixture.runUntil(["status"], /Node 1 does not vote/);
+    await saveAndCompareLogs(fixture);
+    await fixture.mustRun(["stop", "2", "3"]);
+    await runCommands(fixture, keepSaved.flatMap(raftCommandsIn));
+    await runSection(fixture, "operations", "Add the other nodes");
+    await fixture.runUntil(["status"], /^healthy: .* 3 of 3 voters/m);
+    expect(await readData(fixture)).toBe("shared\nlost\nlost-key\nshared-key\n");
+    const old = join(fixture.directory, "old-node-2");
+    expect(await fixture.mustRun(["log", "--raw", "--offline", old])).toBe("shared\nlater\n");
   });
 });

@@ -10,7 +10,14 @@ import { majorityOf } from "../../raft/membership.ts";
 import { formatDuration } from "../durations.ts";
 import { lines, formatPastTime, type PeerName, PARTITION_CAVEAT } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
-import { guide, onHosts, rebuildAdvice, restartAdvice, wordsFor } from "../remedies.ts";
+import {
+  formatSaveClause,
+  guide,
+  onHosts,
+  rebuildAdvice,
+  restartAdvice,
+  wordsFor,
+} from "../remedies.ts";
 import { formatOtherKey, type OtherKey } from "./keys.ts";
 
 /** Any of the availability diagnostics that this file describes. */
@@ -82,8 +89,13 @@ export interface VotingDisabledDiagnostic {
    * replaced.
    */
   readonly lostData: boolean;
-  /** The action that lets the member vote again, if one is known. Ignored if `lostData` is true. */
-  readonly remedy?: "replace" | "new term";
+  /**
+   * True if the member's log differs from the leader's log at a committed index. Either log can be
+   * the intact one. Ignored if `lostData` is true.
+   */
+  readonly diverged?: boolean;
+  /** The action that lets any other such member vote again, if one is known. */
+  readonly remedy?: "new term";
 }
 
 /** Quotes a warning from a node's status report, for a problem that only that node can detect. */
@@ -143,12 +155,18 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
     );
   },
 
-  "voting disabled": ({ peers, reason, lostData, remedy }, { suggestions }) => {
+  "voting disabled": ({ peers, reason, lostData, diverged, remedy }, { suggestions }) => {
     const { nodes } = wordsFor(peers);
     const heading = `${nodes} ${peers.length === 1 ? "does" : "do"} not vote: ${reason}`;
     // Only one member is rebuilt at a time, because the others' data may be needed.
-    if (lostData || remedy === "replace")
-      return lines(heading, rebuildAdvice(peers[0]!, suggestions));
+    const first = peers[0]!;
+    if (lostData) return lines(heading, rebuildAdvice(first, suggestions));
+    // The warning is in the first line, because a node's brief reports and reminders have no other.
+    if (diverged === true)
+      return lines(
+        `${heading}, so it may be the only copy of some entries, and a restart can delete them`,
+        `Stop node ${first.id}${onHosts([first])}, and ${formatSaveClause(first.id, suggestions)}. Then compare the logs, as described in ${guide(suggestions, "two-logs-differ")}.`,
+      );
     if (remedy === undefined) return heading;
     return lines(
       heading,

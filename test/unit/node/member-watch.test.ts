@@ -29,6 +29,7 @@ class MemberWatchFixture {
       core: {
         status: () => this.status,
         isLogStateKnown,
+        isDiverged: false,
         timings: { heartbeatMs: 50, electionMinMs: 300, electionMaxMs: 600 },
       },
       leaderCommitIndex: () => this.leaderCommitIndex,

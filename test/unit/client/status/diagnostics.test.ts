@@ -42,6 +42,16 @@ describe("diagnoseCluster", () => {
     expect(diagnose(28)).toContainEqual(corruptLog(30));
   });
 
+  it.each([2, null])("reports a diverged log as such if the leader is %s", (leader) => {
+    const votingDisabledReason = "its log differs";
+    const health = { ...nodeReportOf(3).health!, diverged: true };
+    const rows = [...voters.slice(0, 2), nodeStatus(3, { votingDisabledReason })];
+    const reports = [nodeReportOf(3, { votingDisabledReason, health })];
+    expect(diagnoseCluster(clusterStatus(rows, { leader, reports }))).toContainEqual(
+      expect.objectContaining({ type: "voting disabled", diverged: true }),
+    );
+  });
+
   it("reports each unreachable member with its last contact and whether it is stopped or suspended", () => {
     const stopped = unreachableRow(3, { lastContactWallMs: localTime(14, 12), stopped: true });
     const unreachable = {
