@@ -5,8 +5,16 @@ import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { bootstrapLan, createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
+import { canTrace } from "../support/e2e/strace.ts";
 import { commandsOf, readDocument, sectionOf } from "../support/guides.ts";
 import { freePort } from "../support/sockets.ts";
+
+if (!canTrace) console.warn("skipped: --save-old with a bad sector (needs root and strace)");
+
+/** Returns a wrapper in which every read of a file fails with an I/O error. */
+function withBadSector(path: string): readonly string[] {
+  return ["strace", "-f", "-o", "/dev/null", "-P", path, "-e", "inject=pread64,read:error=EIO"];
+}
 
 /** Returns the arguments of the commands that a message suggests. */
 function suggestedCommands(text: string): string[][] {
@@ -201,6 +209,31 @@ describe("--save-old", () => {
     await fixture.mustRun(suggestedCommands(message).at(-1)!);
     await fixture.restart(1).ready();
     expect(await fixture.mustRun(["log", "--raw"])).toBe("precious\nlater\n");
+  });
+
+  it.skipIf(!canTrace).each([
+    ["wipe 1 --yes", "0000000001.log"],
+    ["wipe 1 --yes", "identity"],
+    ["restore backup --id 1", "hardstate"],
+  ])("names a way forward if '%s' meets a bad sector in %s", async (command, name) => {
+    const fixture = await startCluster(1);
+    await fixture.mustRun(["backup", "backup"]);
+    await fixture.node(1).stop();
+    const wrapper = withBadSector(join(fixture.dataDirOf(1), name));
+    const args = [...command.split(" "), "--save-old", "old"];
+    const advice = /Nothing was deleted\. .* only copy .* without --save-old:/;
+    const message = await expectFailure(fixture, args, 4, advice, { wrapper });
+    await fixture.mustRun([...suggestedCommands(message)[0]!, "--yes"], { wrapper });
+    expect(readdirSync(fixture.dataDirOf(1))).toEqual([]);
+  });
+
+  it.skipIf(!canTrace)("does not wipe a backup that has a bad sector", async () => {
+    const fixture = await startCluster(1);
+    const backup = join(fixture.directory, "backup");
+    await fixture.mustRun(["backup", backup]);
+    const wrapper = withBadSector(join(backup, "0000000001.log"));
+    const wipe = ["wipe", "--data-dir", backup, "--yes"];
+    await expectFailure(fixture, wipe, 2, "is not a raft data directory", { wrapper });
   });
 
   it("deletes nothing unless the data is saved and the source is usable", async () => {

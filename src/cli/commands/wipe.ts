@@ -7,6 +7,7 @@ import { dirname } from "node:path";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
+import type { NodeOfCluster } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
@@ -14,8 +15,9 @@ import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
-import { checkAccess } from "../../base/os/file-system.ts";
+import { checkAccess, listNames } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
+import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
@@ -135,8 +137,7 @@ export const wipeCommand: RaftCommand = {
 type WipeTarget = NodeId | "all" | null;
 
 /**
- * Returns the node in the directory given with `--data-dir`, even if its identity file is
- * unreadable.
+ * Returns the node in the directory given with `--data-dir`, even if its files are unreadable.
  *
  * @throws {CommandError} If the directory is not a data directory or belongs to another node.
  */
@@ -147,7 +148,8 @@ function readSpecifiedNode(
 ): LocalNode {
   const id = target === "all" ? null : target;
   checkAccess(directory, false);
-  const node = readLocalNode(directory, { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 });
+  const fallback = { cluster: cluster ?? DEFAULT_CLUSTER, id: id ?? 1 };
+  const node = readLocalNode(directory, fallback) ?? findUnreadableNode(directory, fallback);
   if (node === null) {
     const below = findNodesUnder(directory, cluster, 1).map((each) => each.directory);
     const hint =
@@ -166,6 +168,18 @@ function readSpecifiedNode(
     `${directory} belongs to node ${node.id} of cluster "${node.cluster}", not to the node that you specified\nNothing was deleted.`,
     false,
   );
+}
+
+/**
+ * Returns the node in a directory that cannot be inspected, as with a bad sector. Returns null if
+ * the directory has no identity file, so that an unreadable backup is never taken for a node.
+ *
+ * @param fallback - The cluster and node ID to assume if the identity file cannot be read.
+ */
+function findUnreadableNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
+  if (!listNames(directory).includes(IDENTITY_FILE)) return null;
+  const { cluster, id } = readLocalIdentity(directory) ?? fallback;
+  return { cluster, id, directory, dataDir: directory, lock: readLockState(directory) };
 }
 
 /**
@@ -344,7 +358,7 @@ function wipeNode(node: LocalNode, saveOld: string | null, context: CommandConte
   const { terminal, clock } = context;
   const lock = lockDataDirectory(node.directory, clock);
   try {
-    if (saveOld !== null) saveOldData(node.directory, saveOld, context);
+    if (saveOld !== null) saveOldData(node, saveOld, context);
     wipeDirectory(node.directory);
   } finally {
     lock.release();

@@ -1,6 +1,7 @@
 /** Implements `--save-old`, which copies a node's data before a wipe or restore deletes it. */
 
 import { sep } from "node:path";
+import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
 import { DiskFailure } from "../../base/os/disk.ts";
 import {
@@ -11,25 +12,31 @@ import {
 } from "../../base/os/file-system.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { copyNodeFiles } from "../../storage/directory/copy.ts";
+import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
+import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
+import { readLocalIdentity } from "../host/local-nodes.ts";
 
 /**
- * Copies the node in `directory`, whose lock the caller holds, and syncs the copy.
+ * Copies a data directory, whose lock the caller holds, and syncs the copy.
  *
+ * @param node - The directory, and the node to assume if its identity file is unreadable.
  * @param destination - The value of `--save-old`.
  * @returns The absolute path of the copy.
  * @throws {CommandError} With exit code 8 for an unsuitable destination, or 4 if the copy fails.
  */
 export function saveOldData(
-  directory: string,
+  node: NodeDirectory,
   destination: string,
-  { machine, terminal }: CommandContext,
+  { machine, terminal, executable }: CommandContext,
 ): string {
+  const { directory } = node;
   const path = absolutePath(machine, destination);
-  const failure = (reason: string): string =>
-    `cannot save the old data to ${path}: ${reason}\nNothing was deleted. Choose another directory with --save-old.`;
+  const failure = (reason: string, remedy = "Choose another directory with --save-old."): string =>
+    `cannot save the old data to ${path}: ${reason}\nNothing was deleted. ${remedy}`;
   let wasCreated = false;
+  let isCopying = false;
   try {
     wasCreated = makeDirectory(path);
     if (`${realPath(path)}${sep}`.startsWith(`${realPath(directory)}${sep}`))
@@ -37,14 +44,27 @@ export function saveOldData(
     if (listNames(path).length > 0)
       throw new CommandError(failure("the directory is not empty"), EXIT.rejected);
     terminal.showProgress(`Saving the old data to ${path}...`);
+    isCopying = true;
     copyNodeFiles(openOfflineDisk(directory), openOfflineDisk(path));
   } catch (error) {
     if (wasCreated) maybeRemoveDirectory(path);
     if (!(error instanceof DiskFailure)) throw error;
-    throw new CommandError(failure(error.message), EXIT.notApplied);
+    // If the source has failed, a copy to another directory would fail in the same way.
+    const isSource = isCopying && `${error.path}${sep}`.startsWith(`${directory}${sep}`);
+    const remedy = isSource ? unreadableSourceAdvice(node, executable) : undefined;
+    throw new CommandError(failure(error.message, remedy), EXIT.notApplied);
   } finally {
     terminal.showProgress("");
   }
   terminal.printMessage(`Saved the old data to ${path}. Never start a node on this copy.`);
   return path;
+}
+
+/** Explains how to go on if the data directory cannot be read, as with a bad sector. */
+function unreadableSourceAdvice(node: NodeDirectory, executable: string): string {
+  const { cluster, id } = readLocalIdentity(node.directory) ?? node;
+  return advice(
+    "The node may have the only copy of some entries, so first copy its files with a tool that skips bad sectors, such as ddrescue. Then permanently delete them, without --save-old:",
+    formatWipeCommand({ cluster, id, dataDir: node.directory }, executable),
+  );
 }
