@@ -267,6 +267,15 @@ describe("--save-old", () => {
   });
 });
 
+describe("the prompt of raft wipe", () => {
+  it("calls the log unreadable, and not empty, if the identity file is corrupt", async () => {
+    const fixture = await startCluster(1);
+    await fixture.node(1).stop();
+    writeFileSync(join(fixture.dataDirOf(1), "identity"), "corrupt");
+    await expectFailure(fixture, ["wipe", "1"], 2, /Log: +unreadable\n/);
+  });
+});
+
 describe("raft stop with several IDs", () => {
   it("stops the other nodes if one is not running, and reports that one", async () => {
     const fixture = await startCluster(3);

@@ -52,8 +52,11 @@ export function inspectDisk(disk: Disk): Inspection | null {
     isBackup: isBackupDirectory(disk),
     lastUsedMs: identity === null ? null : lastUseOf(disk, identity),
   };
+  // Segment files cannot be read without their owner, but they may well have entries.
+  if (owner === null)
+    return { ...details, ...(listSegmentNames(disk).length === 0 ? EMPTY_LOG : UNKNOWN_LOG) };
   const predecessor = identity?.bootstrapRecord?.predecessor ?? null;
-  return { ...details, ...(owner === null ? EMPTY_LOG : endOfLog(disk, owner, predecessor)) };
+  return { ...details, ...endOfLog(disk, owner, predecessor) };
 }
 
 /**

@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
+import type { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import { createMemberDisk, FIRST_START } from "../../../support/storage/identity-tools.ts";
 import { SMALL_LIMITS, tryOpenTestStorage } from "../../../support/storage/log-fixture.ts";
 
@@ -17,6 +18,15 @@ describe("inspectDisk and verifyDisk", () => {
     const { ok, files } = verifyDisk(disk, SMALL_LIMITS);
     expect(ok).toBe(true);
     expect(files).toContainEqual(expect.objectContaining({ state: "intact", entries: 2 }));
+  });
+
+  it.each<[string, (disk: FakeDisk) => void]>([
+    ["is corrupt", (disk) => disk.flipBit("identity", 200)],
+    ["is missing", (disk) => disk.remove("identity")],
+  ])("do not call a log empty if the identity file %s", async (_, spoil) => {
+    const disk = await createMemberDisk();
+    spoil(disk);
+    expect(inspectDisk(disk)).toMatchObject({ identity: null, entries: null, lastIndex: null });
   });
 
   it("report a flipped bit in a segment header as corruption only if the node could not start", async () => {
