@@ -7,6 +7,7 @@ import {
   createFixture,
   until,
 } from "../support/e2e/cluster-fixture.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 
 interface BenchReport {
   readonly entriesPerSecond: number;
@@ -92,6 +93,28 @@ describe("raft bench", () => {
     const text = (await runWithTrim()).running.stdoutLines.join("\n");
     const counts = /Partly verified: (\d+) of (\d+) .*\n.* trim deleted (\d+) entries/.exec(text)!;
     expect(Number(counts[1]) + Number(counts[3])).toBe(Number(counts[2]));
+  });
+
+  it("needs --yes in a script only if a size limit could delete existing entries", async () => {
+    const fixture = await startCluster(1);
+    const bench = ["bench", "--rate", "100", "--seconds", "0.1"];
+    await fixture.mustRun(["retention", "8MB", "--yes"]);
+    await fixture.mustRun(bench);
+
+    const before = await fixture.mustRun(["log"]);
+    const warning = /size limit of 8(\.0)? MB, so the retention policy may permanently delete/;
+    expect(await expectFailure(fixture, bench, 2, warning)).toMatch(/raft bench .* --yes\n/);
+    const { child, type, text } = runInTerminal(fixture, bench);
+    await until("the prompt", () => text().includes("[y/N]"));
+    expect(text().replaceAll(/\s+/g, " ")).toMatch(warning);
+    type("n\n");
+    expect(await child.exited).toBe(4);
+    expect(await fixture.mustRun(["log"])).toBe(before);
+
+    await fixture.mustRun([...bench, "--yes"]);
+    await fixture.mustRun(["retention", "unlimited", "--yes"]);
+    await fixture.mustRun(["retention", "30d", "--yes"]);
+    await fixture.mustRun(bench);
   });
 
   it("reports partial results after Ctrl-C or a loss of quorum", async () => {
