@@ -1,4 +1,7 @@
-/** Tests when a leader gives up because its uncommitted entries are corrupt. */
+/**
+ * Tests when a leader gives up because its uncommitted entries are corrupt, and when a node may
+ * clear its corruption marker.
+ */
 
 import { describe, expect, it, vi } from "vitest";
 import {
@@ -35,5 +38,36 @@ describe("CorruptionTracker", () => {
     expect(reportLogCorrupt).not.toHaveBeenCalled();
     tracker.tick(STUCK_ELECTION_TIMEOUTS * 1_600);
     expect(reportLogCorrupt).toHaveBeenCalledOnce();
+  });
+
+  it("keeps the corruption marker during the installation of a snapshot from a later term", () => {
+    const clearCorruptionMarker = vi.fn<() => void>();
+    const log = {
+      isInstalling: true,
+      isStateKnown: true,
+      lastIndex: 20,
+      lostUpTo: 30,
+      repair: { corruptRanges: [] },
+      state: {},
+      clearCorruptionMarker,
+    };
+    const tracker = new CorruptionTracker(
+      stub<CorruptionTrackerDependencies>({
+        core: {
+          role: "follower",
+          commitIndex: 20,
+          durableIndex: 20,
+          termAt: () => 2,
+          timings: { electionMaxMs: 400 },
+          reportLogRepaired: () => {},
+        },
+        storage: { log, hardState: { term: 1 }, minCommitIndexToVote: 30 },
+      }),
+    );
+    tracker.tick(0);
+    expect(clearCorruptionMarker).not.toHaveBeenCalled();
+    log.isInstalling = false;
+    tracker.tick(1);
+    expect(clearCorruptionMarker).toHaveBeenCalledOnce();
   });
 });
