@@ -1,9 +1,11 @@
-/** Tests that the simulator's checks for false alarms can fail. */
+/** Tests that the simulator's checks for false alarms can fail, and that random runs use them. */
 
 import { describe, expect, it } from "vitest";
+import type { FaultyMachine } from "../support/simulator/faulty-machine.ts";
 import { noFalseDamage, noNeedlessExit } from "../support/simulator/invariants/false-alarms.ts";
 import { corruptibleRecords } from "../support/simulator/nemesis/corruption.ts";
-import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
+import { DEFAULT_PLAN, ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
+import { simulate } from "../support/simulator/simulation.ts";
 
 describe("the simulator's check for false reports of damage", () => {
   it("reports lost data that no fault explains", async () => {
@@ -63,5 +65,37 @@ describe("the simulator's check of exits", () => {
     const check = noNeedlessExit.createCheck(fixture.observations);
     fixture.machine(1).disk.isDamaged = true;
     expect(check.onExit!(fixture.machine(1), { type: "refused", text: "corrupt" })).toBeNull();
+  });
+});
+
+describe("a random run", () => {
+  /** Returns the violations of a run without nemeses, in which `tamper` gets the first leader. */
+  async function violationsAfter(tamper: (leader: FaultyMachine) => void): Promise<string> {
+    let hasTampered = false;
+    const { violations } = await simulate(
+      { ...DEFAULT_PLAN, faultPhaseMs: 5_000 },
+      {
+        onEvent(machine, event) {
+          if (hasTampered || event.type !== "leader changed" || event.leader !== machine.id) return;
+          hasTampered = true;
+          tamper(machine);
+        },
+      },
+    );
+    return violations.join("\n");
+  }
+
+  it("fails if a node reports damage that no fault explains", async () => {
+    const violations = await violationsAfter(({ node }) => {
+      node!.replica!.log.headerScrubber.repaired += 1;
+    });
+    expect(violations).toMatch(/^No false damage at .* reports corruption/);
+  });
+
+  it("fails if a node exits for a reason that no fault explains", async () => {
+    const violations = await violationsAfter(({ disk }) => {
+      disk.faults.push({ operation: "sync", path: "", code: "EROFS", after: 0 });
+    });
+    expect(violations).toMatch(/^No needless exit at .*EROFS/);
   });
 });
