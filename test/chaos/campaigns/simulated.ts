@@ -83,14 +83,14 @@ export const livenessCampaign: Campaign = {
   unit: "seeds",
   targets: { ci: 16, hour: 10_000 },
   requirement:
-    "The majority elects a leader within ten election timeouts, appends succeed, and its logs become identical.",
+    "The majority elects a leader in time, appends succeed, and its logs become identical. The limit for the election is ten times the longest election timeout of any running node. Nodes lengthen their timeouts after delays, so that limit can exceed ten configured timeouts.",
   minutes: 2.5,
   async run(budget) {
     const totals = await runSeeds(budget, LIVENESS_OPTIONS, ({ healed }) => healed);
     const { completed, seeds, livenessOk, slowestElection, failures, faultsText } = totals;
     const summary =
       `${livenessOk} of ${completed} repaired clusters resumed. The slowest needed ` +
-      `${slowestElection.toFixed(1)} election timeouts to elect a leader. There were ` +
+      `${slowestElection.toFixed(1)} configured election timeouts to elect a leader. There were ` +
       `${failures.length} violations in all ${seeds} seeds that were run. ${faultsText}`;
     return {
       completed,

@@ -22,7 +22,10 @@ import { SLOW_CONDITIONS, slowCluster } from "./nemesis/slowness.ts";
 import type { DurableRecord } from "./record-tree.ts";
 import type { Workload } from "./workload.ts";
 
-/** The time within which a healed quorum must elect a leader, in election timeouts. */
+/**
+ * The time within which a healed quorum must elect a leader, in election timeouts as the nodes have
+ * lengthened them.
+ */
 const ELECTION_DEADLINE_ELECTIONS = 10;
 /** The time within which the logs of healed nodes must become equal, in election timeouts. */
 const CONVERGENCE_DEADLINE_ELECTIONS = 40;

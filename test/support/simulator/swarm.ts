@@ -108,7 +108,7 @@ export class SwarmStats {
   healed = 0;
   /** The number of runs counted in `healed` in which the quorum made progress in time. */
   livenessOk = 0;
-  /** The longest time that a healed quorum needed to elect a leader, in election timeouts. */
+  /** The longest time that a healed quorum needed for an election, in configured timeouts. */
   slowestElection = 0;
 
   /**
