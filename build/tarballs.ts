@@ -22,6 +22,13 @@ import { defaultOutputPath } from "./build.ts";
 const root = resolve(import.meta.dir, "..");
 const { version, license, type, engines } = manifest;
 
+/**
+ * The advice for an installation of the server's package, for which npm looks up every platform in
+ * the registry. The commands omit the option, because it fails if a project's other dependencies
+ * are not in npm's cache.
+ */
+const OFFLINE_ADVICE = "Without a network, add `--offline`, or npm waits for minutes.";
+
 /** The paragraphs that replace `{installation}` in the pages of a release's own files. */
 const INSTALL_FROM_FILES = {
   client: `Install it from the file of a release:
@@ -29,6 +36,7 @@ const INSTALL_FROM_FILES = {
 ${formatInstallCommand("./raft-lan-{version}.tgz")}`,
   server: `Install three files of a release.
 The last has the executable, so choose the one for your platform.
+${OFFLINE_ADVICE}
 
 ${formatInstallCommand("./raft-lan-{version}.tgz ./raft-lan-server-{version}.tgz ./raft-lan-linux-x64-{version}.tgz")}
 
@@ -177,6 +185,7 @@ function main(): void {
   }
   const paths = files.map((file) => shellQuote(file, process.platform)).join(" ");
   console.log(`To install the packages, run this in your project:\n    npm install ${paths}`);
+  console.log(OFFLINE_ADVICE);
 }
 
 if (import.meta.main) main();
