@@ -1,13 +1,17 @@
 /** Stops one node, for `raft stop` and `raft recover`. */
 
+import { splitUserHost } from "../../base/hosts.ts";
+import { userAtHost } from "../../base/os/host.ts";
 import type { NodeId } from "../../base/types.ts";
-import { isRaftError } from "../../client/errors.ts";
+import { RaftError } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatSuspended } from "../../diagnostics/lock-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
+import type { NodeReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import {
+  hasNodeExited,
   waitForNodeExit,
   readLockState,
   readLocalIdentity,
@@ -29,9 +33,8 @@ interface StopNodeOptions {
 /**
  * Stops a node and returns its ID.
  *
- * If the node runs on this machine, waits until its process has exited, so that the caller can
- * restart it. A local node that does not respond, or whose cluster has been replaced, is stopped
- * with a signal.
+ * If a node with that ID runs on this machine, stops that node and no other, and waits until its
+ * process has exited, so that the caller can restart it.
  *
  * @param kill - True to end the node immediately instead of shutting it down gracefully.
  * @throws {CommandError} With exit code 4 if a local node cannot be stopped or does not exit in
@@ -41,49 +44,75 @@ interface StopNodeOptions {
 export async function stopNode(
   target: NodeId | "leader",
   kill: boolean,
-  { commandClient: { client, timeoutMs }, status, localNodes, context }: StopNodeOptions,
+  options: StopNodeOptions,
 ): Promise<NodeId> {
-  // Compare incarnations, because the node that responds under this ID may not be the local one. It
-  // may belong to a restored cluster, for example.
-  const identities = localNodes
-    .filter((node) => node.id === target)
-    .flatMap((node) => readLocalIdentity(node.directory) ?? []);
-  const isResponding = (status?.reports ?? []).some(
-    ({ id, incarnation }) =>
-      id === target &&
-      (identities.length === 0 ||
-        identities.some((identity) => identity.incarnation === incarnation)),
-  );
-  // A request for a superseded node could reach the successor's node with the same ID instead, as
-  // soon as the client discovers the successor.
-  const isSuperseded = identities.some(({ successors }) =>
-    successors.some(({ resumed }) => !resumed),
-  );
-  const nodeToSignal =
-    isResponding && !isSuperseded ? undefined : localNodes.find((node) => node.id === target);
-  if (nodeToSignal !== undefined) {
-    const suspended = kill ? null : formatSuspended(nodeToSignal.lock?.holder ?? null);
-    if (suspended !== null)
-      throw new CommandError(
-        `cannot stop node ${target} gracefully because it is ${suspended}`,
-        EXIT.notApplied,
-      );
-    signalNode(nodeToSignal, kill);
-  } else if (target !== "leader") {
-    await client.stopNode(target, { kill }).catch((error: unknown) => {
-      // A second cluster with the same name may have been discovered since the status was fetched.
-      const isConflict = isRaftError(error, "AMBIGUOUS_CLUSTER");
-      const local = localNodes.find((node) => node.id === target);
-      if (!isConflict || local === undefined) throw error;
-      signalNode(local, kill);
-    });
-  }
+  const { commandClient, status, localNodes, context } = options;
+  const { client, timeoutMs } = commandClient;
+  // Read the locks again, because a node may have restarted while the user was at a prompt.
+  const candidates = localNodes
+    .filter(({ id }) => id === target)
+    .map((node) => ({ ...node, lock: readLockState(node.directory) }));
+  // Of several local nodes with this ID, the user means the one that the status shows.
+  const local = candidates.find((node) => findReport(node, status) !== undefined) ?? candidates[0];
+  if (local !== undefined) await stopLocalNode(local, kill, options);
+  else if (target !== "leader") await client.stopNode(target, { kill });
   const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
-  const node = localNodes.find((candidate) => candidate.id === id);
+  const node = local ?? localNodes.find((candidate) => candidate.id === id);
   if (node === undefined || (await waitForNodeExit(node, timeoutMs, context.signal))) return id;
   const pid = readLockState(node.directory)?.holder?.pid ?? null;
   const heading = `node ${id} was asked to stop, but its process is still running`;
   const message =
     pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);
   throw new CommandError(message, EXIT.notApplied);
+}
+
+/**
+ * Asks a node of this machine to stop, and sends it a signal if the request does not reach it.
+ *
+ * Another node can have the same ID, such as a replacement or a member of a restored cluster, and
+ * the client sends a request to the one that has responded last. The request therefore names the
+ * local process, so that any other process refuses it.
+ */
+async function stopLocalNode(
+  node: LocalNode,
+  kill: boolean,
+  { commandClient: { client, target }, status, context }: StopNodeOptions,
+): Promise<void> {
+  const report = findReport(node, status);
+  try {
+    if (report !== undefined && (await client.stopProcess(report, kill))) return;
+  } catch (error) {
+    if (!(error instanceof RaftError) || context.signal.aborted) throw error;
+    // A client key may stop no node. Any other denial comes from a node without a key, which
+    // rejects a request from an unknown machine before it checks which process is meant.
+    if (error.code === "PERMISSION_DENIED" && target.key.node === null) throw error;
+  }
+  // If only the response was lost, a signal could end the process that has been started since.
+  if (hasNodeExited(node)) return;
+  const suspended = kill ? null : formatSuspended(node.lock?.holder ?? null);
+  if (suspended !== null)
+    throw new CommandError(
+      `cannot stop node ${node.id} gracefully because it is ${suspended}`,
+      EXIT.notApplied,
+    );
+  signalNode(node, kill);
+}
+
+/** Returns the status report of a local node's process, or undefined if `status` has none. */
+function findReport(
+  { id, lock, directory }: LocalNode,
+  status: ClusterStatus | null,
+): NodeReport | undefined {
+  const reports = status?.reports.filter((report) => report.id === id) ?? [];
+  const bootId = lock?.holder?.node?.bootId;
+  if (bootId !== undefined) return reports.find((report) => report.bootId === bootId);
+  // A node that starts on a full disk cannot record its boot ID, nor its identity if it is new. It
+  // also cannot be signaled, because its PID is unknown.
+  const incarnation = readLocalIdentity(directory)?.incarnation;
+  if (incarnation !== undefined)
+    return reports.find((report) => report.incarnation === incarnation);
+  const { host } = splitUserHost(userAtHost());
+  return reports.find(
+    ({ userHost, dataPath }) => splitUserHost(userHost).host === host && dataPath === directory,
+  );
 }

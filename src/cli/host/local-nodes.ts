@@ -277,22 +277,26 @@ export function signalNode({ id, directory }: LocalNode, kill: boolean): void {
  * passes or `signal` is aborted first.
  */
 export async function waitForNodeExit(
-  { lock, directory }: LocalNode,
+  node: LocalNode,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const sinceMs = lock?.holder?.sinceMs;
   for (
     let waitedMs = 0;
     waitedMs < timeoutMs && !signal.aborted;
     waitedMs += EXIT_POLL_INTERVAL_MS
   ) {
-    const now = readLockState(directory);
-    // A new holder also means that the node has exited, because a service manager may restart it.
-    if (now === null || (now.holder !== null && now.holder.sinceMs !== sinceMs)) return true;
+    if (hasNodeExited(node)) return true;
     await sleep(systemClock, EXIT_POLL_INTERVAL_MS, signal);
   }
   return false;
+}
+
+/** Reports whether the process that `lock` describes has released the node's data directory. */
+export function hasNodeExited({ lock, directory }: LocalNode): boolean {
+  const now = readLockState(directory);
+  // A new holder also means that the node has exited, because a service manager may restart it.
+  return now === null || (now.holder !== null && now.holder.sinceMs !== lock?.holder?.sinceMs);
 }
 
 /**

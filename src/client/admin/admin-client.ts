@@ -7,7 +7,7 @@
  * never affects a restarted node or the next leader.
  */
 
-import type { RetentionPolicy, LogIndex, NodeId } from "../../base/types.ts";
+import type { RetentionPolicy, LogIndex, NodeId, NodeIdentity } from "../../base/types.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { indexGaps } from "../../formats/successor.ts";
 import type { TimeLimit } from "../call.ts";
@@ -150,12 +150,30 @@ export class AdminClient {
     // such a report, so the request then fails.
     if (rpc.tracker.connection(id)?.remote.hello.clusterId === null)
       bootId = (await rpc.request({ type: "status", targetId: null }, id, limit)).report.bootId;
+    // A refusal means that the process has already exited, which is the requested result.
+    await this.stopProcess({ id, bootId }, kill, limit, asLeader);
+  }
+
+  /**
+   * Asks one node process to stop. Returns false if the request has reached another process with
+   * the same node ID, which keeps running.
+   *
+   * @internal
+   */
+  async stopProcess(
+    { id, bootId }: Pick<NodeIdentity, "id" | "bootId">,
+    kill: boolean,
+    limit: TimeLimit = this.timeLimits.forCall(),
+    asLeader = false,
+  ): Promise<boolean> {
     const request = { type: "stop", bootId, kill, by: this.userHost, asLeader } as const;
-    await rpc.request(request, id, limit).catch((error: unknown) => {
-      // The rejection "outdated" means that the process has already exited, which is the requested
-      // result.
+    try {
+      await this.rpc.request(request, id, limit);
+      return true;
+    } catch (error) {
       if (rejectionOf(error)?.code !== "outdated") throw error;
-    });
+      return false;
+    }
   }
 
   /**
