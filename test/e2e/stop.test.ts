@@ -176,6 +176,12 @@ describe("stopNode", () => {
     await outputAtExit(fixture.node(1));
   });
 
+  it("sends no request if the node has exited since it was found", async () => {
+    const { fixture, stop } = await setUp();
+    await fixture.node(1).stop();
+    expect(await stop(() => Promise.reject(new Error("a clone got the request")))).toBe(1);
+  });
+
   it("does not signal the new process if the node restarts before the response arrives", async () => {
     const { fixture, stop, restart } = await setUp();
     await stop(() => restart().then(() => false));

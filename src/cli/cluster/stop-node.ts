@@ -78,6 +78,8 @@ async function stopLocalNode(
   kill: boolean,
   { commandClient: { client, target }, status, context }: StopNodeOptions,
 ): Promise<void> {
+  // The node has exited since it was found, so any report under its ID is from another process.
+  if (node.lock === null) return;
   const report = findReport(node, status);
   try {
     if (report !== undefined && (await client.stopProcess(report, kill))) return;
@@ -89,7 +91,7 @@ async function stopLocalNode(
   }
   // If only the response was lost, a signal could end the process that has been started since.
   if (hasNodeExited(node)) return;
-  const suspended = kill ? null : formatSuspended(node.lock?.holder ?? null);
+  const suspended = kill ? null : formatSuspended(node.lock.holder);
   if (suspended !== null)
     throw new CommandError(
       `cannot stop node ${node.id} gracefully because it is ${suspended}`,
