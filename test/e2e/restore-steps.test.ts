@@ -11,9 +11,9 @@ import { freePort } from "../support/sockets.ts";
 
 if (!canTrace) console.warn("skipped: --save-old with a bad sector (needs root and strace)");
 
-/** Returns a wrapper in which every read of a file fails with an I/O error. */
-function withBadSector(path: string): readonly string[] {
-  return ["strace", "-f", "-o", "/dev/null", "-P", path, "-e", "inject=pread64,read:error=EIO"];
+/** Returns a wrapper in which every read of a file fails, by default as with a bad sector. */
+function withReadError(path: string, code = "EIO"): readonly string[] {
+  return ["strace", "-f", "-o", "/dev/null", "-P", path, "-e", `inject=pread64,read:error=${code}`];
 }
 
 /** Returns the arguments of the commands that a message suggests. */
@@ -219,7 +219,7 @@ describe("--save-old", () => {
     const fixture = await startCluster(1);
     await fixture.mustRun(["backup", "backup"]);
     await fixture.node(1).stop();
-    const wrapper = withBadSector(join(fixture.dataDirOf(1), name));
+    const wrapper = withReadError(join(fixture.dataDirOf(1), name));
     const args = [...command.split(" "), "--save-old", "old"];
     const advice = /Nothing was deleted\. .* only copy .* without --save-old:/;
     const message = await expectFailure(fixture, args, 4, advice, { wrapper });
@@ -227,11 +227,22 @@ describe("--save-old", () => {
     expect(readdirSync(fixture.dataDirOf(1))).toEqual([]);
   });
 
+  it.skipIf(!canTrace)("offers no plain wipe if only a permission is missing", async () => {
+    const fixture = await startCluster(1);
+    await fixture.node(1).stop();
+    const data = fixture.dataDirOf(1);
+    const wrapper = withReadError(join(data, "0000000001.log"), "EACCES");
+    const wipe = ["wipe", "1", "--yes"];
+    const advice = /Make that file readable, and run the command again\.\n$/;
+    await expectFailure(fixture, [...wipe, "--save-old", "old"], 4, advice, { wrapper });
+    await expectFailure(fixture, [...wipe, "--data-dir", data], 2, data, { wrapper });
+  });
+
   it.skipIf(!canTrace)("does not wipe a backup that has a bad sector", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
     await fixture.mustRun(["backup", backup]);
-    const wrapper = withBadSector(join(backup, "0000000001.log"));
+    const wrapper = withReadError(join(backup, "0000000001.log"));
     const wipe = ["wipe", "--data-dir", backup, "--yes"];
     await expectFailure(fixture, wipe, 2, "is not a raft data directory", { wrapper });
   });

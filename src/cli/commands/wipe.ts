@@ -15,10 +15,11 @@ import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
+import { DiskFailure } from "../../base/os/disk.ts";
 import { checkAccess, listNames } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
-import { wipeDirectory, inspectStore } from "../../storage/offline/real-directory.ts";
+import { wipeDirectory, inspect, inspectStore } from "../../storage/offline/real-directory.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
@@ -171,15 +172,25 @@ function readSpecifiedNode(
 }
 
 /**
- * Returns the node in a directory that cannot be inspected, as with a bad sector. Returns null if
- * the directory has no identity file, so that an unreadable backup is never taken for a node.
+ * Returns the node in a directory that cannot be inspected because of a bad sector, or else null. A
+ * backup has no identity file, so it is never taken for a node.
  *
  * @param fallback - The cluster and node ID to assume if the identity file cannot be read.
  */
 function findUnreadableNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
-  if (!listNames(directory).includes(IDENTITY_FILE)) return null;
+  if (!listNames(directory).includes(IDENTITY_FILE) || !hasBadSector(directory)) return null;
   const { cluster, id } = readLocalIdentity(directory) ?? fallback;
   return { cluster, id, directory, dataDir: directory, lock: readLockState(directory) };
+}
+
+/** Reports whether the inspection of a directory fails with an I/O error. */
+function hasBadSector(directory: string): boolean {
+  try {
+    inspect(directory);
+    return false;
+  } catch (error) {
+    return error instanceof DiskFailure && error.code === "EIO";
+  }
 }
 
 /**

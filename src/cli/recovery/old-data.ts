@@ -51,7 +51,7 @@ export function saveOldData(
     if (!(error instanceof DiskFailure)) throw error;
     // If the source has failed, a copy to another directory would fail in the same way.
     const isSource = isCopying && `${error.path}${sep}`.startsWith(`${directory}${sep}`);
-    const remedy = isSource ? unreadableSourceAdvice(node, executable) : undefined;
+    const remedy = isSource ? unreadableSourceAdvice(error, node, executable) : undefined;
     throw new CommandError(failure(error.message, remedy), EXIT.notApplied);
   } finally {
     terminal.showProgress("");
@@ -60,8 +60,13 @@ export function saveOldData(
   return path;
 }
 
-/** Explains how to go on if the data directory cannot be read, as with a bad sector. */
-function unreadableSourceAdvice(node: NodeDirectory, executable: string): string {
+/** Explains how to go on if the data directory cannot be read. Only an I/O error is incurable. */
+function unreadableSourceAdvice(
+  { code }: DiskFailure,
+  node: NodeDirectory,
+  executable: string,
+): string {
+  if (code !== "EIO") return "Make that file readable, and run the command again.";
   const { cluster, id } = readLocalIdentity(node.directory) ?? node;
   return advice(
     "The node may have the only copy of some entries, so first copy its files with a tool that skips bad sectors, such as ddrescue. Then permanently delete them, without --save-old:",
