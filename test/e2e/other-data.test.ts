@@ -57,6 +57,15 @@ describe("raft up with an empty data directory", () => {
     expect(fixture.node(1).lines.join("\n")).not.toContain(WARNING);
   });
 
+  it("keeps a copy of a member that it advises to wipe in favor of an empty node", async () => {
+    const fixture = await startCluster(1, "--data-dir", "disk");
+    await fixture.mustRun(["send", "only copy"]);
+    await fixture.node(1).stop();
+    const refusal = await expectFailure(fixture, ["up", "--id", "1"], 8, "cannot tell which node");
+    await fixture.mustRun([.../raft (wipe .*)/.exec(refusal)![1]!.split(" "), "--yes"]);
+    expect(await fixture.mustRun(["log", "--raw", "--offline", "old-node-1"])).toBe("only copy\n");
+  });
+
   it("refuses because of a node of the demo only while the other nodes of the demo run", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const demo = fixture.start(["up", "--local", "3"]);

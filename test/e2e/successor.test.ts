@@ -1,6 +1,6 @@
 /** A cluster that was restored or recovered by mistake: how the commands prevent that, what they
  *  report, and whether their advice works. */
-import { readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
@@ -65,8 +65,10 @@ describe("raft resume", () => {
       /has been replaced, so its nodes do not vote/,
     );
     await fixture.node(9).stop();
-    await expectFailure(fixture, ["resume", "--yes"], 8, /still has data in /);
-    rmSync(trial, { recursive: true });
+    const refusal = await expectFailure(fixture, ["resume", "--yes"], 8, /still has data in /);
+    const [, wipe = "", copy = ""] = /raft (wipe .* --save-old (\S+))/.exec(refusal) ?? [];
+    await fixture.mustRun([...wipe.split(" "), "--yes"]);
+    await fixture.mustRun(["verify", copy]);
     const status = await fixture.mustRun(["status"]);
     expect(status).toMatch(/was replaced by another cluster \(3 of 3 voters[^]*^ +\S*raft resume/m);
     await expectFailure(

@@ -182,10 +182,11 @@ describe("a remedy", () => {
   });
 });
 
-/** Matches a wipe command, or words that ask for a wipe. "Wipe nothing" and "do not wipe" do
- *  not. */
+/** Matches a wipe command, or words that ask for a wipe, unless they follow "not". */
 const WIPE =
-  /(raft|[eE]xecutable\}) wipe\b|(?<!not )\bwipe (it|them|th(e|is|at|ose))\b|formatWipe/i;
+  /(raft|executable\}) wipe\b|(?<!not )\bwipe (it|its|node|them|th(e|is|at|ose|eir))\b|formatWipe/i;
+/** Matches a line that builds a wipe command, and does not add `--save-old` to it. */
+const PLAIN_WIPE_CALL = /formatWipe(Command|Clause)\((?!.*--save-old)/;
 
 /** Reports whether a text has a sentence or a line that wipes a node and keeps no copy. */
 function hasPlainWipe(text: string): boolean {
@@ -200,8 +201,10 @@ function hasPlainWipe(text: string): boolean {
  */
 const FILES_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
   "the errors of the command itself": ["cli/commands/wipe.ts"],
+  "data that cannot be copied": ["cli/recovery/old-data.ts"],
   "a node without entries, or a log that the user gives up on purpose": [
-    "cli/output/name-conflict.ts",
+    "cli/commands/restore.ts",
+    "cli/up/other-data.ts",
     "diagnostics/directory-errors.ts",
     "diagnostics/messages/bootstrap.ts",
     "diagnostics/messages/storage.ts",
@@ -231,9 +234,11 @@ const SECTIONS_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
 
 describe("advice to wipe a node", () => {
   it("has --save-old in every message, unless no log is lost by accident", () => {
-    const found = sourcePaths.filter((path) =>
-      listTexts(readDocument(path), path.endsWith("x") ? "tsx" : "ts").some(hasPlainWipe),
-    );
+    const found = sourcePaths.filter((path) => {
+      const source = readDocument(path);
+      const texts = listTexts(source, path.endsWith("x") ? "tsx" : "ts");
+      return PLAIN_WIPE_CALL.test(source) || texts.some(hasPlainWipe);
+    });
     const exempt = Object.values(FILES_WITH_PLAIN_WIPE).flat();
     expect(new Set(found)).toEqual(new Set(exempt.map((path) => `src/${path}`)));
   });

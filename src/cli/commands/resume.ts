@@ -9,7 +9,7 @@ import type { ClusterId } from "../../base/types.ts";
 import { RaftError } from "../../client/errors.ts";
 import type { Survey, SurveyedNode } from "../../client/survey.ts";
 import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
-import { advice, labeled, shellQuote, shortId } from "../../diagnostics/format.ts";
+import { advice, labeled, shortId } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../base/os/clock.ts";
 import { familyOfNode } from "../../formats/hello.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
@@ -154,11 +154,9 @@ function checkSuccessorsAreGone(
     const id = shortId(clusterIdOf(bootstrapRecord));
     const lines = [
       `cannot resume: the new cluster that replaced this one (ID ${id}) still has data in ${node.directory} and could be started again`,
-      "To keep its key-value store, first copy that directory to another place.",
       advice(
-        "To save the new cluster's entries to a file and delete its data:",
-        `${suggestions.executable} log --offline ${shellQuote(node.directory)} --json > ${id}.jsonl`,
-        formatWipeCommand(node, suggestions.executable),
+        "To move the new cluster's data aside:",
+        `${formatWipeCommand(node, suggestions.executable)} --save-old cluster-${id}`,
       ),
       "Then run this command again.",
     ];

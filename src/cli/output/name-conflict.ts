@@ -85,7 +85,7 @@ export function formatNameConflict(
     formatTable(COLUMNS, clusters),
     "",
     ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
-    `Choose one cluster. Stop all other nodes, permanently delete their data with '${suggestions.executable} wipe --cluster ${name}', and start them again one at a time. To save that data first, or to keep both clusters, see ${guide(suggestions, "two-clusters-have-the-same-name")}.`,
+    `Choose one cluster. Stop all other nodes, move their data aside with '${suggestions.executable} wipe ID --cluster ${name} --save-old DIR', and start them again one at a time. For the steps, or to keep both clusters, see ${guide(suggestions, "two-clusters-have-the-same-name")}.`,
   ];
   return lines.join("\n");
 }

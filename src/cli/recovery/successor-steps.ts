@@ -38,7 +38,7 @@ export function formatSuccessorSteps(
     start,
     "From now on, start every node with --join-only, so that empty nodes cannot bootstrap a second cluster.",
     advice(
-      `The old cluster had ${voters.length} voters. To add the other nodes, which deletes their old data, follow:`,
+      `The old cluster had ${voters.length} voters. To add the other nodes, which moves their old data aside, follow:`,
       `${executable} help operations add-the-other-nodes`,
     ),
   ];

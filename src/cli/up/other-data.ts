@@ -73,8 +73,11 @@ export async function checkOtherData(
             `${formatCommandLine(context)} --cluster ${key.cluster}`,
           )
         : advice(
-            `To start a new, empty ${subject} instead, first permanently delete its old data:`,
-            ...sameName.map((node) => describeStored(node, args, context).wipeCommand),
+            `To start a new, empty ${subject} instead, first move its old data aside:`,
+            ...sameName.map(
+              (node) =>
+                `${describeStored(node, args, context).wipeCommand} --save-old old-node-${id}`,
+            ),
           ),
     );
     throw new CommandError(message, EXIT.rejected);
