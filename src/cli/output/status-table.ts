@@ -220,7 +220,8 @@ export function formatSummary(status: ClusterStatus): readonly string[] {
     const mayHaveLostData =
       status.votersWithoutData.length > 0 ||
       hasEmptyMember ||
-      status.nodes.some(({ corrupt }) => corrupt);
+      status.nodes.some(({ corrupt, lostData }) => corrupt || lostData) ||
+      status.reports.some((report) => report.health?.diverged === true);
     const reachesQuorum = status.reachableVoters >= majorityOf(status.voters);
     const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
     return [

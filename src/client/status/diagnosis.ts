@@ -52,8 +52,15 @@ export function diagnoseStatus(
   const diagnostics = diagnoseCluster(status, suspended).flatMap((diagnostic) =>
     markRemoved(diagnostic, removed),
   );
-  const all = [...diagnostics.map((each) => toDiagnosis(each, context)), ...diagnoses];
-  const ranked = rankDiagnostics(all);
+  const describe = (each: Diagnostic): Diagnosis => toDiagnosis(each, context);
+  // A diverged log comes first, because the remedy of another problem may be a restart.
+  const ranked = [
+    ...diagnostics.filter(isDivergedLog).map(describe),
+    ...rankDiagnostics([
+      ...diagnostics.filter((each) => !isDivergedLog(each)).map(describe),
+      ...diagnoses,
+    ]),
+  ];
   // While the other voters commit entries, a missing member is only a risk, and it does not explain
   // why the store fails its clients.
   const next = ranked.find(({ type }) => type !== "unreachable");
@@ -63,6 +70,10 @@ export function diagnoseStatus(
       majorityOf(status.voters);
   if (!canCommit || next === undefined || !SERVICE_OUTAGES.has(next.type)) return ranked;
   return [next, ...ranked.filter((other) => other !== next)];
+}
+
+function isDivergedLog(diagnostic: Diagnostic): boolean {
+  return diagnostic.type === "voting disabled" && diagnostic.diverged === true;
 }
 
 /** Separates a node that may not know of its removal yet from the nodes that wait to be added. */

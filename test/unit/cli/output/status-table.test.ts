@@ -14,6 +14,7 @@ import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts"
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
 import type { ServiceReport } from "../../../../src/formats/status-report.ts";
 import { suggestions, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
+import { nodeReportOf } from "../../../support/client/sample-messages.ts";
 import { REPORT } from "../../../support/fuzz/sample-frames.ts";
 
 const asLeader: Partial<NodeStatus> = { role: "leader", lag: null };
@@ -76,6 +77,23 @@ describe("raft status summary", () => {
     expect(render(withNode3(true))).toContain(
       `degraded: cluster "raft" has 1 of 3 voters available and cannot tolerate a failure\nLeader: node 1`,
     );
+  });
+
+  it.each([
+    ["has diverged", false, /\n\nNode 1 does not vote: .* only copy .*a restart can delete them/],
+    ["has lost entries", true, /\n\nNode 2 has not responded/],
+  ])("does not deny a loss without a leader if a log %s", (_, lostData, firstProblem) => {
+    const votingDisabledReason = "its log differs";
+    const rows = [
+      nodeStatus(1, { votingDisabledReason, lostData }),
+      nodeStatus(2, { role: "unreachable", reachable: false }),
+      nodeStatus(3, {}),
+    ];
+    const health = { ...nodeReportOf(1).health!, diverged: !lostData };
+    const reports = [nodeReportOf(1, { votingDisabledReason, health })];
+    const text = render(clusterStatus(rows, { healthy: false, leader: null, reports }));
+    expect(text).toMatch(/cannot accept writes\.\n/);
+    expect(text.replaceAll(/\n +/g, " ")).toMatch(firstProblem);
   });
 
   it("does not say that no entry is lost if a member of a leaderless cluster runs without data", () => {
