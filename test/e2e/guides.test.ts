@@ -184,8 +184,7 @@ describe("the section 'Two logs differ' of the troubleshooting guide", () => {
     ({ lines }) => lines,
   );
 
-  /** Rolls back the logs of nodes 2 and 3, so that node 1 has the only copy of an entry and a
-   *  key. */
+  /** Rolls back nodes 2 and 3, so that node 1 has the only copy of an entry and a key. */
   async function startWithTwoLogs(): Promise<ProcessFixture> {
     const fixture = await startCluster(3);
     const others = [2, 3];

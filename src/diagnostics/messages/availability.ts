@@ -94,7 +94,7 @@ export interface VotingDisabledDiagnostic {
    * the intact one. Ignored if `lostData` is true.
    */
   readonly diverged?: boolean;
-  /** The action that lets any other such member vote again, if one is known. */
+  /** The way to regain the vote, if one is known. Ignored if `lostData` or `diverged` is true. */
   readonly remedy?: "new term";
 }
 
@@ -165,7 +165,7 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
     if (diverged === true)
       return lines(
         `${heading}, so it may be the only copy of some entries, and a restart can delete them`,
-        `Stop node ${first.id}${onHosts([first])}, and ${formatSaveClause(first.id, suggestions)}. Then compare the logs, as described in ${guide(suggestions, "two-logs-differ")}.`,
+        `Stop node ${first.id}${onHosts([first])}. Before it starts again, ${formatSaveClause(first.id, suggestions)}. Then compare the logs, as described in ${guide(suggestions, "two-logs-differ")}.`,
       );
     if (remedy === undefined) return heading;
     return lines(
