@@ -133,19 +133,22 @@ describe("OutputThread", () => {
     () => {
       const directory = temporaryDirectory("output");
       const readyFile = join(directory, "ready");
+      // The thread makes room in the queue whenever it starts, so any line may still be accepted.
+      // The last message never fits, so that only the flush at the exit can report it.
       const program = `
       import { OutputThread } from ${JSON.stringify(source)};
       const output = new OutputThread();
       for (let at = 0; at < ${LINE_COUNT}; at += 1) output.write(1, "a line not yet read\\n");
+      output.write(1, "x".repeat(1 << 20));
       await Bun.write(${JSON.stringify(readyFile)}, "");
       process.exit(0);`;
       const reader = `{ until [ -e '${readyFile}' ]; do sleep 0.02; done; cat; }`;
       const args = ["-c", `"$0" -e "$1" 2>&1 | ${reader}`, process.execPath, program];
       const { stdout } = spawnSync("bash", args, SPAWN_OPTIONS);
       const dropped = countDropped(stdout);
-      expect(dropped).toBeGreaterThan(0);
-      expect(stdout.match(/^a line/gm)?.length).toBe(LINE_COUNT - dropped);
-      expect(stdout).toMatch(/dropped \d+ messages here .*\n$/);
+      expect(dropped).toBeGreaterThan(1);
+      expect(stdout.match(/^a line/gm)?.length).toBe(LINE_COUNT + 1 - dropped);
+      expect(stdout).toMatch(/dropped \d+ messages? here .*\n$/);
     },
   );
 });
