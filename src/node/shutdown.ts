@@ -52,7 +52,7 @@ export interface ShutdownDependencies {
   /** Returns the Raft core, or undefined while this node has no replica. */
   readonly core: () => Core | undefined;
   /** Returns the log, or undefined while this node has no replica. */
-  readonly log: () => Pick<DiskLog, "close"> | undefined;
+  readonly log: () => Pick<DiskLog, "close" | "storeCommitIndex"> | undefined;
   readonly emit: Emit;
 }
 
@@ -216,6 +216,7 @@ export class Shutdown {
     try {
       await this.#deps.discovery()?.close();
       await socket.close();
+      if (end.type === "stopped") this.#deps.log()?.storeCommitIndex();
       this.#deps.log()?.close();
       // Preserve the identity file even after an ID conflict, because other nodes may have just
       // accepted a bootstrap record that lists this node.

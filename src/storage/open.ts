@@ -17,11 +17,13 @@ import {
   openHardState,
   loadSlots,
 } from "./directory/hard-state.ts";
+import { StoredCommit } from "./directory/stored-commit.ts";
 import { maybeAppendSuccessorRecord } from "./recovery/successor-record.ts";
 import { listSegmentNames } from "./log/file-names.ts";
 import { findLog } from "./log/find-segments.ts";
 import { createLog, recoverLog } from "./log/crash-recovery.ts";
 import { DiskLog } from "./log/disk-log.ts";
+import { formatShortLog } from "./log/log-end.ts";
 import type { DiskLogOptions } from "./types.ts";
 
 /** The options of `createStorage` and `openStorage`. */
@@ -44,8 +46,8 @@ export interface OpenedStorage {
   readonly hardState: HardState;
   /**
    * The index that must be committed before this node may vote or campaign, or 0 if there is none.
-   * It is the last index that the log had when corruption was found, at this start or an earlier
-   * one.
+   * It is the last index that the log is known to have had before corruption was found, at this
+   * start or an earlier one.
    */
   readonly minCommitIndexToVote: LogIndex;
   /** Log messages about anything that was repaired, discarded or found corrupt. */
@@ -135,20 +137,26 @@ function openLog(
   options: StorageOptions,
   term: Term,
 ): Pick<OpenedStorage, "log" | "minCommitIndexToVote" | "notes"> {
-  const { start, isCorrupt, repairedHeaders, notes } = recoverLog(options);
+  const { start, end, isCorrupt, repairedHeaders, notes } = recoverLog(options);
   const corruptionMarker = CorruptionMarker.open(options.disk, isCorrupt, start.lastIndex);
+  const storedCommit = new StoredCommit(options.disk);
+  // If the log has reached further before, then what looked like a torn write was corruption.
+  const lostUpTo = storedCommit.lostUpTo(end);
+  corruptionMarker.raise(lostUpTo);
   // Read the marker now, because the log may clear it as soon as the log is in use.
   const minCommitIndexToVote = corruptionMarker.index;
   const log = new DiskLog({
     ...start,
     predecessor: options.bootstrapRecord.predecessor,
     corruptionMarker,
+    storedCommit,
   });
   log.headerScrubber.repaired = repairedHeaders;
   const { newestTimeMs } = start.state.summary;
   if (options.isInitialMember === true)
     maybeAppendSuccessorRecord(log, options.bootstrapRecord, term, newestTimeMs);
-  return { log, minCommitIndexToVote, notes };
+  const shortNotes = lostUpTo === 0 ? [] : [formatShortLog(end.lastIndex, lostUpTo)];
+  return { log, minCommitIndexToVote, notes: [...notes, ...shortNotes] };
 }
 
 function missingHardState(): StorageProblem {

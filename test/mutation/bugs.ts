@@ -592,8 +592,8 @@ export const BUGS: readonly Bug[] = [
     name: "verify-misses-lost-file",
     description: "A backup passes verification although one of its files is missing.",
     file: "src/storage/offline/verify.ts",
-    find: "if (!isRunning && hasLog)",
-    replace: "if (!isRunning && !isBackup && hasLog)",
+    find: "if (hasLog) addStartupCorruption(",
+    replace: "if (!isBackup && hasLog) addStartupCorruption(",
     detectedBy: ["test/unit/storage/recovery/backup.test.ts"],
   },
   {

@@ -315,7 +315,7 @@ export const FLAGS = {
     "For `members add`: add the node as a learner, which replicates the log but does not vote until you promote it",
   ),
   "discard-corrupt": booleanFlag(
-    "Recover even if the log contains corrupt entries, which are then permanently lost",
+    "Recover even if entries of the log are corrupt or missing, which are then permanently lost",
   ),
   "ignore-network": booleanFlag(
     "Recover even if this machine is not connected to the network of the other members",

@@ -465,14 +465,18 @@ function corruptLogError(
 function formatDiscardAdvice(
   { id }: LocalNode,
   stored: StoreInLog | null,
-  { intactFrom, nextFileFrom }: LogCorruption,
+  { unreadable }: LogCorruption,
   suggestions: CommandSuggestions,
 ): string {
+  const warning =
+    "The recovered cluster will not have these entries. Other old nodes may have the only intact copies, so wipe those nodes only with --save-old.";
+  if (unreadable === null) return warning;
+  const { intactFrom, nextFileFrom } = unreadable;
   const isIncompleteFrom = (index: number): boolean =>
     stored !== null && isIncomplete({ ...stored, firstIndex: Math.max(stored.firstIndex, index) });
   const isLost = isIncompleteFrom(intactFrom);
   return joinLines(
-    "The recovered cluster will not have the corrupt entries. Other old nodes may have the only intact copies, so wipe those nodes only with --save-old.",
+    warning,
     advice(
       `No node can join the recovered cluster while its log has a corrupt part, because a joining node must copy the whole log. After you start node ${id}, delete all entries before index ${nextFileFrom}, including the intact ones:`,
       suggestions.command(`trim --before ${nextFileFrom}`),

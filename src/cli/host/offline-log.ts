@@ -14,6 +14,7 @@ import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import type { ReadRequest } from "../../formats/requests.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
+import { ShortLogError } from "../../storage/offline/short-log.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { formatMissingCopies } from "../output/log-defects.ts";
@@ -39,6 +40,8 @@ export const CORRUPT_BACKUP_ADVICE =
 const NO_BYTES = new Uint8Array(0);
 const SKIP_CORRUPTION_ADVICE =
   "The output stops before the corruption. To read any later entries, add --from with an index after the corrupt entries.";
+const SHORT_LOG_ADVICE =
+  "Another member or a backup may have these entries. To go on without them, see `raft help operations if-the-surviving-log-is-corrupt`.";
 
 /**
  * Opens the log of the stopped node or backup in `path`, or of the only one below `path`.
@@ -134,7 +137,7 @@ export async function runLogSteps<Result>(
 function corruptionError(
   directory: string,
   cause: CorruptionError,
-  nextStep?: string,
+  nextStep = cause instanceof ShortLogError ? SHORT_LOG_ADVICE : undefined,
 ): CommandError {
   const corruption = formatCorruption(directory, cause, cause.message);
   return new CommandError(

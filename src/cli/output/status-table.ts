@@ -221,7 +221,8 @@ export function formatSummary(status: ClusterStatus): readonly string[] {
       status.votersWithoutData.length > 0 ||
       hasEmptyMember ||
       status.nodes.some(({ corrupt, lostData }) => corrupt || lostData) ||
-      status.reports.some((report) => report.health?.diverged === true);
+      // A node refuses to vote if its log is short, or differs from the leader's.
+      status.reports.some(({ votingDisabledReason }) => votingDisabledReason !== null);
     const reachesQuorum = status.reachableVoters >= majorityOf(status.voters);
     const subject = reachesQuorum ? "The cluster" : "The reachable nodes";
     return [

@@ -49,6 +49,8 @@ export class CorruptionTracker {
    * Infinity if the node is not in that situation.
    */
   #blockedSinceMs: MonotonicMs = Infinity;
+  /** Whether the log lacked entries at its end when the node started. */
+  readonly #wasShort: boolean;
   #repairedEntries = 0;
   #repairedRanges = 0;
   /**
@@ -65,6 +67,7 @@ export class CorruptionTracker {
     const corruption = log.isStateKnown ? "membership known" : "membership unknown";
     this.#reported = minCommitIndexToVote === 0 ? "none" : corruption;
     this.#corruptionTerm = hardState.term;
+    this.#wasShort = log.lastIndex < minCommitIndexToVote;
   }
 
   /**
@@ -138,11 +141,14 @@ export class CorruptionTracker {
   /** The numbers of corrupt ranges and segment headers found and repaired since startup. */
   get metrics(): NodeMetrics["corruption"] {
     const headers = this.#log.headerScrubber;
+    // The lost end of a log counts as one range.
+    const lostEnds = Number(this.#wasShort);
+    const missingEnds = this.#log.lastIndex < this.#log.lostUpTo ? lostEnds : 0;
     return {
       entries: {
-        found: this.#repairedRanges + this.#corruptRangeEnds.size,
-        repaired: this.#repairedRanges,
-        unrepaired: this.#log.repair.corruptRanges.length,
+        found: this.#repairedRanges + this.#corruptRangeEnds.size + lostEnds,
+        repaired: this.#repairedRanges + lostEnds - missingEnds,
+        unrepaired: this.#log.repair.corruptRanges.length + missingEnds,
       },
       header: {
         found: headers.repaired + headers.unrepairable,

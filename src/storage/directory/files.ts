@@ -9,6 +9,12 @@ import { HARD_STATE_FILE } from "./hard-state.ts";
 export const IDENTITY_FILE = "identity";
 
 /**
+ * The name of the file of `StoredCommit`. It is hidden, so that a directory in which it was left
+ * behind, as by `rm DIR/*`, still counts as empty.
+ */
+export const STORED_COMMIT_FILE = ".commit";
+
+/**
  * Makes all files of a node durable. This is needed after a directory has been copied, because the
  * copying program may have left the data in the page cache.
  *

@@ -3,9 +3,9 @@
  * start completes an interrupted wipe instead of using partial data.
  */
 
-import type { Disk } from "../../base/os/disk.ts";
+import { type Disk, orNull } from "../../base/os/disk.ts";
 import { parseHeaderCopyName } from "../log/file-names.ts";
-import { isNodeFile } from "./files.ts";
+import { isNodeFile, STORED_COMMIT_FILE } from "./files.ts";
 
 /** The marker file that exists while a wipe is in progress. */
 export const WIPING_FILE = "wiping";
@@ -19,6 +19,8 @@ export function wipeDisk(disk: Disk): void {
   for (const name of disk.list())
     if (isNodeFile(name) || parseHeaderCopyName(name) !== null || EARLIER_NAMES.test(name))
       disk.remove(name);
+  // The file is optional, so whatever has its name must not stop the wipe.
+  orNull(() => disk.remove(STORED_COMMIT_FILE));
   disk.syncDirectory();
   endWipe(disk);
 }

@@ -2,19 +2,22 @@
  * Recovers the log after a shutdown or crash, and creates the first segment of a new log.
  * ../FORMAT.md states the rules of recovery.
  *
- * An invalid batch at the very end of the log is a torn write. The node never acknowledged it, so
- * recovery discards it. Any other invalid data is corruption.
+ * An invalid batch at the very end of the log looks like a torn write, so recovery discards it.
+ * Only the stored commit index can show that it was more than that. Any other invalid data is
+ * corruption.
  */
 
 import { assert } from "../../base/assert.ts";
 import type { Disk } from "../../base/os/disk.ts";
 import { checksumSeed } from "../../formats/record.ts";
 import { termAtIndex } from "../state/terms.ts";
+import type { EndOfLog } from "../directory/stored-commit.ts";
 import type { DiskLogOptions } from "../types.ts";
 import { BATCH_HEADER_BYTES, batchSeed, encodeBatchHeader } from "./batch-header.ts";
 import { parseSegmentName, parseHeaderCopyName, segmentName } from "./file-names.ts";
 import { followSegmentLinks, scanDirectory, findLastSegment } from "./find-segments.ts";
 import { maybeRestoreHeader, restoreUnreadableHeaders } from "./header-copies.ts";
+import { logEndOf } from "./log-end.ts";
 import { preallocateSync, publishSync, type PreparedSegment } from "./preallocation.ts";
 import { SegmentFile } from "./segment-file.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "./segment-header.ts";
@@ -32,7 +35,8 @@ const FIRST_SEGMENT_NUMBER = 1;
 /** The result of `recoverLog`. */
 export interface RecoveredLog {
   /** The values from which `DiskLog` continues the log. */
-  readonly start: Omit<LogStart, "predecessor" | "corruptionMarker">;
+  readonly start: Omit<LogStart, "predecessor" | "corruptionMarker" | "storedCommit">;
+  readonly end: EndOfLog;
   /** Whether recovery found a corrupt range of entries. */
   readonly isCorrupt: boolean;
   /** The number of segment headers that recovery repaired from their copies. */
@@ -64,7 +68,7 @@ export function recoverLog(options: DiskLogOptions): RecoveredLog {
   if (scan.torn !== null) {
     const { bytes, offset } = scan.torn;
     notes.push(
-      `discarded an incomplete write of ${bytes} bytes at byte ${offset} of log segment ${last.name}; this node never acknowledged it`,
+      `discarded an incomplete write of ${bytes} bytes at byte ${offset} of log segment ${last.name}`,
     );
   }
   for (const range of corruptRanges) notes.push(`log ${formatCorruption(range)}`);
@@ -101,6 +105,7 @@ export function recoverLog(options: DiskLogOptions): RecoveredLog {
   const nextSegmentNumber = Math.max(maxSegmentNumber, start.prepared?.segmentNumber ?? 0) + 1;
   return {
     start: { ...options, ...start, ...replay, ...end, nextSegmentNumber },
+    end: logEndOf(last, scan),
     isCorrupt: corruptRanges.length > 0,
     repairedHeaders: restored.length,
     notes,

@@ -145,7 +145,7 @@ export function findLastSegment(
       }
       for (const [fileNumber, state] of files) {
         const description = `discarded an incomplete write at the start of log segment ${segmentName(fileNumber)}`;
-        if (state === "torn") notes.push(`${description}; this node never acknowledged it`);
+        if (state === "torn") notes.push(description);
       }
       return { last, scan };
     }

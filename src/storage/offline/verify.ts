@@ -13,7 +13,6 @@ import type { Identity } from "../directory/identity-file.ts";
 import { readIdentity, type IdentityProblem } from "../directory/identity.ts";
 import { listSegmentNames, parseSegmentName, segmentName } from "../log/file-names.ts";
 import {
-  findLog,
   INCOMPLETE_FILE_REASON,
   scanDirectory,
   type ScanOptions,
@@ -24,12 +23,8 @@ import { SegmentFile } from "../log/segment-file.ts";
 import { formatCorruption } from "../log/segment-scan.ts";
 import { LOG_LIMITS, type LogLimits } from "../types.ts";
 import { withSegmentNumbers, isFileMissing } from "./inspect.ts";
-import {
-  isBackupDirectory,
-  findMissingEntries,
-  ownerlessReason,
-  logOwnerOf,
-} from "./offline-log.ts";
+import { isBackupDirectory, ownerlessReason, logOwnerOf } from "./offline-log.ts";
+import { findCheckedLog, ShortLogError } from "./short-log.ts";
 
 /** The result of verifying one file, which `raft verify` prints as one line. */
 export interface FileReport {
@@ -38,7 +33,7 @@ export interface FileReport {
    * The condition of the file:
    *
    * - "intact": all checksums match.
-   * - "torn": the file ends with an unacknowledged write, which the node discards at startup.
+   * - "torn": the file ends with an incomplete write, which the node discards at startup.
    * - "prepared": the file is preallocated for a future segment and is still empty.
    * - "replaced": the file is no longer part of the log.
    * - "in use": the file was not read, because a running node is writing to it.
@@ -54,6 +49,8 @@ export interface FileReport {
   readonly offset: number | null;
   /** True if the segment's header is corrupt and the node can repair it from its spare copy. */
   readonly isHeaderRepairable?: boolean;
+  /** True if the segment is intact as far as it goes, but the log has lost entries after it. */
+  readonly isShort?: boolean;
   /** The range from the first to the last corrupt entry, if nothing but entries is corrupt. */
   readonly corruptRange?: { readonly from: number; readonly to: number };
 }
@@ -73,8 +70,8 @@ export interface DirectoryReport {
 /**
  * Reads and verifies all files in a data directory or a backup.
  *
- * @param isRunning - Whether a node is running in the directory. If so, only the identity file and
- *   the segments that the node no longer writes to are verified.
+ * @param isRunning - Whether a node is running in the directory. If so, only the identity file, the
+ *   length of the log and the segments that the node no longer writes to are verified.
  * @throws {DiskFailure} If the directory cannot be read.
  */
 export function verifyDisk(disk: Disk, limits = LOG_LIMITS, isRunning = false): DirectoryReport {
@@ -105,7 +102,7 @@ export function* verifyInSteps(
     // A copied directory is no longer marked as a member, but it still has a member's log.
     const hasLog =
       identity === null || identity.member || identity.incarnation !== owner.incarnation;
-    if (!isRunning && hasLog) addStartupCorruption(files, options);
+    if (hasLog) addStartupCorruption(files, options, isRunning);
     for (const [i, file] of files.entries()) files[i] = withHeaderRepair(file, options);
   } else if (!isRunning) {
     const reason = ownerlessReason(disk);
@@ -116,8 +113,7 @@ export function* verifyInSteps(
   return { identity, isBackup, problem, files, ok };
 }
 
-const INCOMPLETE_WRITE_REASON =
-  "a write was interrupted and never acknowledged; the node discards it when it starts";
+const INCOMPLETE_WRITE_REASON = "the last write is incomplete; the node discards it when it starts";
 const COPIED_REASON =
   "this directory was copied or moved; a node that starts from it keeps its log, but is a non-member until you add it to the cluster again";
 
@@ -142,25 +138,29 @@ function verifyHardState(disk: Disk): FileReport {
 }
 
 /**
- * Adds corruption that prevents a start but that no single file reveals, such as a missing segment
- * file or the loss of a header that was once valid.
+ * Adds the corruption that a starting node would find but that no single file reveals, such as a
+ * missing segment file, the loss of a header that was once valid, or the loss of the log's end.
  */
-function addStartupCorruption(files: FileReport[], options: ScanOptions): void {
-  const corruption = findStartupCorruption(options);
-  if (corruption === null) return;
-  const i = files.findIndex(({ file }) => file === corruption.file);
+function addStartupCorruption(files: FileReport[], options: ScanOptions, isRunning: boolean): void {
+  const corruption = withSegmentNumbers(options.disk, () => findStartupCorruption(options));
+  const isShort = corruption instanceof ShortLogError;
+  // The writes of a running node can look like any other corruption.
+  if (corruption === null || (isRunning && !isShort)) return;
+  const { file, message: reason, offset } = corruption;
+  const i = files.findIndex((each) => each.file === file);
   if (files[i]?.state === "corrupt") return;
-  const corruptFile = fileReport(corruption.file, "corrupt", corruption.message, corruption.offset);
-  if (i >= 0) files[i] = corruptFile;
-  else files.push(corruptFile);
+  const corruptFile = fileReport(file, "corrupt", reason, offset);
+  if (i < 0) files.push({ ...corruptFile, isShort });
+  else
+    files[i] = isShort ? { ...files[i]!, state: "corrupt", reason, offset, isShort } : corruptFile;
 }
 
 /** Locates the log as a starting node would, and returns the corruption that it finds, if any. */
 function findStartupCorruption(options: ScanOptions): CorruptionError | null {
   try {
-    const { segments, scan } = findLog(options);
+    const { segments, shortLog } = findCheckedLog(options);
     for (const segment of segments) segment.close();
-    return findMissingEntries(options.disk, scan.lastIndex);
+    return shortLog;
   } catch (thrown) {
     if (thrown instanceof CorruptionError) return thrown;
     throw thrown;

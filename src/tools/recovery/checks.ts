@@ -16,6 +16,8 @@ import { majorityOf } from "../../raft/membership.ts";
 import { clusterIdOf, logIdOf } from "../../formats/cluster-id.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import type { Inspection } from "../../storage/offline/inspect.ts";
+import { OfflineLog } from "../../storage/offline/offline-log.ts";
+import { ShortLogError } from "../../storage/offline/short-log.ts";
 import { verifyDisk } from "../../storage/offline/verify.ts";
 import type { LogLimits } from "../../storage/types.ts";
 import type {
@@ -47,12 +49,17 @@ export function mayBeOwnCluster(
 }
 
 /** Reports whether a node has already been recovered, and has not run since. */
-export function isJustRecovered({ identity, data }: Survivor): boolean {
+export function isJustRecovered({ identity, data, disk }: Survivor, limits: LogLimits): boolean {
   const { bootstrapRecord } = identity;
   const isInitialMember = bootstrapRecord?.initialMembers.some(
     (member) => member.incarnation === identity.incarnation,
   );
-  return isInitialMember === true && bootstrapRecord?.predecessor?.index === data.lastIndex;
+  if (isInitialMember !== true || bootstrapRecord?.predecessor?.index !== data.lastIndex)
+    return false;
+  // The log also ends there if the node has run, and has lost everything that it wrote.
+  const log = OfflineLog.open(disk, undefined, limits);
+  log?.close();
+  return !(log?.corruption instanceof ShortLogError);
 }
 
 /**
@@ -135,16 +142,22 @@ export function findCorruption(
 ): LogCorruption | null {
   const { files } = verifyDisk(disk, limits, isRunning);
   const corruptFiles = files.filter(({ state }) => state === "corrupt");
-  const last = corruptFiles.at(-1);
-  if (last === undefined) return null;
+  if (corruptFiles.length === 0) return null;
+  const unreadableFiles = corruptFiles.filter(({ isShort }) => isShort !== true);
+  const isShort = unreadableFiles.length < corruptFiles.length;
+  const last = unreadableFiles.at(-1);
+  if (last === undefined)
+    return { files: corruptFiles, isRecoverable: true, isShort, unreadable: null };
   // Recovery is impossible if a segment header or the newest segment is corrupt, because the end of
   // the log is then unknown.
-  const newest = files.findLast(({ state, entries }) => state === "in use" || entries > 0);
+  const newest = files.findLast(
+    (file) => file.state === "in use" || file.isShort === true || file.entries > 0,
+  );
   const isRecoverable =
-    last !== newest && corruptFiles.every(({ lastIndex }) => lastIndex !== null);
+    last !== newest && unreadableFiles.every(({ lastIndex }) => lastIndex !== null);
   const nextFileFrom = (last.lastIndex ?? 0) + 1;
   const intactFrom = last.corruptRange === undefined ? nextFileFrom : last.corruptRange.to + 1;
-  return { files: corruptFiles, isRecoverable, intactFrom, nextFileFrom };
+  return { files: corruptFiles, isRecoverable, isShort, unreadable: { intactFrom, nextFileFrom } };
 }
 
 /** The term and index of the last entry of a log. */

@@ -46,7 +46,7 @@ export async function runRecovery<Node>(
   if (best === undefined) return { type: "no log" };
   const { node, identity } = best;
   // Only repeat the result, because recovering a second time would create yet another cluster.
-  if (isJustRecovered(best)) return { type: "recovered", node, identity, stored: null };
+  if (isJustRecovered(best, limits)) return { type: "recovered", node, identity, stored: null };
   const remaining = { best, survivors, status: before.status };
   const refusal = checkOtherNodes(remaining);
   if (refusal !== null) return refusal;
@@ -68,11 +68,12 @@ export async function runRecovery<Node>(
   const lateRefusal = checkOtherNodes({ ...remaining, status: after.status });
   if (lateRefusal !== null) return lateRefusal;
 
-  const result = await host.withStoppedNode(node, after.status, (disk) =>
-    recover(disk, identity, { incarnation: randomId(entropy), nowMs: clock.wallMs() }, limits),
-  );
+  const result = await host.withStoppedNode(node, after.status, (disk) => {
+    const fresh = { incarnation: randomId(entropy), nowMs: clock.wallMs() };
+    return recover(disk, identity, fresh, limits, corruption?.isShort);
+  });
   if ("ok" in result) return { type: "cannot open", node, problem: result };
-  const firstIndex = Math.max(stored?.firstIndex ?? 0, corruption?.intactFrom ?? 0);
+  const firstIndex = Math.max(stored?.firstIndex ?? 0, corruption?.unreadable?.intactFrom ?? 0);
   return { type: "recovered", node, identity: result, stored: stored && { ...stored, firstIndex } };
 }
 

@@ -86,10 +86,15 @@ export interface LogCorruption {
   readonly files: readonly FileReport[];
   /** True if `raft recover --discard-corrupt` can create a cluster from this log. */
   readonly isRecoverable: boolean;
-  /** The index after the last corrupt entry. */
-  readonly intactFrom: LogIndex;
-  /** The first index after the file that contains that entry. */
-  readonly nextFileFrom: LogIndex;
+  /** True if the log has lost entries at its end. */
+  readonly isShort: boolean;
+  /** Where the corrupt entries before that end lie. Null if the log is merely short. */
+  readonly unreadable: {
+    /** The index after the last corrupt entry. */
+    readonly intactFrom: LogIndex;
+    /** The first index after the file that contains that entry. */
+    readonly nextFileFrom: LogIndex;
+  } | null;
 }
 
 /** The result of a recovery. */

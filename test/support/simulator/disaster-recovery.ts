@@ -193,7 +193,9 @@ class DisasterRecovery {
    * Trims the corrupt part of the recovered log, as `raft recover` advises, because no node can
    * join before that. Returns false if the store or a state machine still needs those entries.
    */
-  async #trimCorruption(machine: FaultyMachine, { nextFileFrom }: LogCorruption): Promise<boolean> {
+  async #trimCorruption(machine: FaultyMachine, { unreadable }: LogCorruption): Promise<boolean> {
+    if (unreadable === null) return true;
+    const { nextFileFrom } = unreadable;
     const replica = replicaOf(machine);
     if (replica === null || trimLimitOf(replica) < nextFileFrom) return false;
     appendTrim(replica, nextFileFrom);

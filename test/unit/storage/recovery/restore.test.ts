@@ -240,7 +240,7 @@ describe("restore (creates a new cluster from a backup or a stopped node's log)"
   it("rejects a source log that has lost entries to corruption", async () => {
     const { disk } = await createPredecessor();
     CorruptionMarker.open(disk, true, 40);
-    const missing = "the log lost entries to corruption and has not been repaired yet";
+    const missing = "the log has lost its end to corruption: entries 32 to 40 are missing";
     expect(() => runToCompletion(restore(openOffline(disk), new FakeDisk(), NEW_MEMBER))).toThrow(
       missing,
     );
