@@ -46,6 +46,7 @@ export const GATE_FILES = [
   "test/e2e/npm-settings.test.ts",
   "test/e2e/own-raft-story.test.ts",
   "test/e2e/retention.test.ts",
+  "test/e2e/short-log.test.ts",
   "test/e2e/sick-node-full-follower.test.ts",
   "test/e2e/store-health.test.ts",
   "test/e2e/store-stopped.test.ts",

@@ -95,7 +95,7 @@ export interface VotingDisabledDiagnostic {
    */
   readonly diverged?: boolean;
   /** The way to regain the vote, if one is known. Ignored if `lostData` or `diverged` is true. */
-  readonly remedy?: "new term";
+  readonly remedy?: "new term" | "recover";
 }
 
 /** Quotes a warning from a node's status report, for a problem that only that node can detect. */
@@ -168,6 +168,11 @@ export const AVAILABILITY_MESSAGES: MessageTable<AvailabilityDiagnostic> = {
         `Stop node ${first.id}${onHosts([first])}. Before it starts again, ${formatSaveClause(first.id, suggestions)}. Then compare the logs, as described in ${guide(suggestions, "two-logs-differ")}.`,
       );
     if (remedy === undefined) return heading;
+    if (remedy === "recover")
+      return lines(
+        heading,
+        `Acknowledged entries are missing there, and the other voters are too few to elect a leader that could send them. Wipe no node. Recover from the node with the most recent log, as described in ${guide(suggestions, "if-the-surviving-log-is-corrupt", "operations")}.`,
+      );
     return lines(
       heading,
       suggestions.adminAdvice(

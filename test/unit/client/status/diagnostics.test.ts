@@ -6,6 +6,7 @@ import { diagnoseCluster } from "../../../../src/client/status/diagnostics.ts";
 import { peerNameOfRow } from "../../../../src/client/status/rows.ts";
 import type { ClusterStatus, NodeStatus } from "../../../../src/client/types.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
+import type { NodeReport } from "../../../../src/formats/status-report.ts";
 import { localTime, nodeStatus, clusterStatus } from "../../../support/cli/sample-data.ts";
 import { nodeReportOf } from "../../../support/client/sample-messages.ts";
 
@@ -50,6 +51,36 @@ describe("diagnoseCluster", () => {
     expect(diagnoseCluster(clusterStatus(rows, { leader, reports }))).toContainEqual(
       expect.objectContaining({ type: "voting disabled", diverged: true }),
     );
+  });
+
+  describe("without a leader", () => {
+    const votingDisabledReason = "any reason";
+    const health = {
+      ...{ writePendingMs: 0, diverged: false, superseded: false, corrupt: false },
+      ...{ corruptHeader: false, intactFrom: null, format: 2_000_001, stalledPeers: [] },
+    };
+    /** Returns the remedies if the given nodes do not vote, and report the given changes. */
+    function remediesOf(ids: readonly number[], changes: Partial<NodeReport> = {}) {
+      const rows = [1, 2, 3].map((id) =>
+        nodeStatus(id, ids.includes(id) ? { votingDisabledReason } : {}),
+      );
+      const reports = ids.map((id) =>
+        nodeReportOf(id, { votingDisabledReason, health, ...changes }),
+      );
+      return diagnoseCluster(clusterStatus(rows, { leader: null, reports })).flatMap((each) =>
+        each.type === "voting disabled" ? (each.remedy ?? []) : [],
+      );
+    }
+
+    it("advises a recovery only if short logs leave too few voters", () => {
+      expect(remediesOf([2, 3])).toEqual(["recover"]);
+      expect(remediesOf([3])).toEqual([]);
+    });
+
+    it("advises no recovery for corrupt entries, which members repair without a leader", () => {
+      expect(remediesOf([2, 3], { health: { ...health, corrupt: true } })).toEqual([]);
+      expect(remediesOf([2, 3], { lostData: true })).toEqual([]);
+    });
   });
 
   it("reports each unreachable member with its last contact and whether it is stopped or suspended", () => {
