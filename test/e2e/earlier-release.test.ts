@@ -34,7 +34,9 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
   it("keeps its entries, its keys and a held lock through an upgrade and back", async () => {
     const earlier = createFixture({ executable: resolve(earlierExecutable) });
     const current = createFixture({ cluster: earlier.cluster, env: earlier.env });
-    expect(await versionOf(earlier), "the earlier version").not.toBe(await versionOf(current));
+    // Between releases, two builds differ only in their commit.
+    const buildOf = (release: ProcessFixture) => release.mustRun(["version", "--json"]);
+    expect(await buildOf(earlier), "the earlier build").not.toBe(await buildOf(current));
     await earlier.bootstrap(IDS.length);
     const holder = earlier.start(["lock", "job", "--", "sh", "-c", "echo held; read line"]);
     await holder.waitForLine(/^held$/);

@@ -40,6 +40,16 @@ describe("CorruptionTracker", () => {
     expect(reportLogCorrupt).toHaveBeenCalledOnce();
   });
 
+  it("counts the lost end of a log as one corrupt range, until the log has it again", () => {
+    const headerScrubber = { repaired: 0, unrepairable: 0, corrupt: [] };
+    const log = { lastIndex: 20, lostUpTo: 30, repair: { corruptRanges: [] }, headerScrubber };
+    const storage = { log, hardState: { term: 1 }, minCommitIndexToVote: 30 };
+    const tracker = new CorruptionTracker(stub<CorruptionTrackerDependencies>({ storage }));
+    expect(tracker.metrics.entries).toEqual({ found: 1, repaired: 0, unrepaired: 1 });
+    log.lastIndex = 30;
+    expect(tracker.metrics.entries).toEqual({ found: 1, repaired: 1, unrepaired: 0 });
+  });
+
   it("keeps the corruption marker during the installation of a snapshot from a later term", () => {
     const clearCorruptionMarker = vi.fn<() => void>();
     const log = {

@@ -2,13 +2,16 @@
 
 import { describe, expect, it } from "vitest";
 import { STORED_COMMIT_FILE } from "../../../../src/storage/directory/files.ts";
+import type { Identity } from "../../../../src/storage/directory/identity-file.ts";
 import { openIdentity, writeIdentity } from "../../../../src/storage/directory/identity.ts";
 import { wipeDisk } from "../../../../src/storage/directory/wipe.ts";
 import type { DiskLog } from "../../../../src/storage/log/disk-log.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
+import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { recover } from "../../../../src/storage/recovery/restore.ts";
+import { isJustRecovered } from "../../../../src/tools/recovery/checks.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendAndFlush,
@@ -218,5 +221,20 @@ describe("a short log", () => {
       bootstrapRecord: { predecessor: { index: 1 } },
     });
     expect(verifyDisk(disk, SMALL_LIMITS).ok).toBe(true);
+  });
+
+  it("does not pass for a fresh recovery if it has lost all entries since that", async () => {
+    const { disk, log } = await createMember();
+    log.close();
+    const fresh = { incarnation: "7".repeat(32), nowMs: 5 };
+    const identity = recover(disk, MEMBER_IDENTITY, fresh, SMALL_LIMITS) as Identity;
+    const survivor = { node: 1, identity, data: inspectDisk(disk)!, disk, isRunning: false };
+    expect(isJustRecovered(survivor, SMALL_LIMITS)).toBe(true);
+    const successor = openTestStorage(disk).log;
+    const record = await appendAndFlush(successor, 2, ["lost"]);
+    commitAll(successor);
+    successor.close();
+    destroyFrom(disk, record);
+    expect(isJustRecovered(survivor, SMALL_LIMITS)).toBe(false);
   });
 });
