@@ -114,9 +114,22 @@ describe("raft stop, if two local nodes have the same ID", () => {
     return { fixture, hidden, responding };
   }
 
-  it("stops only the node that responds if it is given the ID", async () => {
+  it("stops neither unless it is given `all`, and lists both with directory and PID", async () => {
     const { fixture, hidden, responding } = await startTwoNodes();
-    await fixture.mustRun(["stop", "1"]);
+    for (const command of ["stop 1", "stop", "stop 1 --kill"]) {
+      const message = await expectFailure(fixture, command.split(" "), 8, "None of them was");
+      const kill = command.endsWith("--kill") ? "kill -9" : "kill";
+      const text = message.replaceAll(/\s+/g, " ");
+      expect(text).toContain(`/${fixture.cluster}/1 (PID ${hidden.pid}): ${kill} ${hidden.pid}`);
+      expect(text).toContain(`/second (PID ${responding.pid}): ${kill} ${responding.pid}`);
+    }
+    await fixture.mustRun(["send", "still running"]);
+    expect(hidden.isRunning).toBe(true);
+  });
+
+  it("waits only for the process of the leader if it is given `leader`", async () => {
+    const { fixture, hidden, responding } = await startTwoNodes();
+    await fixture.mustRun(["stop", "leader"]);
     expect(hidden.isRunning).toBe(true);
     await outputAtExit(responding);
   });
@@ -157,16 +170,17 @@ describe("stopNode", () => {
     const node = readLocalNode(fixture.dataDirOf(1), { cluster: fixture.cluster, id: 1 });
     const status = await (await fixture.client()).status({ timeoutMs: 20_000 });
     const controller = new AbortController();
-    const stop = (stopProcess: () => Promise<boolean>) => {
+    const stop = (stopProcess: () => Promise<boolean>, shown = status) => {
       const commandClient = { client: { stopProcess }, timeoutMs: 20_000 };
       const context = { signal: controller.signal };
-      return stopNode(1, false, { commandClient, status, localNodes: [node], context } as never);
+      const options = { commandClient, status: shown, localNodes: [node], context };
+      return stopNode(1, false, options as never);
     };
     const restart = async (): Promise<void> => {
       await fixture.node(1).stop();
       await fixture.restart(1).ready();
     };
-    return { fixture, controller, stop, restart };
+    return { fixture, controller, status, stop, restart };
   }
 
   it("stops a node that has restarted since it was found, as during a prompt", async () => {
@@ -174,6 +188,16 @@ describe("stopNode", () => {
     await restart();
     await stop(() => Promise.resolve(false));
     await outputAtExit(fixture.node(1));
+  });
+
+  it("sends no request to another machine's node that has the same ID and path", async () => {
+    const { fixture, stop, status } = await setUp();
+    // Without these files, only the host and the path identify the node's report.
+    for (const file of ["lock.holder", "identity"])
+      writeFileSync(join(fixture.dataDirOf(1), file), "");
+    const reports = status.reports.map((report) => ({ ...report, userHost: "ada@elsewhere" }));
+    const stopProcess = () => Promise.reject(new Error("the other machine got the request"));
+    await expect(stop(stopProcess, { ...status, reports })).rejects.toThrow("cannot be identified");
   });
 
   it("sends no request if the node has exited since it was found", async () => {

@@ -38,7 +38,7 @@ interface StopNodeOptions {
  *
  * @param kill - True to end the node immediately instead of shutting it down gracefully.
  * @throws {CommandError} With exit code 4 if a local node cannot be stopped or does not exit in
- *   time.
+ *   time, or 8 if several of `localNodes` run with that ID.
  * @throws {RaftError} If the stop request fails.
  */
 export async function stopNode(
@@ -52,18 +52,36 @@ export async function stopNode(
   const candidates = localNodes
     .filter(({ id }) => id === target)
     .map((node) => ({ ...node, lock: readLockState(node.directory) }));
-  // Of several local nodes with this ID, the user means the one that the status shows.
-  const local = candidates.find((node) => findReport(node, status) !== undefined) ?? candidates[0];
+  const running = candidates.filter(({ lock }) => lock !== null);
+  if (running.length > 1) throw duplicateIdError(running, kill);
+  const local = running[0] ?? candidates[0];
   if (local !== undefined) await stopLocalNode(local, kill, options);
   else if (target !== "leader") await client.stopNode(target, { kill });
   const id = target === "leader" ? (await client.stopLeader({ kill })).id : target;
-  const node = local ?? localNodes.find((candidate) => candidate.id === id);
+  // Of several local nodes with the leader's ID, the leader is the one that the status shows.
+  const sameId = localNodes.filter((candidate) => candidate.id === id);
+  const node = local ?? sameId.find((each) => findReport(each, status) !== undefined) ?? sameId[0];
   if (node === undefined || (await waitForNodeExit(node, timeoutMs, context.signal))) return id;
   const pid = readLockState(node.directory)?.holder?.pid ?? null;
   const heading = `node ${id} was asked to stop, but its process is still running`;
   const message =
     pid === null ? heading : advice(`${heading}\nTo kill the process:`, `kill -9 ${pid}`);
   throw new CommandError(message, EXIT.notApplied);
+}
+
+/**
+ * Returns the error that lists the running local nodes that share an ID. The command cannot choose,
+ * because the user may mean either a superseded node or its successor.
+ */
+function duplicateIdError(nodes: readonly LocalNode[], kill: boolean): CommandError {
+  const choices = nodes.map(({ directory, lock }) => {
+    const pid = lock?.holder?.pid ?? null;
+    return pid === null
+      ? `The PID of the node in ${directory} is unknown. Stop that node where you started it.`
+      : advice(`To stop the node in ${directory} (PID ${pid}):`, `kill ${kill ? "-9 " : ""}${pid}`);
+  });
+  const heading = `cannot tell which node ${nodes[0]!.id} to stop, because ${nodes.length} nodes with that ID are running on this machine\nNone of them was stopped.`;
+  return new CommandError([heading, ...choices].join("\n"), EXIT.rejected);
 }
 
 /**
