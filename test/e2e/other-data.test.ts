@@ -66,6 +66,23 @@ describe("raft up with an empty data directory", () => {
     expect(await fixture.mustRun(["log", "--raw", "--offline", "old-node-1"])).toBe("only copy\n");
   });
 
+  it("gives each wipe that it advises a directory of its own that does not exist yet", async () => {
+    const fixture = createFixture();
+    for (const name of ["a", "b"]) {
+      await fixture.up(1, "--size", "1", "--data-dir", join(fixture.directory, name)).ready();
+      await fixture.node(1).stop();
+    }
+    const advisedWipes = async (): Promise<string[]> =>
+      (await expectFailure(fixture, ["up", "--id", "1"], 8, "cannot tell which node")).match(
+        /(?<=raft )wipe .*/g,
+      )!;
+    const wipes = await advisedWipes();
+    expect(wipes.map((wipe) => wipe.split(" ").at(-1))).toEqual(["old-node-1", "old-node-1-2"]);
+    await fixture.mustRun([...wipes[0]!.split(" "), "--yes"]);
+    expect(await advisedWipes()).toEqual([wipes[1]]);
+    await fixture.mustRun([...wipes[1]!.split(" "), "--yes"]);
+  });
+
   it("refuses because of a node of the demo only while the other nodes of the demo run", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const demo = fixture.start(["up", "--local", "3"]);

@@ -238,6 +238,19 @@ describe("--save-old", () => {
     await expectFailure(fixture, [...wipe, "--data-dir", data], 2, data, { wrapper });
   });
 
+  it.skipIf(!canTrace)("offers no plain wipe if the destination has an I/O error", async () => {
+    const fixture = await startCluster(1);
+    await fixture.node(1).stop();
+    // The path starts with that of the source, so that a comparison of prefixes cannot pass.
+    const copy = `${fixture.dataDirOf(1)}-copy`;
+    const failing = ["-P", join(copy, "0000000001.log"), "-e", "inject=pwrite64,write:error=EIO"];
+    const wrapper = ["strace", "-f", "-o", "/dev/null", ...failing];
+    const advice = /Nothing was deleted\. Choose another directory with --save-old\.\n$/;
+    const wipe = ["wipe", "1", "--yes", "--save-old", copy];
+    await expectFailure(fixture, wipe, 4, advice, { wrapper });
+    expect(readdirSync(fixture.dataDirOf(1))).toContain("0000000001.log");
+  });
+
   it.skipIf(!canTrace)("does not wipe a backup that has a bad sector", async () => {
     const fixture = await startCluster(1);
     const backup = join(fixture.directory, "backup");
@@ -260,6 +273,8 @@ describe("--save-old", () => {
     const saveOld = ["--save-old", path("old")];
 
     await expectFailure(fixture, restore, 8, /is not empty[^]* --save-old old-node-1$/m);
+    mkdirSync(path("work/old-node-1"));
+    await expectFailure(fixture, restore, 8, / --save-old old-node-1-2$/m);
     for (const command of [restore, ["wipe", "1", "--yes"]]) {
       await expectFailure(fixture, [...command, "--save-old", path("used")], 8, "is not empty");
       await expectFailure(fixture, [...command, "--save-old", join(data, "old")], 8, "is inside");

@@ -1,6 +1,6 @@
 /** A cluster that was restored or recovered by mistake: how the commands prevent that, what they
  *  report, and whether their advice works. */
-import { readFileSync } from "node:fs";
+import { cpSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { parseLog, expectFailure } from "../support/e2e/assertions.ts";
@@ -65,10 +65,17 @@ describe("raft resume", () => {
       /has been replaced, so its nodes do not vote/,
     );
     await fixture.node(9).stop();
-    const refusal = await expectFailure(fixture, ["resume", "--yes"], 8, /still has data in /);
-    const [, wipe = "", copy = ""] = /raft (wipe .* --save-old (\S+))/.exec(refusal) ?? [];
-    await fixture.mustRun([...wipe.split(" "), "--yes"]);
-    await fixture.mustRun(["verify", copy]);
+    // A second directory needs a copy of its own. The hard link makes it count as an original.
+    const second = join(fixture.directory, "work", "second");
+    cpSync(trial, second, { recursive: true });
+    rmSync(join(second, "identity"));
+    linkSync(join(trial, "identity"), join(second, "identity"));
+    for (let remaining = 2; remaining > 0; remaining--) {
+      const refusal = await expectFailure(fixture, ["resume", "--yes"], 8, /still has data in /);
+      const [, wipe = "", copy = ""] = /raft (wipe .* --save-old (\S+))/.exec(refusal) ?? [];
+      await fixture.mustRun([...wipe.split(" "), "--yes"]);
+      await fixture.mustRun(["verify", copy]);
+    }
     const status = await fixture.mustRun(["status"]);
     expect(status).toMatch(/was replaced by another cluster \(3 of 3 voters[^]*^ +\S*raft resume/m);
     await expectFailure(

@@ -21,6 +21,7 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
+import { suggestSaveDirectory } from "../recovery/save-directory.ts";
 
 /**
  * The maximum number of resume requests to one node. A node responds with "busy" while it has had
@@ -152,11 +153,12 @@ function checkSuccessorsAreGone(
     const bootstrapRecord = readLocalIdentity(node.directory)?.bootstrapRecord ?? null;
     if (bootstrapRecord === null || !successors.includes(clusterIdOf(bootstrapRecord))) continue;
     const id = shortId(clusterIdOf(bootstrapRecord));
+    const copy = suggestSaveDirectory(`cluster-${id}-node-${node.id}`, machine);
     const lines = [
       `cannot resume: the new cluster that replaced this one (ID ${id}) still has data in ${node.directory} and could be started again`,
       advice(
         "To move the new cluster's data aside:",
-        `${formatWipeCommand(node, suggestions.executable)} --save-old cluster-${id}`,
+        `${formatWipeCommand(node, suggestions.executable)} --save-old ${copy}`,
       ),
       "Then run this command again.",
     ];

@@ -26,6 +26,7 @@ import {
   readLockState,
   tryInspect,
 } from "../host/local-nodes.ts";
+import { suggestSaveDirectory } from "../recovery/save-directory.ts";
 import type { Logger } from "../output/logger.ts";
 import { belongsToUnit, hasAbsoluteDataDir } from "./existing-data.ts";
 import type { NodeSettings, UpSettings } from "./node-options.ts";
@@ -60,6 +61,12 @@ export async function checkOtherData(
   );
   if (!isChosen && sameId.length > 0 && readLocalIdentity(dataDir) === null) {
     const sameName = sameId.filter((node) => node.cluster === key.cluster);
+    const copies: string[] = [];
+    const wipeCommands = sameName.map((node) => {
+      const copy = suggestSaveDirectory(`old-node-${id}`, machine, copies);
+      copies.push(copy);
+      return `${describeStored(node, args, context).wipeCommand} --save-old ${copy}`;
+    });
     const message = lines(
       `cannot tell which node ${id} to start, because this machine has data for a node ${id} elsewhere`,
       ...formatNodeList(sameId),
@@ -74,10 +81,7 @@ export async function checkOtherData(
           )
         : advice(
             `To start a new, empty ${subject} instead, first move its old data aside:`,
-            ...sameName.map(
-              (node) =>
-                `${describeStored(node, args, context).wipeCommand} --save-old old-node-${id}`,
-            ),
+            ...wipeCommands,
           ),
     );
     throw new CommandError(message, EXIT.rejected);
