@@ -117,6 +117,19 @@ describe("raft bench", () => {
     await fixture.mustRun(bench);
   });
 
+  it("asks on a terminal before it adds to existing entries, even without a size limit", async () => {
+    const fixture = await startCluster(1);
+    await fixture.mustRun(["retention", "unlimited", "--yes"]);
+    await fixture.mustRun(["send", "precious"]);
+    const { child, type, text } = runInTerminal(fixture, ["bench", "--seconds", "0.1"]);
+    await until("the prompt or the benchmark", () => /\[y\/N\]|Measuring/.test(text()));
+    expect(text()).toMatch(/already has entries[^]*\[y\/N\]/);
+    expect(text()).not.toContain("size limit");
+    type("n\n");
+    expect(await child.exited).toBe(4);
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("precious\n");
+  });
+
   it("reports partial results after Ctrl-C or a loss of quorum", async () => {
     const fixture = await startCluster(3);
     const { id, term } = await fixture.leader();
