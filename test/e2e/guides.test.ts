@@ -1,16 +1,16 @@
 /** Runs the procedures of the user guides against the executable, with all nodes on one machine. */
 
-import { cpSync, readdirSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
-import { expectEqualLogs } from "../support/e2e/assertions.ts";
 import { commandsOf, partsOf, raftCommandsIn, readDocument, sectionOf } from "../support/guides.ts";
 import {
   startCluster,
   type ProcessFixture,
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
+import { splitLogs } from "../support/e2e/two-logs.ts";
 
 /** Runs the commands of one section, confirms every prompt, and returns the standard output. */
 function runSection(fixture: ProcessFixture, guide: string, title: string): Promise<string> {
@@ -187,36 +187,7 @@ describe("the section 'Two logs differ' of the troubleshooting guide", () => {
   /** Rolls back nodes 2 and 3, so that node 1 has the only copy of an entry and a key. */
   async function startWithTwoLogs(): Promise<ProcessFixture> {
     const fixture = await startCluster(3);
-    const others = [2, 3];
-    const write = async (text: string): Promise<void> => {
-      await fixture.mustRun(["send", text]);
-      await fixture.mustRun(["kv", "put", `${text}-key`, "yes"]);
-    };
-    const listSegments = (directory: string): string[] =>
-      readdirSync(directory).filter((name) => name.endsWith(".log"));
-    const copySegments = (from: string, to: string): void => {
-      for (const name of listSegments(from)) cpSync(join(from, name), join(to, name));
-    };
-    const snapshotOf = (id: number): string => join(fixture.directory, `snapshot-${id}`);
-    const client = await fixture.client();
-    await write("shared");
-    await expectEqualLogs(fixture, (await client.retention()).lastIndex);
-    for (const id of others) copySegments(fixture.dataDirOf(id), snapshotOf(id));
-    await write("lost");
-    await expectEqualLogs(fixture, (await client.retention()).lastIndex);
-    // Node 1 must not restart, because only its process knows which entries are committed.
-    await fixture.node(1).pause();
-    for (const id of others) await fixture.node(id).kill();
-    // The terms and votes stay, so that the result does not depend on the elections so far.
-    for (const id of others) {
-      const directory = fixture.dataDirOf(id);
-      for (const name of listSegments(directory)) rmSync(join(directory, name));
-      copySegments(snapshotOf(id), directory);
-      fixture.restart(id);
-    }
-    await fixture.ready(others);
-    await write("later");
-    fixture.node(1).resume();
+    await splitLogs(fixture);
     return fixture;
   }
 
@@ -254,6 +225,22 @@ describe("the section 'Two logs differ' of the troubleshooting guide", () => {
 
     await runCommands(fixture, keepCluster.flatMap(raftCommandsIn));
     await fixture.waitUntilHealthy();
+    expect(await readData(fixture)).toBe("shared\nlater\nlater-key\nshared-key\n");
+  });
+
+  it("points to a recovery that works if the other voters are no quorum", async () => {
+    expect(section).toMatch(/no quorum[^]*operations\.md#recover-from-a-surviving-node/);
+    const fixture = await startWithTwoLogs();
+    await fixture.runUntil(["status"], /Node 1 does not vote/);
+    await fixture.node(3).kill();
+    rmSync(fixture.dataDirOf(3), { recursive: true });
+    const saving = saveAndCompare.filter((line) => line.startsWith("raft "));
+    await runCommands(fixture, saving.flatMap(raftCommandsIn));
+    await fixture.mustRun(["stop", "2"]);
+    const kept = await fixture.mustRun(["log", "--raw", "--offline", fixture.dataDirOf(2)]);
+    expect(kept).toBe("shared\nlater\n");
+    await fixture.mustRun(["recover", "--yes"]);
+    await fixture.restart(2).ready();
     expect(await readData(fixture)).toBe("shared\nlater\nlater-key\nshared-key\n");
   });
 
