@@ -239,8 +239,8 @@ async function* fetchPages(
  * Fetches the page that follows a given page.
  *
  * Entries that the previous page reported as committed never change, so a stale read from any
- * member is safe and spares the leader. If that member does not have the entries yet, this function
- * falls back to a normal read.
+ * member that follows a leader is safe and spares the leader. If the member follows none, for
+ * example because its log differs, or lacks the entries, this function falls back to a normal read.
  */
 async function fetchNextPage(
   context: ReadContext,
@@ -252,7 +252,7 @@ async function fetchNextPage(
     const maxBytes = MAX_COMMITTED_PAGE_BYTES;
     const staleRead = fetchPage({ ...request, maxBytes, consistency: "stale", waitMs: 0 });
     const page = await staleRead.catch(() => null);
-    if (page !== null && page.bytes.length > 0)
+    if (page !== null && page.staleMs !== null && page.bytes.length > 0)
       return { ...page, commitIndex: Math.max(commitIndex, page.commitIndex) };
   }
   return fetchPage(request);

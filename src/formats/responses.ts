@@ -126,7 +126,7 @@ export const responses = variants({
       commitIndex: uint,
       /**
        * The time since the node's last contact with a leader. It is 0 on the leader, and null if
-       * the node has had no such contact.
+       * the node has had no such contact, or knows that its log differs from the leader's log.
        */
       staleMs: nullable(
         transform(

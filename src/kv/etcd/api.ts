@@ -145,6 +145,11 @@ export interface EtcdApi {
   snapshot(request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>>;
   /** Reports whether the alarm NOSPACE is active, because the store or the disks are full. */
   isOutOfSpace(): boolean;
+  /**
+   * Returns the reason why the server serves only serializable reads, if its node's log differs
+   * from the leader's log. Otherwise returns null.
+   */
+  divergence(): string | null;
   /** Resolves with null if the server can serve a read, and otherwise with the reason. */
   health(options: { readonly serializable: boolean }): Promise<string | null>;
 }

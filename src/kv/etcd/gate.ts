@@ -76,6 +76,7 @@ export class ApiGate {
       },
       metrics: () => this.#server?.metrics() ?? Promise.resolve(null),
       isOutOfSpace: () => this.#exclusion === null && this.#server?.isOutOfSpace() === true,
+      divergence: () => this.#server?.divergence() ?? null,
       health: (options) =>
         this.#exclusion === null && this.#server !== null
           ? this.#server.health(options)

@@ -7,7 +7,8 @@
  *     3. Respond with committed records. If there are none yet, a long poll first waits for a
  *        commit or for its timeout.
  *
- * A response never contains an entry that this node does not know to be committed.
+ * A response never contains an entry that this node does not know to be committed. A node whose log
+ * differs from the leader's log serves only stale reads.
  *
  * One reader cannot starve the others. It gets at most half of the capacity that they leave, and
  * its reads move to the end of the queue whenever it has used up the limits of an iteration.
@@ -59,6 +60,10 @@ const SEEK_COST_BYTES = 16 << 10;
  */
 const RETRY_DELAY_MS = 1;
 
+/** The reason for which a node rejects a request while {@link ReadQueue.isDiverged} is true. */
+export const DIVERGED_REASON =
+  "the log of the node that received the read differs from the leader's log";
+
 /**
  * Identifies the sender of a read, so that each sender gets a fair share of the read queue. It is
  * the client's connection. All other requests that need a read index share the value null.
@@ -86,7 +91,7 @@ export interface ReadQueueDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly core: Pick<
     Core,
-    "role" | "term" | "leader" | "commitIndex" | "readIndex" | "reportCommitted"
+    "role" | "term" | "leader" | "commitIndex" | "readIndex" | "reportCommitted" | "isDiverged"
   >;
   readonly log: Pick<
     DiskLog,
@@ -123,6 +128,16 @@ export class ReadQueue {
     this.#slice = new TimeSlice(deps.clock);
   }
 
+  /**
+   * True if this node knows that its log differs from the leader's log, so that a read index says
+   * nothing about its entries. False on the leader, even if a deposed leader has reported a
+   * difference, because a quorum confirms each read of the leader.
+   */
+  get isDiverged(): boolean {
+    const { core } = this.#deps;
+    return core.isDiverged && core.role !== "leader";
+  }
+
   /** Resets the limits on bytes and time. Call at the start of every loop iteration. */
   beginIteration(): void {
     if (this.#slice.isUsedUp || this.#iterationBytes >= MAX_BYTES_PER_ITERATION)
@@ -151,6 +166,7 @@ export class ReadQueue {
     nowMs: MonotonicMs,
     reader: Reader = null,
   ): void {
+    if (this.#mustRefuse(request)) return respond(rejection("busy", DIVERGED_REASON));
     const count = this.#pendingCounts.get(reader) ?? 0;
     if (count >= MAX_PENDING_READS - this.#pending.size || buggify("busy read"))
       return respond(rejection("busy", "the node has too many pending reads"));
@@ -350,6 +366,9 @@ export class ReadQueue {
   /** Serves or rejects a read whose read index is known, unless the read has to wait longer. */
   #maybeRespond(id: number, pending: PendingRead, nowMs: MonotonicMs): void {
     const { core } = this.#deps;
+    // The node may have found the difference while the read was waiting.
+    if (this.#mustRefuse(pending.request))
+      return this.#finish(id, pending, rejection("busy", DIVERGED_REASON));
     const index = pending.index ?? Infinity;
     if (core.commitIndex < index) {
       if (nowMs < Math.max(pending.deadlineMs, pending.pollUntilMs)) return;
@@ -361,6 +380,10 @@ export class ReadQueue {
     if (request !== null && request.from > core.commitIndex && nowMs < pending.pollUntilMs) return;
     if (this.#slice.isUsedUp) pending.pollUntilMs = nowMs + RETRY_DELAY_MS;
     else this.#slice.run(() => this.#respond(id, pending, index, nowMs));
+  }
+
+  #mustRefuse(request: ReadRequest | null): boolean {
+    return this.isDiverged && request?.consistency !== "stale";
   }
 
   /** Serves a read whose read index is committed, or postpones it if its records are not ready. */
@@ -446,11 +469,12 @@ export class ReadQueue {
 
   /**
    * Returns the time since this node last received a message from a leader. Returns 0 on the
-   * leader, and null if no such message has arrived.
+   * leader, and null if no such message has arrived or the log differs from the leader's log.
    */
   #staleMs(nowMs: MonotonicMs): number | null {
     if (this.#deps.core.role === "leader") return 0;
-    return this.lastLeaderContactMs === null ? null : nowMs - this.lastLeaderContactMs;
+    if (this.lastLeaderContactMs === null || this.isDiverged) return null;
+    return nowMs - this.lastLeaderContactMs;
   }
 }
 

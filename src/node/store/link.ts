@@ -352,6 +352,7 @@ export class StoreLink {
       isDiskFull: replica.isDiskFull,
       isOwnDiskFull: !replica.log.acceptsEntries,
       lagsOnFullDisk: replica.lagsOnFullDisk,
+      isDiverged: replica.reads.isDiverged,
       leasesServedAtMs: this.leaseAvailability.servedAtMs,
     };
     service.configuration = configuration;

@@ -6,7 +6,7 @@ import { decodeQueries, encodeReplies } from "../../formats/kv/query-codec.ts";
 import type { Request } from "../../formats/requests.ts";
 import type { Response } from "../../formats/responses.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
-import type { Reader } from "../replica/read-queue.ts";
+import { DIVERGED_REASON, type Reader } from "../replica/read-queue.ts";
 import type { Replica } from "../replica/replica.ts";
 import { rejection, type Respond } from "../responses.ts";
 import { committedStoreOf } from "./feed.ts";
@@ -61,6 +61,8 @@ export class StoreRelay {
     const onReply: ReplyHandler = (replies) =>
       respond(replies === null ? rejection("busy", NOT_SERVING) : { type: "store", body: replies });
     if (!this.#hasServices) return respond(rejection("busy", NO_SERVICES));
+    // Even a "stale" query, such as a poll of a watch, must reflect the cluster's log.
+    if (reads.isDiverged) return respond(rejection("busy", DIVERGED_REASON));
     if (!isStoreUsed(committedStoreOf(replica))) {
       // An unused store is empty, so the node replies without starting a service. It first catches
       // up with the leader's commit index, because it may not have seen the first command yet.

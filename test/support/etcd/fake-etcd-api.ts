@@ -97,6 +97,10 @@ export class FakeEtcdApi implements EtcdApi {
     return false;
   }
 
+  divergence(): string | null {
+    return null;
+  }
+
   health({ serializable }: { serializable: boolean }): Promise<string | null> {
     return Promise.resolve(serializable ? null : this.healthProblem);
   }

@@ -5,6 +5,7 @@ import type { FollowOptions, LogOptions } from "../../../src/client/options.ts";
 import type { LogEntry } from "../../../src/client/types.ts";
 import { RECORD_KIND } from "../../../src/formats/record.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
+import { pageOfKinds } from "../../support/client/record-page.ts";
 import { rejectionOf } from "../../support/client/sample-messages.ts";
 import { createClientWithEntries } from "../../support/client/connect-client.ts";
 
@@ -104,6 +105,17 @@ describe("RaftClient.log", () => {
       node === 1 ? rejectionOf("trimmed", "", { number: 20 }) : undefined,
     );
     expect(await read()).toEqual(expected);
+    expect(cluster.requestsOf("read").map(({ node }) => node)).toContain(1);
+  });
+
+  it("takes no page from a node that follows no leader, because its log may differ", async () => {
+    const { cluster, read } = await setUp(20);
+    await electNode3(cluster);
+    const otherLog = Array.from({ length: 30 }, () => RECORD_KIND.client);
+    cluster.intercept("read", (request, node) =>
+      node === 1 ? { ...pageOfKinds(otherLog, request.from), staleMs: null } : undefined,
+    );
+    expect(await read()).toEqual(Array.from({ length: 20 }, (_, i) => `${i + 2} e${i}`));
     expect(cluster.requestsOf("read").map(({ node }) => node)).toContain(1);
   });
 

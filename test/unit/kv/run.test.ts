@@ -28,7 +28,7 @@ const STATE: NodeMessage<"state"> = {
   type: "state",
   ...{ clusterId: "1".repeat(32), firstTerm: null, term: 1, leaderId: 2, isLeader: false },
   ...{ members: [], isSnapshotNeeded: false, isBehind: false },
-  ...{ isDiskFull: false, isOwnDiskFull: false, lagsOnFullDisk: false },
+  ...{ isDiskFull: false, isOwnDiskFull: false, lagsOnFullDisk: false, isDiverged: false },
   leasesServedAtMs: 0,
   snapshotRoomBytes: null,
 };

@@ -99,6 +99,8 @@ const HEALTH_TIMEOUT_MS = 2_000;
 const ALARM_TYPE = { any: 0, noSpace: 1 } as const;
 const ALARM_NOT_CLEARED =
   "raft: the alarm NOSPACE cannot be disarmed, and ends by itself once there is space. Run 'raft status' to see whether the store or a disk is full, and what to do.";
+const DIVERGED =
+  "raft: the log of this node differs from the leader's log; use another endpoint, and run 'raft status'";
 
 /** The dependencies of `EtcdServer`. */
 export interface EtcdServerDependencies {
@@ -183,8 +185,13 @@ export class EtcdServer implements EtcdApi {
     this.#ownResults.handleCompacting(revision);
   }
 
-  /** Ends the streams and the waiting calls that require a leader. */
+  /**
+   * Ends the streams and the waiting calls that require a leader. Ends all of them if the log has
+   * diverged, because the store then never changes again.
+   */
   handleLeaderLost(): void {
+    const diverged = this.#divergenceError();
+    if (diverged !== null) return this.#interrupt(diverged);
     for (const stream of this.#streams)
       if (stream.call.requiresLeader) stream.end(etcdError("noLeader"));
     this.concurrency.interrupt(etcdError("noLeader"), (call) => call.requiresLeader);
@@ -193,11 +200,16 @@ export class EtcdServer implements EtcdApi {
   /** Ends all streams, and rejects all later calls. */
   close(): void {
     this.#isStopped = true;
-    for (const stream of this.#streams) stream.end(etcdError("stopped"));
-    this.concurrency.interrupt(etcdError("stopped"));
+    this.#interrupt(etcdError("stopped"));
     this.#leaderQueries.close();
     this.#watches.close();
     this.#membership.close();
+  }
+
+  /** Ends all streams, and all waiting Lock and Election calls. */
+  #interrupt(error: EtcdError): void {
+    for (const stream of this.#streams) stream.end(error);
+    this.concurrency.interrupt(error);
   }
 
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse> {
@@ -390,6 +402,10 @@ export class EtcdServer implements EtcdApi {
     return this.#replica.node.isDiskFull || this.#server.usage().isRefusingWrites;
   }
 
+  divergence(): string | null {
+    return this.#replica.node.isDiverged ? DIVERGED : null;
+  }
+
   async defragment(_request: object, call: EtcdCall): Promise<EmptyResponse> {
     this.#throwIfRefusing(call);
     try {
@@ -414,14 +430,15 @@ export class EtcdServer implements EtcdApi {
 
   async snapshot(_request: object, call: EtcdCall): Promise<AsyncIterable<EtcdSnapshotResponse>> {
     // As in etcd, a server without a leader sends its own copy, which may be the last one left.
-    await this.#catchUp(call, !this.hasLeader);
+    // A diverged server refuses, because a backup job would save a store that is not the cluster's.
+    await this.#catchUp(call, !this.hasLeader && this.divergence() === null);
     return this.#downloads.download(call.signal);
   }
 
   async health({ serializable }: { readonly serializable: boolean }): Promise<string | null> {
     const call = { ...DEFAULT_CALL, requiresLeader: !serializable };
     try {
-      this.#throwIfRefusing(call);
+      this.#throwIfRefusing(call, serializable);
       if (!serializable) await this.#replica.catchUp(HEALTH_TIMEOUT_MS);
       return null;
     } catch (error) {
@@ -434,7 +451,7 @@ export class EtcdServer implements EtcdApi {
     call: EtcdCall,
     stale = false,
   ): Promise<Response> {
-    this.#throwIfRefusing(call);
+    this.#throwIfRefusing(call, stale);
     // A stale read never waits, so an overloaded server still reports its status.
     if (!stale && !this.#pendingCalls.hasRoom(call.user, 1)) throw etcdError("tooManyRequests");
     this.#pendingCalls.add(call.user, 1);
@@ -566,15 +583,23 @@ export class EtcdServer implements EtcdApi {
     return { clusterId: this.#clusterId, memberId: this.#membership.id, revision, raftTerm };
   }
 
-  #refusalOf(call: EtcdCall): EtcdError | null {
+  /** Returns an error with the status on which clients repeat a read on another endpoint. */
+  #divergenceError(): EtcdError | null {
+    const reason = this.divergence();
+    return reason === null ? null : new EtcdError(GRPC_STATUS.unavailable, reason);
+  }
+
+  #refusalOf(call: EtcdCall, stale = false): EtcdError | null {
     if (this.#isStopped) return etcdError("stopped");
+    const diverged = stale ? null : this.#divergenceError();
+    if (diverged !== null) return diverged;
     return call.requiresLeader && !this.#server.leaderMonitor.hasLeader
       ? etcdError("noLeader")
       : null;
   }
 
-  #throwIfRefusing(call: EtcdCall): void {
-    const refusal = this.#refusalOf(call);
+  #throwIfRefusing(call: EtcdCall, stale = false): void {
+    const refusal = this.#refusalOf(call, stale);
     if (refusal !== null) throw refusal;
   }
 

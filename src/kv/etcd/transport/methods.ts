@@ -237,7 +237,8 @@ async function emptyList(api: EtcdApi, request: object, call: EtcdCall): Promise
 }
 
 async function servingStatus(api: EtcdApi): Promise<HealthResponse_Status> {
-  return (await api.health({ serializable: true })) === null ? SERVING : NOT_SERVING;
+  const problem = api.divergence() ?? (await api.health({ serializable: true }));
+  return problem === null ? SERVING : NOT_SERVING;
 }
 
 function describeMethod(rpc: DescMethod, jsonPaths: readonly string[]): MethodBase {

@@ -18,10 +18,11 @@ const serializableRead: Check = (api) => api.health({ serializable: true });
 const linearizableRead: Check = (api) => api.health({ serializable: false });
 
 const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
+  // A diverged node stays live, because a restart can delete entries that only this node has.
   livez: { serializable_read: serializableRead },
   readyz: {
-    // In etcd this check reports the alarm CORRUPT, which this server never raises.
-    data_corruption: () => Promise.resolve(null),
+    // In etcd this check reports the alarm CORRUPT, which also means that two members differ.
+    data_corruption: (api) => Promise.resolve(api.divergence()),
     serializable_read: serializableRead,
     linearizable_read: linearizableRead,
   },
@@ -74,7 +75,8 @@ async function createReply(
     // As in etcd, only this path reports the alarm, so that clients can still come to delete keys.
     const hasAlarm = !query.getAll("exclude").includes("NOSPACE") && api.isOutOfSpace();
     const serializable = query.get("serializable") === "true";
-    const reason = hasAlarm ? "ALARM NOSPACE" : await api.health({ serializable });
+    const reason =
+      api.divergence() ?? (hasAlarm ? "ALARM NOSPACE" : await api.health({ serializable }));
     const body = { health: String(reason === null), reason: reason ?? "" };
     return { status: reason === null ? 200 : 503, body };
   }

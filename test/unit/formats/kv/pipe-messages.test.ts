@@ -24,7 +24,7 @@ const FROM_NODE: Samples<NodeMessage> = {
     ...{ clusterId: hex16(0xcc), firstTerm: 1, term: 2, leaderId: 3, isLeader: true },
     ...{ members: [{ id: 3, incarnation: hex16(0x33) }], isSnapshotNeeded: false },
     ...{ snapshotRoomBytes: 4, isBehind: true, isDiskFull: false, leasesServedAtMs: 5 },
-    ...{ isOwnDiskFull: true, lagsOnFullDisk: false },
+    ...{ isOwnDiskFull: true, lagsOnFullDisk: false, isDiverged: true },
   },
   load: { store: storeState, firstIndex: 1 },
   records: { runs: [bytes], lastIndex: 1, lastTerm: 2, otherBytes: 3, hasChunk: true },

@@ -85,6 +85,43 @@ describe("ReadQueue with linearizable reads", () => {
   });
 });
 
+describe("ReadQueue on a node whose log differs from the leader's log", () => {
+  const refusal = { type: "rejected", code: "busy", text: expect.stringContaining("differs") };
+
+  it("rejects a linearizable read without asking the leader", () => {
+    const { leader, responses, send } = setUp(1);
+    Object.assign(leader, { role: "follower", isDiverged: true });
+    send();
+    expect(responses).toMatchObject([refusal]);
+    expect(leader.forwardedReadCount).toBe(0);
+  });
+
+  it("rejects a read that was waiting for its read index", () => {
+    const { leader, reads, responses, send } = setUp(1);
+    leader.role = "follower";
+    send();
+    leader.isDiverged = true;
+    reads.handleReadIndex(1, 1, 0);
+    expect(responses).toMatchObject([refusal]);
+  });
+
+  it("serves a stale read, and does not claim to follow the leader", () => {
+    const { leader, reads, responses, send } = setUp(1);
+    Object.assign(leader, { role: "follower", isDiverged: true });
+    reads.lastLeaderContactMs = 0;
+    send({ consistency: "stale" });
+    expect(responses).toMatchObject([{ type: "records", lastIndex: 1, staleMs: null }]);
+  });
+
+  it("keeps serving as the leader, if a deposed leader has reported the difference", () => {
+    const { leader, reads, responses, send } = setUp(1);
+    leader.isDiverged = true;
+    send();
+    reads.handleReadIndex(1, 1, 0);
+    expect(responses).toMatchObject([{ type: "records", lastIndex: 1 }]);
+  });
+});
+
 describe("ReadQueue with stale reads", () => {
   const consistency = "stale";
 

@@ -20,7 +20,7 @@ describe("StoreRelay.handleQueries", () => {
       const replica = stub<Arguments[0]>({
         core: { commitIndex: 9 },
         log: { isStateKnown, state: { summaryAt: () => ({ store: UNUSED_STORE }) } },
-        reads: { respondWhenCurrent: (confirm, respond) => respond(confirm()) },
+        reads: { isDiverged: false, respondWhenCurrent: (confirm, respond) => respond(confirm()) },
       });
       const body = encodeQueries([{ type: "lease", id: 1n, owner: "", isForwarded: false }]);
       const request = { type: "store", body, consistency: "linearizable", waitMs: 0 } as const;
@@ -36,4 +36,18 @@ describe("StoreRelay.handleQueries", () => {
       expect(responses).toMatchObject([{ type }]);
     },
   );
+
+  it("rejects even the poll of a watch if the node's log differs, so that the client moves on", () => {
+    const replica = stub<Arguments[0]>({ core: {}, reads: { isDiverged: true } });
+    const request = { type: "store", body: encodeQueries([]), consistency: "stale" } as const;
+    const responses: Response[] = [];
+    new StoreRelay(stub<StoreLink>({}), true).handleQueries(
+      replica,
+      { ...request, waitMs: 1_000 },
+      (response) => responses.push(response),
+      0,
+      null,
+    );
+    expect(responses).toMatchObject([{ code: "busy", text: expect.stringContaining("differs") }]);
+  });
 });
