@@ -50,5 +50,8 @@ describe("a node whose log differs", () => {
     expect(await fixture.mustRun(["log", "--raw"])).toBe("shared\nlater\n");
     expect(await fixture.mustRun(["kv", "list", "--keys-only"])).toBe("later-key\nshared-key\n");
     expect(await (await fetch(`${http}/log`)).text()).toMatch(/shared[^]*later/);
+    // The next start of node 1 can delete its entries, so the command must promise nothing.
+    const { stderr } = await fixture.run(["stop", "all"]);
+    expect(stderr).toContain("stopped\n  Nothing can be appended");
   });
 });

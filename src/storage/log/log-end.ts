@@ -20,9 +20,10 @@ export function logEndOf({ header }: SegmentFile, { lastIndex, records }: Segmen
  */
 export function formatShortLog(lastIndex: LogIndex, lostUpTo: LogIndex): string {
   const from = lastIndex + 1;
+  const entries = lostUpTo === from ? `entry ${from} is` : `entries ${from} to ${lostUpTo} are`;
   const missing =
     lostUpTo < from
       ? `entries after index ${lastIndex} may be missing`
-      : `${lostUpTo === from ? `entry ${from} is` : `entries ${from} to ${lostUpTo} are`} missing, and possibly later ones`;
+      : `${entries} missing, and possibly later ones`;
   return `the log has lost its end to corruption: ${missing}`;
 }
