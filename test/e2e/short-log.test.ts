@@ -114,6 +114,16 @@ describe("a node whose log has lost its end", () => {
     }
   });
 
+  it("is still reported in the copy that a wipe saves, until the user gives up the end", async () => {
+    const { fixture, missing } = await loseOnlyCopy();
+    const copy = join(fixture.directory, "old-node-1");
+    await fixture.mustRun(["wipe", "1", "--yes", "--save-old", copy]);
+    const restore = ["restore", copy, "--id", "1"];
+    expect((await fixture.run(restore)).stderr).toContain(missing);
+    rmSync(join(copy, "corruption"));
+    await fixture.mustRun(restore);
+  });
+
   it.each(["stopped", "running"])("can be recovered without its end while %s", async (state) => {
     const { fixture, missing } = await loseOnlyCopy();
     if (state === "running") await fixture.restart(1).waitForLine(/does not vote/);

@@ -3,7 +3,7 @@
 import { sep } from "node:path";
 import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
-import { DiskFailure } from "../../base/os/disk.ts";
+import { type Disk, DiskFailure, orNull } from "../../base/os/disk.ts";
 import {
   listNames,
   makeDirectory,
@@ -12,6 +12,9 @@ import {
 } from "../../base/os/file-system.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { copyNodeFiles } from "../../storage/directory/copy.ts";
+import { CorruptionMarker } from "../../storage/directory/corruption-marker.ts";
+import { OfflineLog } from "../../storage/offline/offline-log.ts";
+import { ShortLogError } from "../../storage/offline/short-log.ts";
 import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
@@ -45,7 +48,9 @@ export function saveOldData(
       throw new CommandError(failure("the directory is not empty"), EXIT.rejected);
     terminal.showProgress(`Saving the old data to ${path}...`);
     isCopying = true;
-    copyNodeFiles(openOfflineDisk(directory), openOfflineDisk(path));
+    const [source, target] = [openOfflineDisk(directory), openOfflineDisk(path)];
+    copyNodeFiles(source, target);
+    maybeMarkShortLog(source, target);
   } catch (error) {
     if (wasCreated) maybeRemoveDirectory(path);
     if (!(error instanceof DiskFailure)) throw error;
@@ -58,6 +63,17 @@ export function saveOldData(
   }
   terminal.printMessage(`Saved the old data to ${path}. Never start a node on this copy.`);
   return path;
+}
+
+/**
+ * Gives the copy a corruption marker if the log has lost its end. The node may not have started
+ * since, and the stored commit index does not count in a copy.
+ */
+function maybeMarkShortLog(source: Disk, target: Disk): void {
+  const log = orNull(() => OfflineLog.open(source));
+  log?.close();
+  if (log?.corruption instanceof ShortLogError)
+    CorruptionMarker.open(target, true, log.corruption.lostUpTo);
 }
 
 /** Explains how to go on if the data directory cannot be read. Only an I/O error is incurable. */

@@ -1,5 +1,5 @@
 /**
- * Remembers across restarts how far the log reached when corruption was found in it.
+ * Remembers across restarts how far the log had reached before corruption was found in it.
  *
  * The terms of corrupt entries are unknown, so a leader may make the node truncate them. The log
  * then no longer shows that the node has acknowledged more entries than it holds. After a restart,
@@ -18,7 +18,7 @@ import { replaceFile } from "./replace-file.ts";
 /** The name of the marker file. */
 export const CORRUPTION_MARKER_FILE = "corruption";
 
-/** A file that stores the last index that the log had when corruption was found. */
+/** A file that stores the index that a log with corruption must reach again. */
 export class CorruptionMarker {
   readonly #disk: Disk;
   /** The index that the marker file stores, or 0 if there is no marker. */

@@ -9,6 +9,7 @@ import type { SegmentScan } from "./segment-scan.ts";
 export function logEndOf({ header }: SegmentFile, { lastIndex, records }: SegmentScan): EndOfLog {
   const record = records.at(-1)?.header;
   if (record?.lastIndex === lastIndex) return { lastIndex, lastTerm: record.term };
+  // A header without a snapshot was written while corruption hid the terms.
   const isInHeader = lastIndex < header.firstIndex && header.snapshot !== null;
   return { lastIndex, lastTerm: isInHeader ? header.termBefore : null };
 }

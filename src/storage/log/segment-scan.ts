@@ -88,7 +88,7 @@ export interface SegmentScan {
   readonly lastIndex: LogIndex;
   readonly lastChecksum: number;
   /**
-   * The location of an interrupted, unacknowledged write at the end. Null if only zeros follow the
+   * The location of what looks like an interrupted write at the end. Null if only zeros follow the
    * last batch.
    */
   readonly torn: { readonly offset: number; readonly bytes: number } | null;
@@ -155,8 +155,8 @@ export function* scanSegment(input: ScanInput): Steps<SegmentScan> {
     const nextOffset = findBatchHeader(bytes, offset, seed, after);
     const next = nextOffset < 0 ? null : readBatchHeader(bytes, nextOffset, seed);
     if (next === null && until === null) {
-      // Discard the whole torn batch, including its intact records, because it was never
-      // acknowledged.
+      // Discard the whole torn batch, including its intact records, because nothing in the
+      // log proves that it was synced.
       if (isInBatch && lastBatch !== null) {
         ({ offset } = lastBatch);
         ({ number, firstIndex: index, checksumBefore: checksum } = lastBatch.header);

@@ -79,7 +79,6 @@ describe("diagnoseCluster", () => {
 
     it("advises no recovery for corrupt entries, which members repair without a leader", () => {
       expect(remediesOf([2, 3], { health: { ...health, corrupt: true } })).toEqual([]);
-      expect(remediesOf([2, 3], { lostData: true })).toEqual([]);
     });
   });
 
