@@ -13,12 +13,16 @@
  *       | <--------- reply: "lost data", matchIndex |
  *
  * The leader sends LostData for every reply that shows the loss, to the process that replied.
+ *
+ * A member that knows that corruption took the end of its log already withholds its vote, and only
+ * needs the entries again. It replies to LostData with a conflict that repeats the matchIndex, and
+ * the leader starts over with it, as a new leader would.
  */
 
 import type { LogIndex, NodeIdentity } from "../base/types.ts";
 import { acceptLeader } from "./append-entries.ts";
-import type { LostData } from "./messages.ts";
-import { stopReplication, type Progress } from "./progress.ts";
+import type { AppendEntriesReply, HeartbeatReply, LostData } from "./messages.ts";
+import { becomeProbe, stopReplication, type Progress } from "./progress.ts";
 import { type CoreState, reply } from "./state.ts";
 
 /** The fields of a follower's reply that can reveal lost data. */
@@ -77,21 +81,57 @@ export function maybeSendLostData(
 }
 
 /**
+ * Resumes the replication to a follower in the state "lost data", if its reply says that known
+ * corruption explains the loss.
+ *
+ * @returns False if the reply says no such thing.
+ */
+export function maybeResumeAfterLoss(
+  peer: Progress,
+  peerReply: AppendEntriesReply | HeartbeatReply,
+): boolean {
+  if (peerReply.type !== "appendReply" || peerReply.result !== "conflict") return false;
+  if (peerReply.matchIndex !== peer.lostIndex) return false;
+  peer.matchIndex = 0;
+  peer.sentCommitIndex = 0;
+  peer.unsyncedBytes = 0;
+  becomeProbe(peer, Math.min(peerReply.hintIndex + 1, peer.nextIndex));
+  return true;
+}
+
+/**
  * Handles a leader's notice that this node lost acknowledged entries. If the local disk confirms
  * the loss, this node stops voting, appending and acknowledging.
  *
  * A late or duplicate notice is harmless. Entries that were acknowledged to the current leader are
  * never truncated in its term, so a healthy node still has them.
  *
- * Two cases resemble a loss but are ignored. A snapshot that is still being written replaces the
- * missing entries. Known corruption already keeps the node from voting until it is repaired.
+ * In two cases, the node need not be replaced. A snapshot that is still being written replaces the
+ * missing entries. Known corruption already keeps the node from voting, so the node asks the leader
+ * for the entries.
  */
 export function handleLostData(state: CoreState, from: NodeIdentity, message: LostData): void {
   if (!acceptLeader(state, from, message) || state.lostRange !== null) return;
   const { matchIndex } = message;
   const durableIndex = Math.max(state.durability.durableIndex, state.log.baseIndex);
-  const isKnownCorruption = !state.isLogStateKnown || state.minCommitIndexToVote >= matchIndex;
-  if (durableIndex >= matchIndex || isKnownCorruption) return;
+  if (durableIndex >= matchIndex) return;
+  const isKnownCorruption = !state.isLogStateKnown || state.minCommitIndexToVote > durableIndex;
+  // A late copy of the notice can arrive when the repair has just ended.
+  if (isKnownCorruption || matchIndex <= state.explainedLossIndex) {
+    state.explainedLossIndex = Math.max(state.explainedLossIndex, matchIndex);
+    return reply(state, from, {
+      type: "appendReply",
+      term: state.hardState.term,
+      // With a recent round, the reply would prove the loss again, and could cause the next notice.
+      round: 0,
+      result: "conflict",
+      prevLogIndex: matchIndex,
+      matchIndex,
+      hintIndex: durableIndex,
+      hintTerm: state.log.termAt(durableIndex) ?? 0,
+      durableIndex: state.durability.durableIndex,
+    });
+  }
   state.lostRange = { firstIndex: durableIndex + 1, lastIndex: matchIndex };
   state.outbox.addEvent({ type: "lostData", peer: state.self.id, matchIndex, durableIndex });
 }

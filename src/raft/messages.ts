@@ -135,7 +135,7 @@ export interface AppendEntriesReply extends MessageBase<"appendReply"> {
   /**
    * An index whose meaning depends on `result`:
    * - "matched": the last entry that is known to match the leader's log and is synced to disk.
-   * - "conflict": always 0.
+   * - "conflict": 0, except in the reply to a LostData notice (see lost-data.ts).
    * - "diverged": the entry at which the logs differ.
    * - "lost data": the last entry that the follower had acknowledged.
    */

@@ -32,7 +32,7 @@ export const SNAPSHOT_RETRY_MS = 1000;
  *   acknowledgment leads to "replicate".
  * - "diverged": the follower's log differs at a committed index. It receives only heartbeats.
  * - "lost data": the follower lost acknowledged entries. It receives no more entries and does not
- *   count toward a quorum.
+ *   count toward a quorum. If it reports corruption as the cause, it returns to "probe".
  */
 export interface Progress {
   readonly id: NodeId;
@@ -40,7 +40,7 @@ export interface Progress {
   state: "probe" | "replicate" | "snapshot" | "diverged" | "lost data";
   /**
    * The last index that the follower has synced and that matches the leader's log (Figure 2). It
-   * never decreases during a term.
+   * never decreases during a term, unless corruption makes the follower lose entries.
    */
   matchIndex: LogIndex;
   /**

@@ -79,6 +79,8 @@ export interface CoreState {
   divergedAt: LogIndex | null;
   /** The acknowledged entries that the local disk has lost. Null if no loss was detected. */
   lostRange: { readonly firstIndex: LogIndex; readonly lastIndex: LogIndex } | null;
+  /** The last acknowledged entry whose loss known corruption has explained, or 0. */
+  explainedLossIndex: LogIndex;
   /** The index of the latest committed configuration that is known to exclude this node, or 0. */
   removedAtIndex: LogIndex;
   /**
@@ -246,6 +248,7 @@ export function createState(options: CoreOptions): CoreState {
     isLogStateKnown,
     divergedAt: null,
     lostRange: null,
+    explainedLossIndex: 0,
     removedAtIndex: 0,
     isAbstaining: false,
     round: 0,

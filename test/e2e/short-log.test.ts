@@ -77,6 +77,18 @@ describe("a node whose log has lost its end", () => {
     await fixture.mustRun(["verify", fixture.dataDirOf(damaged)]);
   });
 
+  it("gets the entry back from the running leader, without an election", async () => {
+    const fixture = await startCluster(3);
+    const [leader, damaged] = (await fixture.roles()) as [NodeId, NodeId];
+    await waitUntilStored(fixture, damaged, await sendPrecious(fixture));
+    await fixture.node(damaged).stop();
+    destroyEnd(fixture, damaged);
+    await fixture.restart(damaged).waitForLine(/lost its end to corruption/);
+    await fixture.waitUntilHealthy();
+    expect(await fixture.mustRun(["log", "--node", `${damaged}`])).toContain("precious");
+    expect(fixture.node(leader).lines.join("\n")).not.toContain("wipe");
+  });
+
   it("names the recovery if too few voters are left, which keeps the entry", async () => {
     const fixture = await startCluster(3);
     const index = await sendPrecious(fixture);

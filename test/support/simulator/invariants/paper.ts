@@ -329,7 +329,8 @@ interface MatchState {
  * Checks that a leader's matchIndex for a follower never decreases within a term, and that the
  * matched entry is on the follower's disk (Figure 2, §5.3). A follower in a later term is exempt,
  * because it may have truncated the entry. For an entry that the leader has trimmed,
- * `durableMessages` checks the follower's acknowledgment instead.
+ * `durableMessages` checks the follower's acknowledgment instead. The matchIndex may decrease if a
+ * fault has changed the follower's disk, because the leader then sends the lost entries again.
  *
  * TLA+: MonotonicMatchIndexProp.
  */
@@ -353,7 +354,8 @@ export const matchIndex: Invariant = {
           const isSameLeadership = previous?.term === term && previous.incarnation === incarnation;
           if (isSameLeadership && previous.index === index) continue;
           known.set(id, { incarnation, term, index });
-          if (isSameLeadership && index < previous.index)
+          const isDamaged = observations.cluster.machines.get(id)?.disk.isDamaged === true;
+          if (isSameLeadership && index < previous.index && !isDamaged)
             return `leader ${leader} lowered the matchIndex of node ${id} from ${previous.index} to ${index}`;
           if (index <= log.baseIndex) continue;
           const local = log.checksumAt(index);
