@@ -8,6 +8,7 @@ import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/base/os/disk.ts";
+import { STORED_COMMIT_FILE } from "../../src/storage/directory/files.ts";
 import { withCaseLabel } from "../support/case-label.ts";
 import { type FakeDisk, withCrashPoints } from "../support/storage/fake-disk.ts";
 import { openTestStorage, SMALL_LIMITS } from "../support/storage/log-fixture.ts";
@@ -141,6 +142,35 @@ function checkCrashPoint({ disk: crashed, expectation }: CrashPoint, depth: numb
   });
   return count + checkCrashPoint({ disk, expectation: openAndCheck(observed, expectation) }, 0);
 }
+
+describe("DiskLog while it installs a snapshot", () => {
+  /** Stores the commit index, and opens the log after a power cut that only that write survives. */
+  function restartAfterStore({ log, disk }: LogModel): { lastIndex: number; lostUpTo: number } {
+    log.storeCommitIndex();
+    const crashed = disk.fork();
+    crashed.open(STORED_COMMIT_FILE, true).fsyncSync();
+    crashed.syncDirectory();
+    crashed.powerCut(() => 0, 0);
+    const { lastIndex, lostUpTo } = openTestStorage(crashed).log;
+    return { lastIndex, lostUpTo };
+  }
+
+  it("stores the snapshot's index only after the segment header is synced", () => {
+    const model = new LogModel(seededRandom(1));
+    model.runAllTasks();
+    model.append();
+    model.installSnapshot();
+    const { baseIndex } = model.log;
+    const withoutSnapshot = { lastIndex: 0, lostUpTo: 0 };
+    expect(restartAfterStore(model), "only in memory").toEqual(withoutSnapshot);
+    model.flush();
+    while (model.log.isInstalling) model.runTask();
+    expect(restartAfterStore(model), "written, but not synced").toEqual(withoutSnapshot);
+    model.runAllTasks();
+    expect(restartAfterStore(model), "synced").toEqual({ lastIndex: baseIndex, lostUpTo: 0 });
+    expect(model.disk.exists(STORED_COMMIT_FILE)).toBe(true);
+  });
+});
 
 describe("DiskLog under a random workload", () => {
   it(

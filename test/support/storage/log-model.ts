@@ -157,6 +157,8 @@ export class LogModel {
     else if (choice < 0.92) this.installSnapshot();
     else if (choice < 0.96) this.read();
     else this.tick();
+    // A node does this once a second, so it can happen in any state.
+    this.log.storeCommitIndex();
   }
 
   /** Appends a random client record or internal record, sometimes in a new term. */
@@ -368,6 +370,7 @@ export class LogModel {
     const { log } = this.storage;
     expect(() => log.truncate(log.baseIndex, 0)).toThrow("above the commit index");
     this.records = expectRecovered(this.storage, expectation);
+    expect(log.commitIndex, "the commit index after a restart").toBe(log.baseIndex);
     this.truncationsAtSnapshot = null;
     this.earlierLogs = [];
     this.ackedIndex = log.lastIndex;
