@@ -17,6 +17,9 @@ const SIMULATOR_UNDER_LOAD = "simulator under load";
 const SIMULATOR_WITH_REPLICAS = "simulator with replicas";
 const SIMULATOR_WITH_SNAPSHOTS = "simulator with snapshots";
 const SIMULATOR_WITH_STORE = "simulator with the store";
+const SIMULATOR_WITH_BAD_BLOCKS = "simulator with bad blocks";
+const BAD_BLOCKS_TEST = "test/simulation/scenarios-bad-blocks.test.ts";
+const CRASH_POINTS_TEST = "test/simulation/storage-crash-points.test.ts";
 
 /** All bugs that mutation testing inserts, one at a time. */
 export const BUGS: readonly Bug[] = [
@@ -249,6 +252,54 @@ export const BUGS: readonly Bug[] = [
       "      else\n        file.fsyncAsync((again) => {\n          if (again === null) this.handleSynced(inflight, startedMs);\n" +
       "          else this.fail(again);\n        });\n    });\n",
     detectedBy: ["test/unit/storage/log/disk-errors.test.ts"],
+  },
+  {
+    name: "lost-end-unnoticed",
+    description: "A node takes the loss of the end of its log for a torn write, and votes.",
+    file: "src/storage/open.ts",
+    find: "  corruptionMarker.raise(lostUpTo);\n",
+    replace: "",
+    detectedBy: [BAD_BLOCKS_TEST, SIMULATOR_WITH_BAD_BLOCKS],
+  },
+  {
+    name: "commit-stored-only-at-stop",
+    description: "A running node never stores its commit index, so only a clean stop protects it.",
+    file: "src/node/replica/replica.ts",
+    find: "    this.log.storeCommitIndex();\n",
+    replace: "",
+    detectedBy: [SIMULATOR_WITH_BAD_BLOCKS],
+  },
+  {
+    name: "commit-not-stored-at-stop",
+    description: "A clean stop leaves the entries of the last second unprotected.",
+    file: "src/node/shutdown.ts",
+    find: "this.#deps.log()?.storeCommitIndex();",
+    replace: "this.#deps.log();",
+    detectedBy: [BAD_BLOCKS_TEST],
+  },
+  {
+    name: "commit-stored-while-installing",
+    description: "A node stores the index of a snapshot that is only in memory.",
+    file: "src/storage/log/disk-log.ts",
+    find: "if (this.isDurableIndexAhead) return;",
+    replace: "if (this.writer.isWritingHeader) return;",
+    detectedBy: [CRASH_POINTS_TEST],
+  },
+  {
+    name: "commit-stored-before-header",
+    description: "A node stores the index of a snapshot whose segment header is not synced yet.",
+    file: "src/storage/log/disk-log.ts",
+    find: "if (this.isDurableIndexAhead) return;",
+    replace: "if (this.writer.isInstalling) return;",
+    detectedBy: [CRASH_POINTS_TEST],
+  },
+  {
+    name: "restart-forgets-trim",
+    description: "A restarted node serves the trimmed entries that are still in its first segment.",
+    file: "src/storage/log/disk-log.ts",
+    find: "Math.max(\n      this.segments.active.header.firstReadableIndex,",
+    replace: "Math.max(",
+    detectedBy: [SIMULATOR_WITH_BAD_BLOCKS],
   },
   {
     name: "corruption-marker-cleared-early",

@@ -65,6 +65,7 @@ export const SIMULATOR_FLAGS: Readonly<Record<string, readonly string[]>> = {
     "--from",
     "120",
   ],
+  "simulator with bad blocks": ["--quiet", "--bad-blocks", "--intensity", "3", "--from", "10"],
   "simulator with the store": ["--quiet", "--store", "--nodes", "3", "--from", "10"],
 };
 /**

@@ -25,7 +25,7 @@ describe("a cluster under attack by a host without the key", () => {
       const leader = fixture.leader()!;
       const { term } = fixture.replica(leader.id).core;
       startNemeses(
-        cluster,
+        fixture.observations,
         cluster.nowMs + ENTRIES * PAUSE_ELECTION_TIMEOUTS * cluster.electionTimeoutMs,
       );
       // The later entries are large enough to be replicated in fragments.

@@ -123,12 +123,10 @@ export class DurableDisks {
       if (durable.incarnation === incarnation) yield durable;
   }
 
-  /**
-   * Returns whether the voter's disk contains `record`, or contained it until the disk was lost.
-   */
+  /** Returns whether the voter's disk contains `record`, or did until a fault destroyed it. */
   hasRecord(id: NodeId, incarnation: Incarnation, record: DurableRecord): boolean {
     for (const { log } of this.disksOfVoter(id, incarnation))
-      if (log.at(record.header.lastIndex) === record) return true;
+      if (log.at(record.header.lastIndex) === record || log.lostRecords.has(record)) return true;
     return false;
   }
 

@@ -33,8 +33,21 @@ interface Cursor {
   readonly baseConfiguration: Configuration | null;
 }
 
+/** The position after the last batch of a log. `index` is that of the next entry. */
+export type LogEnd = Readonly<Pick<Cursor, "segmentNumber" | "offset" | "batchNumber" | "index">>;
+
+/** The state of a `DurableLog` after it has read a batch. */
+interface Checkpoint {
+  readonly cursor: Cursor;
+  readonly tip: DurableRecord | null;
+}
+
 /** The log entries that would survive a power cut on one disk. */
 export class DurableLog {
+  /** The records that were durable until a fault destroyed the end of the log. */
+  readonly lostRecords = new Set<DurableRecord>();
+  /** The number of times that a fault has destroyed the whole last segment. */
+  lostSegments = 0;
   readonly #disk: FakeDisk;
   readonly #tree: RecordTree;
   /**
@@ -43,6 +56,7 @@ export class DurableLog {
    */
   readonly #entries: (DurableRecord | undefined)[] = [];
   #cursor: Cursor | null = null;
+  readonly #checkpoints: Checkpoint[] = [];
   /** The last entry that the most recently installed snapshot covers. Null if there is none. */
   #snapshotEnd: { readonly index: LogIndex; readonly checksum: number } | null = null;
 
@@ -66,14 +80,55 @@ export class DurableLog {
     return this.#entries[index] ?? null;
   }
 
+  /** Returns whether the log ends before `record`, or has another record in its place. */
+  lacks(record: DurableRecord): boolean {
+    const { lastIndex } = record.header;
+    return lastIndex > this.lastIndex || (this.at(lastIndex) ?? record) !== record;
+  }
+
   /**
    * Returns the chained checksum at `index`, from a durable record or from a durable snapshot that
-   * ends at that index. Returns null if the disk has neither.
+   * ends at that index. A lost record counts too. Returns null if the disk has none of these.
    */
   checksumAt(index: LogIndex): number | null {
-    const record = this.at(index);
-    if (record !== null) return record.header.checksum;
+    const record =
+      this.at(index) ?? [...this.lostRecords].findLast(({ header }) => header.lastIndex === index);
+    if (record !== undefined) return record.header.checksum;
     return this.#snapshotEnd?.index === index ? this.#snapshotEnd.checksum : null;
+  }
+
+  /**
+   * Returns the records that the log would lose if it went back to `end`, or null if it never ended
+   * there.
+   */
+  recordsLostAt(end: LogEnd): readonly DurableRecord[] | null {
+    const checkpoint = this.#checkpointAt(end);
+    if (checkpoint === undefined) return null;
+    const kept = new Set(chainOf(checkpoint.tip));
+    return chainOf(this.tip).filter(
+      (record) => !kept.has(record) && this.at(record.header.lastIndex) === record,
+    );
+  }
+
+  /**
+   * Goes back to `end`, because a fault has destroyed all later batches. If it has destroyed a
+   * whole segment, the entries that this segment had replaced are part of the log again.
+   */
+  rewindTo(end: LogEnd): void {
+    const checkpoint = this.#checkpointAt(end);
+    assert(checkpoint !== undefined, "the log never ended at this position");
+    for (const record of this.recordsLostAt(end)!) this.lostRecords.add(record);
+    if (end.segmentNumber !== this.#cursor?.segmentNumber) this.lostSegments += 1;
+    this.#entries.length = end.index;
+    for (const record of chainOf(checkpoint.tip))
+      this.#entries.fill(record, record.header.firstIndex, record.header.lastIndex + 1);
+    this.#cursor = { ...checkpoint.cursor, ...end };
+  }
+
+  #checkpointAt({ segmentNumber, index }: LogEnd): Checkpoint | undefined {
+    return this.#checkpoints.findLast(
+      ({ cursor }) => cursor.segmentNumber === segmentNumber && cursor.index === index,
+    );
   }
 
   /** Reads all durable segments, in the order of their creation. */
@@ -149,6 +204,7 @@ export class DurableLog {
     }
     cursor.offset += BATCH_HEADER_BYTES + batch.length;
     cursor.batchNumber += 1;
+    this.#checkpoints.push({ cursor: { ...cursor }, tip: record });
     return true;
   }
 
@@ -199,6 +255,13 @@ function findRecords(
     index = header.lastIndex + 1;
     offset += header.bytes;
   }
+  return records;
+}
+
+/** Returns `tip` and all records before it, newest first. */
+function chainOf(tip: DurableRecord | null): readonly DurableRecord[] {
+  const records = [];
+  for (let record = tip; record !== null; record = record.previous) records.push(record);
   return records;
 }
 

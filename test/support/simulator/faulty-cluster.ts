@@ -6,6 +6,7 @@ import { SimCluster, type ClusterObserver } from "../../../src/teaching/simulato
 import type { MachineOptions, ProcessExit } from "../../../src/teaching/simulator/machine.ts";
 import { expectStoreService } from "../../../src/teaching/test-cluster/store-service.ts";
 import type { ClusterKey } from "../../../src/network/transport/key.ts";
+import { STORED_COMMIT_FILE } from "../../../src/storage/directory/files.ts";
 import { FaultyMachine } from "./faulty-machine.ts";
 import type { RunPlan } from "./plan.ts";
 
@@ -167,6 +168,7 @@ export class FaultyCluster extends SimCluster {
       },
     );
     machine.diskQuality = plan.disk;
+    if (plan.forbidsCommitFile === true) machine.forbiddenFile = STORED_COMMIT_FILE;
     if (plan.store || plan.locks) expectStoreService(machine);
     return machine;
   }

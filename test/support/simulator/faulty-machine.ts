@@ -1,7 +1,7 @@
 /** Extends the simulated machine with disk faults, power cuts, and crashes at disk operations. */
 
 import type { Random } from "../../../src/base/random.ts";
-import type { Disk, DiskSpace } from "../../../src/base/os/disk.ts";
+import { type Disk, DiskFailure, type DiskSpace } from "../../../src/base/os/disk.ts";
 import { SimMachine, type MachineOptions } from "../../../src/teaching/simulator/machine.ts";
 import type { SimProcess } from "../../../src/teaching/simulator/process.ts";
 import { FakeDisk, observeDisk } from "../storage/fake-disk.ts";
@@ -36,6 +36,8 @@ interface DiskObserver {
 export class FaultyMachine extends SimMachine {
   disk = this.createDisk();
   diskQuality = FAST_DISK;
+  /** The name of a file that the node has no permission to open or create, or null. */
+  forbiddenFile: string | null = null;
   /**
    * The number of disk operations until the process crashes. Infinity means that it does not crash.
    */
@@ -83,6 +85,12 @@ export class FaultyMachine extends SimMachine {
     this.disk.powerCut(random, survivalProbability);
   }
 
+  /** Kills the process, writes the page cache to the disk, and empties the cache. */
+  reboot(): void {
+    this.kill();
+    this.disk.writeBack();
+  }
+
   /** Kills the process and replaces the disk with an empty one. */
   wipe(): void {
     this.kill();
@@ -99,10 +107,16 @@ export class FaultyMachine extends SimMachine {
   }
 
   protected override openDisk(process: SimProcess): Disk {
-    return observeDisk(this.disk, {
+    const disk = observeDisk(this.disk, {
       beforeOperation: () => this.#beforeDiskOperation(process),
       onSynced: this.#observer.onSync,
     });
+    const open = disk.open.bind(disk);
+    disk.open = (path, create) => {
+      if (path === this.forbiddenFile) throw new DiskFailure("EACCES", path, "permission denied");
+      return open(path, create);
+    };
+    return disk;
   }
 
   protected override diskSpace(): DiskSpace {

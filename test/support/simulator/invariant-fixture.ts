@@ -11,6 +11,7 @@ import { incarnationOf, configurationOf, FakeReplica } from "./fake-replica.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import type { InvariantCheck, Invariant } from "./invariants/invariant.ts";
+import { ProtectedEntries } from "./protected-entries.ts";
 import type { DurableRecord } from "./record-tree.ts";
 
 /**
@@ -87,7 +88,9 @@ export class InvariantFixture {
       hasRecord: (id, _incarnation, record) => this.logs.get(id)?.includes(record) === true,
     });
     const cluster = stub<FaultyCluster>(this);
-    this.#check = invariant.createCheck({ cluster, disks, committed: stub<CommittedLog>(this) });
+    const committed = stub<CommittedLog>(this);
+    const protectedEntries = new ProtectedEntries(disks);
+    this.#check = invariant.createCheck({ cluster, disks, committed, protectedEntries });
   }
 
   get lastIndex(): LogIndex {

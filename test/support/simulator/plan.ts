@@ -16,11 +16,14 @@ import {
 } from "../../../src/teaching/simulator/random-streams.ts";
 import type { LogLimits } from "../../../src/storage/types.ts";
 import { type DiskQuality, FAST_DISK } from "./faulty-machine.ts";
+import { badBlock } from "./nemesis/bad-blocks.ts";
 import { slowCluster } from "./nemesis/slowness.ts";
 
 /** The settings of one simulated run, which cover the cluster, the faults and the workload. */
 export interface RunPlan extends ClusterPlan {
   readonly disk: DiskQuality;
+  /** Whether the nodes cannot open `.commit`. They then miss the losses that bad blocks cause. */
+  readonly forbidsCommitFile?: boolean;
   /** The length of the fault phase in simulated time. The cluster is healed afterward. */
   readonly faultPhaseMs: number;
   /**
@@ -127,10 +130,13 @@ export function swarmPlan(
       ? ["free small buffer", ...OPTIONAL_BUGGIFY_SITES.filter(() => withProbability(random, 0.5))]
       : [],
     receiveBufferBytes: pick(random, [1_048_576, 1_048_576, 16_384]),
-    nemeses: drawNemeses(
-      random,
-      nemeses.filter((name) => name !== slowCluster.name),
-    ),
+    nemeses: [
+      ...drawNemeses(
+        random,
+        nemeses.filter((name) => name !== slowCluster.name && name !== badBlock.name),
+      ),
+      ...(withProbability(createRandomStream(seed, "corrupt blocks?"), 0.4) ? [badBlock.name] : []),
+    ],
     intensity: 1,
     // Skip disaster recovery if elections are slow, because it would take as long as the rest of
     // the run.

@@ -13,6 +13,8 @@
  *     --state-machines       Run replicas of state machines with every seed
  *     --store                Run the key-value store with every seed instead. With
  *                            --state-machines, the replicas keep their snapshots in it
+ *     --bad-blocks           Destroy disk blocks in every run
+ *     --no-commit-file       Deny the nodes their .commit file (for seeds without bad blocks)
  *     --first                Stop at the first seed that fails
  *     --faults               Print the faults and the liveness result of each seed
  *     --verbose              Print every node event and every major fault
@@ -53,6 +55,8 @@ await runScript(import.meta.url, async () => {
       quiet: { type: "boolean", default: false },
       "state-machines": { type: "boolean", default: false },
       store: { type: "boolean", default: false },
+      "bad-blocks": { type: "boolean", default: false },
+      "no-commit-file": { type: "boolean", default: false },
       first: { type: "boolean", default: false },
     },
   });
@@ -81,6 +85,8 @@ await runScript(import.meta.url, async () => {
     quiet,
     stateMachines: values["state-machines"],
     store: values.store,
+    forbidsCommitFile: values["no-commit-file"],
+    badBlocks: values["bad-blocks"],
   };
   const startedMs = performance.now();
   const stats = new SwarmStats();

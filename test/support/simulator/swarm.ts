@@ -3,6 +3,7 @@
  * tests and the chaos campaigns use this file.
  */
 
+import { badBlock } from "./nemesis/bad-blocks.ts";
 import { NEMESES } from "./nemesis/index.ts";
 import { type RunPlan, swarmPlan } from "./plan.ts";
 import { type RunOutcome, type RunObserver, simulate } from "./simulation.ts";
@@ -23,6 +24,10 @@ export interface SeedOptions {
   readonly stateMachines?: boolean;
   /** Whether to run the key-value store. It replaces the replicas unless `stateMachines` is set. */
   readonly store?: boolean;
+  /** Whether disk blocks go bad even if the seed's plan does not have that fault. */
+  readonly badBlocks?: boolean;
+  /** Whether the nodes cannot open `.commit`. Use it only for a seed without bad blocks. */
+  readonly forbidsCommitFile?: boolean;
 }
 
 /** The result of a run, together with the settings that are needed to report and repeat it. */
@@ -56,16 +61,20 @@ export async function runSeed(
     quiet = false,
     stateMachines = false,
     store = false,
+    badBlocks = false,
+    forbidsCommitFile = false,
   } = options;
   const nodes = options.nodes ?? clusterSizeOf(seed);
   const drawn = swarmPlan(seed, nodes, NEMESIS_NAMES, { verbose, intensity });
   const { heartbeatMs, electionMaxMs } = drawn.timings;
   const plan: RunPlan = {
     ...drawn,
+    forbidsCommitFile,
     ...(elections !== undefined && { faultPhaseMs: electionMaxMs * elections }),
     ...(quiet && { clients: 1, concurrency: 2, thinkTimeMs: heartbeatMs * 2, store: false }),
     ...(stateMachines && { stateMachines }),
     ...(store && { store, stateMachines }),
+    ...(badBlocks && { nemeses: [...drawn.nemeses, badBlock.name] }),
   };
   const flags = Object.entries({
     seed,
@@ -78,6 +87,8 @@ export async function runSeed(
   if (quiet) flags.push(" --quiet");
   if (stateMachines) flags.push(" --state-machines");
   if (store) flags.push(" --store");
+  if (badBlocks) flags.push(" --bad-blocks");
+  if (forbidsCommitFile) flags.push(" --no-commit-file");
   const outcome = await simulate(plan, observer);
   const command = `bun test/support/simulator/run.ts${flags.join("")}`;
   return { ...outcome, electionMs: electionMaxMs, command };

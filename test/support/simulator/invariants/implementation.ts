@@ -51,12 +51,13 @@ export const knownTerms: Invariant = {
 
 /**
  * Checks that the first readable index on a disk never decreases, even across restarts, and that it
- * increases only as far as committed trim entries allow.
+ * increases only as far as committed trim entries allow. The last segment header stores that index,
+ * so it may decrease once if a fault has destroyed that segment.
  */
 export const firstEntry: Invariant = {
   name: "First entry",
   createCheck({ cluster, disks }) {
-    const seen = new WeakMap<DurableDisk, LogIndex>();
+    const seen = new WeakMap<DurableDisk, { index: LogIndex; lostSegments: number }>();
     let trimmedTo = cluster.plan.limits.firstIndex ?? 1;
     return {
       onCommit({ newRecords }) {
@@ -65,9 +66,11 @@ export const firstEntry: Invariant = {
       },
       onStateChange(machine, { log }) {
         const disk = disks.of(machine);
-        const previous = seen.get(disk) ?? 1;
+        const { lostSegments } = disk.log;
+        const last = seen.get(disk);
+        const previous = last !== undefined && last.lostSegments === lostSegments ? last.index : 1;
         const { firstReadableIndex: current, baseIndex } = log;
-        seen.set(disk, current);
+        seen.set(disk, { index: current, lostSegments });
         if (current < previous)
           return `node ${machine.id} lowered its first entry from ${previous} to ${current}`;
         if (current <= trimmedTo && baseIndex < trimmedTo) return null;

@@ -28,7 +28,7 @@ import { restoreVoter, runAdminCommand, isBootstrapped } from "./operator.ts";
  * The interval at which an operator reads the whole log of a node with a corrupt record, in
  * election timeouts. The read makes the node notice the corruption and repair it.
  */
-const FULL_READ_INTERVAL_ELECTIONS = 10;
+export const FULL_READ_INTERVAL_ELECTIONS = 10;
 
 /** The reason under which the fault budget lists a machine that has a corrupt log record. */
 export const BIT_ROT_REASON = "bit rot";
@@ -228,7 +228,8 @@ function corruptRecord(
   cluster.scheduler.at(cluster.nowMs + cluster.electionTimeoutMs * 2, poll);
 }
 
-function readEntireLog(
+/** Reads the whole log of a node, so that the node notices any corrupt record. */
+export function readEntireLog(
   cluster: FaultyCluster,
   random: Random,
   { id, node }: FaultyMachine,
@@ -241,7 +242,7 @@ function readEntireLog(
 }
 
 /** Returns whether the node runs as a member, knows of no corruption in its log, and may vote. */
-function isIntact({ node }: FaultyMachine): boolean {
+export function isIntact({ node }: FaultyMachine): boolean {
   const replica = node?.replica ?? null;
   return (
     replica !== null &&

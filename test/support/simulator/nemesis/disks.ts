@@ -12,15 +12,19 @@ import { restoreVoter, isBootstrapped } from "./operator.ts";
 export const diskError: Nemesis = {
   name: "disk error",
   meanIntervalElections: 15,
-  inject: onRandomMachine((cluster, random, machine) => {
+  inject(cluster, random, { disks }) {
+    const machine = pick(random, [...cluster.machines.values()]);
     const operation = pick(random, ["read", "write", "sync", "sync", "syncDirectory"] as const);
     const path = operation === "syncDirectory" ? "" : pick(random, ["", ".log", "hardstate"]);
+    // A node that cannot read how far its log has reached would miss the loss of its end.
+    const hasLostEnd = disks.of(machine).log.lostRecords.size > 0;
+    if (operation === "read" && path === "" && hasLostEnd) return;
     machine.disk.faults.push({ operation, path, code: "EIO", after: between(random, 0, 20) });
     cluster.recordFault(
       `disk error: ${operation}`,
       `a ${operation} of node ${machine.id} will fail`,
     );
-  }),
+  },
   heal(cluster) {
     for (const { disk } of cluster.machines.values()) disk.faults.length = 0;
   },

@@ -2,6 +2,7 @@
 
 import { setBuggify, type BuggifySite } from "../../../../src/base/buggify.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
+import type { Observations } from "../invariants/invariant.ts";
 import { ln } from "../ln.ts";
 import { attacker } from "./attacker.ts";
 import * as clocks from "./clocks.ts";
@@ -9,6 +10,7 @@ import * as corruption from "./corruption.ts";
 import * as disks from "./disks.ts";
 import * as processes from "./processes.ts";
 import { flapping, isolatedLeader, partition } from "./network.ts";
+import { badBlock } from "./bad-blocks.ts";
 import { badLinks } from "./bad-links.ts";
 import { learner, operatorStop, removal, transfer, trim } from "./admin.ts";
 import { duplicateId, foreignCluster, garbage } from "./outsiders.ts";
@@ -46,6 +48,7 @@ export const NEMESES: readonly Nemesis[] = [
   isolatedLeader,
   trim,
   slowCluster,
+  badBlock,
 ];
 
 /**
@@ -71,7 +74,8 @@ const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
  * Starts the nemeses and buggify sites of the cluster's plan. Each nemesis injects faults at random
  * intervals until `untilMs`, and then heals them.
  */
-export function startNemeses(cluster: FaultyCluster, untilMs: number): void {
+export function startNemeses(observations: Observations, untilMs: number): void {
+  const { cluster } = observations;
   enableBuggify(cluster);
   cluster.scheduler.at(untilMs, () => setBuggify(null));
   for (const nemesis of NEMESES) {
@@ -84,7 +88,7 @@ export function startNemeses(cluster: FaultyCluster, untilMs: number): void {
       const atMs = cluster.nowMs + pauseMs;
       if (atMs >= untilMs) return;
       cluster.scheduler.at(atMs, () => {
-        nemesis.inject(cluster, random);
+        nemesis.inject(cluster, random, observations);
         scheduleNext();
       });
     };

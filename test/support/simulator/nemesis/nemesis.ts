@@ -7,6 +7,7 @@ import type { Random } from "../../../../src/base/random.ts";
 import { pick } from "../../../../src/teaching/simulator/random-streams.ts";
 import type { FaultyCluster } from "../faulty-cluster.ts";
 import type { FaultyMachine } from "../faulty-machine.ts";
+import type { Observations } from "../invariants/invariant.ts";
 
 /** A source of one kind of fault, such as partitions or power cuts. */
 export interface Nemesis {
@@ -21,7 +22,7 @@ export interface Nemesis {
    * Injects one fault that the cluster must tolerate, and counts it with `recordFault`. If the
    * fault is temporary, this function also schedules its end.
    */
-  readonly inject: (cluster: FaultyCluster, random: Random) => void;
+  readonly inject: (cluster: FaultyCluster, random: Random, observations: Observations) => void;
   /** Undoes the faults of this nemesis that are still active when the fault phase ends. */
   readonly heal?: (cluster: FaultyCluster) => void;
 }
