@@ -27,7 +27,7 @@ import {
 } from "./corruption.ts";
 import { faultBudgetOf } from "./fault-budget.ts";
 import { type Nemesis, scheduleInFaultPhase } from "./nemesis.ts";
-import { isBootstrapped, restoreVoter, runAdminCommand } from "./operator.ts";
+import { isBootstrapped, restoreVoter } from "./operator.ts";
 
 const BLOCK_SIZES = [512, 4_096] as const;
 /** The probability that the fault hits the block with the last entry, or the block after it. */
@@ -256,13 +256,8 @@ function superviseRepair(
     const leader = cluster.leaders().findLast(isEstablishedLeader)?.node?.replica?.core;
     if (replica === null || leader === undefined) return pollLater();
     const { core, log } = replica;
-    if (core.durableIndex < (leader.matchIndexOf(id) ?? 0)) {
-      // A leader sends no entries to a member that has lost some of those that it acknowledged.
-      void runAdminCommand(cluster, random, id, (client, timeoutMs) =>
-        client.transferLeadership(null, { timeoutMs }),
-      ).then(pollLater);
-      return;
-    }
+    // The leader may yet find that the node has lost entries that it acknowledged.
+    if (core.durableIndex < (leader.matchIndexOf(id) ?? 0)) return pollLater();
     const lastCorruptIndex = findLogOrNull(disk, cluster.plan.limits)?.lastCorruptIndex ?? Infinity;
     const isRepaired = lastCorruptIndex < log.firstReadableIndex;
     const hasCaughtUp = Math.min(core.commitIndex, core.durableIndex) >= committedIndex;
