@@ -58,6 +58,8 @@ export interface NodeOptions {
   readonly port: number | null;
   /** Whether to restrict discovery and all other traffic to this machine. */
   readonly loopbackOnly: boolean;
+  /** Whether to serve the data to every machine and user, if the cluster has no key. */
+  readonly isInsecure: boolean;
   /** True if `raft up --local` has created the cluster. */
   readonly isInLocalCluster?: boolean;
   /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */

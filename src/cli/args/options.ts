@@ -188,6 +188,9 @@ export const FLAGS = {
     "Share the etcd port with the other store services that lock this file",
     "none",
   ),
+  insecure: booleanFlag(
+    "Without a cluster key, let every machine and every user read and write the data",
+  ),
   "etcd-insecure": booleanFlag(
     "Serve etcd clients on the network without TLS, so that anyone can read and write all keys",
   ),

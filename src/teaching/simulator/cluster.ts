@@ -147,6 +147,8 @@ export class SimCluster {
         listen: null,
         port: null,
         loopbackOnly: false,
+        // The simulated clients have machines of their own.
+        isInsecure: true,
         mtuBytes: plan.maxDatagramBytes,
         timings: plan.timings,
         multicastPort: DISCOVERY_PORT,

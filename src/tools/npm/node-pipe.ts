@@ -27,6 +27,7 @@ export type ProgramSettings = Pick<
   | "listen"
   | "port"
   | "loopbackOnly"
+  | "isInsecure"
   | "mtuBytes"
   | "timings"
   | "multicastPort"

@@ -54,6 +54,9 @@ export interface StartOptions {
   readonly port?: number | null;
   /** If true, the node uses only the loopback interface, so other machines cannot reach it. */
   readonly loopbackOnly?: boolean;
+  /** If true, a node with `unauthenticatedKey` lets every machine read and write the data. By
+   *  default, a machine without a member may only append entries and ask for the status. */
+  readonly insecure?: boolean;
   /** The maximum size of a datagram to another machine, in bytes. Default: 1,200. */
   readonly mtuBytes?: number | null;
   /** The heartbeat interval and the election timeout, which must be the same on all nodes.
@@ -102,6 +105,7 @@ function withDefaults(options: StartOptions): ProgramSettings {
     listen: parseIp(options.listen ?? ""),
     port: options.port ?? null,
     loopbackOnly: options.loopbackOnly ?? false,
+    isInsecure: options.insecure ?? false,
     mtuBytes: options.mtuBytes ?? null,
     timings: options.timings ?? DEFAULT_TIMINGS,
     multicastPort: options.multicastPort ?? DISCOVERY_PORT,
@@ -156,6 +160,7 @@ const START_OPTION_RULES: Rules<StartOptions> = {
   ),
   port: orValue(RULES.port, null),
   loopbackOnly: RULES.boolean,
+  insecure: RULES.boolean,
   mtuBytes: orValue(integerBetween(MIN_MTU_BYTES, MAX_DATAGRAM_BYTES), null),
   timings: TIMINGS,
   multicastPort: RULES.port,

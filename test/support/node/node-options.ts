@@ -15,6 +15,7 @@ export function nodeOptionsWith(
     listen: null,
     port: null,
     loopbackOnly: true,
+    isInsecure: false,
     mtuBytes: null,
     timings: DEFAULT_TIMINGS,
     multicastPort: DISCOVERY_PORT,

@@ -1,0 +1,76 @@
+/**
+ * Decides who gets in. Every port of a node asks this file, and words the refusal itself. The table
+ * in its test is the specification, and guarantees.md says the same for users. Performs no I/O.
+ *
+ * Without a cluster key, addresses and accounts stand in for a credential. They keep honest
+ * neighbors apart, but prove nothing against a forged datagram.
+ */
+
+/** The settings of a node that decide whom it serves. */
+export interface AccessPolicy {
+  /** True if the cluster requires a key. */
+  readonly hasKey: boolean;
+  /** True with `--insecure`, which serves a sender without a credential wherever it is. */
+  readonly isInsecure: boolean;
+  /** True if `raft up --local` has created the cluster. */
+  readonly isDemo: boolean;
+}
+
+/**
+ * What a request needs.
+ *
+ * - "monitor": The status, the leader, the health or the metrics. No reply has an entry or a key.
+ * - "append": New user entries.
+ * - "data": Any other use of the entries, the store, the locks or the traces.
+ * - "admin": A change of the cluster itself, such as stopping a node.
+ */
+export type Operation = "monitor" | "append" | "data" | "admin";
+
+/**
+ * The account that owns a socket on the node's machine.
+ *
+ * - "owner": Root, or the account that runs the node.
+ * - "key reader": Another account that may read the key file.
+ * - "other": Any other account.
+ * - "unknown": The system does not tell, or the socket is on another machine.
+ */
+export type LocalUser = "owner" | "key reader" | "other" | "unknown";
+
+/** What a port knows about the sender of a request. */
+export interface Sender {
+  /** The strongest proof that the sender has shown. "port" is a bearer token or a certificate. */
+  readonly credential: "cluster key" | "client key" | "port" | "none";
+  /** True if the request comes from the machine of a member, or from a container on it. */
+  readonly isOnMemberMachine: boolean;
+  /** The sender's account. It matters only if {@link dependsOnUser} is true. */
+  readonly user: LocalUser;
+}
+
+/**
+ * The reason for a refusal.
+ *
+ * - "needs cluster key": The sender's credential allows only the use of the data.
+ * - "needs credential": The cluster has a key, which the sender's account may not read.
+ * - "foreign demo": The demo belongs to another account.
+ * - "foreign machine": The cluster has no key, and the sender's machine has no member.
+ */
+export type Refusal = "needs cluster key" | "needs credential" | "foreign demo" | "foreign machine";
+
+/** Returns the reason why `sender` may not perform an operation, or null if it may. */
+export function findRefusal(
+  policy: AccessPolicy,
+  { credential, isOnMemberMachine, user }: Sender,
+  operation: Operation,
+): Refusal | null {
+  if (operation === "monitor" || credential === "cluster key") return null;
+  if (credential !== "none") return operation === "admin" ? "needs cluster key" : null;
+  if (user === "other" && dependsOnUser(policy))
+    return policy.hasKey ? "needs credential" : "foreign demo";
+  if (isOnMemberMachine || operation === "append") return null;
+  return policy.isInsecure && operation === "data" ? null : "foreign machine";
+}
+
+/** Reports whether a port must look up the account of a local sender that has no credential. */
+export function dependsOnUser({ hasKey, isInsecure, isDemo }: AccessPolicy): boolean {
+  return hasKey || (isDemo && !isInsecure);
+}
