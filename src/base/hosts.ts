@@ -171,6 +171,24 @@ export function commonPrefixBits(first: string, second: string): number {
   return at < 0 ? 8 * a.length : 8 * at + Math.clz32((a[at]! ^ b[at]!) << 24);
 }
 
+/** An IP network, given by one of its addresses and its netmask. */
+export interface Network {
+  readonly address: string;
+  readonly netmask: string;
+}
+
+/**
+ * Reports whether an IP address is in a network, which implies the same family. DHCPv6 assigns
+ * addresses with a netmask of 128 bits, so only the bits of the link count.
+ */
+export function isInNetwork(host: string, { address, netmask }: Network): boolean {
+  if (familyOf(host) !== familyOf(address)) return false;
+  const [a, b] = [ipBytes(host), ipBytes(address)];
+  return ipBytes(netmask)
+    .subarray(0, IPV6_LINK_BITS / 8)
+    .every((mask, at) => (a[at]! & mask) === (b[at]! & mask));
+}
+
 /** Converts an address that {@link isIp} accepts to its 4 or 16 bytes, in network order. */
 export function ipBytes(host: string): Uint8Array {
   if (familyOf(host) === "IPv4") return Uint8Array.from(host.split("."), Number);

@@ -12,7 +12,7 @@ import { ENV_FILE_NAME, withEnvFile } from "./lookup/env-file.ts";
 import { KEY_FILE_NAME, programDirectory } from "./lookup/key-file.ts";
 import { LookupError, type LookupProblem } from "./lookup/lookup-error.ts";
 import { hasLiveHolder, savedPeerAddresses } from "./lookup/node-directories.ts";
-import { candidateClusters, listOwnNodes, ownLogIds } from "./lookup/own-nodes.ts";
+import { candidateClusters, listOwnNodes, ownLogIds, ownNodeIds } from "./lookup/own-nodes.ts";
 import { configurationDirectory, currentHost, type HostEnvironment } from "./lookup/paths.ts";
 import {
   CLUSTER_VARIABLE,
@@ -103,6 +103,7 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     reloadKey: options.reloadKey ?? reloadKey,
     clusterId: options.clusterId ?? inheritedClusterId(cluster, environment),
     ownLogIds: () => ownLogIds(listOwnNodes(machine, hasLiveHolder), cluster),
+    ownNodeIds: () => ownNodeIds(listOwnNodes(machine, hasLiveHolder), cluster),
     peers: options.peers ?? read(PEERS_VARIABLE, parsePeers),
     knownAddresses: options.knownAddresses ?? savedPeerAddresses(nodes, cluster),
     loopbackOnly: options.loopbackOnly ?? environment[LOOPBACK_VARIABLE] === "1",

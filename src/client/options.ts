@@ -48,6 +48,13 @@ export interface ClientOptions {
    */
   readonly ownLogIds?: () => readonly ClusterId[];
   /**
+   * Returns the IDs of the user's local nodes that have the cluster's name. If there is one, the
+   * client keeps trying if a cluster without a key refuses this machine.
+   *
+   * @internal
+   */
+  readonly ownNodeIds?: () => readonly NodeId[];
+  /**
    * Returns the current key, typically by reading the key file again, or null if there is none.
    * A long-running client needs this to follow a key rotation. The client starts to use the
    * returned key within seconds, and retains its old key while the nodes may need it. The function
@@ -238,6 +245,7 @@ export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {
   key: RULES.key,
   clusterId: RULES.id,
   ownLogIds: RULES.function,
+  ownNodeIds: RULES.function,
   reloadKey: RULES.function,
   peers: RULES.peers,
   knownAddresses: arrayOf(

@@ -1,11 +1,13 @@
 /** Chooses the node that receives the next attempt of a call. */
 
 import type { MonotonicMs } from "../base/types.ts";
+import { leastOperationOf } from "../formats/permissions.ts";
 import type { NodeConnection } from "../network/transport/types.ts";
 import { isSuperseded } from "./binding.ts";
 import type { Call } from "./call.ts";
 import { type FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
 import type { LeaderTracker, NodeFilter } from "./leader-tracker.ts";
+import type { MachineRefusals } from "./machine-refusals.ts";
 
 /** After this many attempts without a response, a call alternates between sending to the leader
  *  directly and asking another node to forward the request. */
@@ -27,10 +29,16 @@ export class Router {
   preferredNode: NodeConnection | null = null;
   readonly #tracker: LeaderTracker;
   readonly #detector: FailureDetector;
+  readonly #refusals: Pick<MachineRefusals, "isRefusing">;
   /** The time at which a call that prefers the leader last had to move on from it. */
   #leaderFailedMs: MonotonicMs = -Infinity;
 
-  constructor(tracker: LeaderTracker, detector: FailureDetector) {
+  constructor(
+    tracker: LeaderTracker,
+    detector: FailureDetector,
+    refusals: Pick<MachineRefusals, "isRefusing">,
+  ) {
+    this.#refusals = refusals;
     this.#tracker = tracker;
     this.#detector = detector;
   }
@@ -45,6 +53,14 @@ export class Router {
         ? this.#chooseAnyNode(call, isEligible, nowMs)
         : this.#tracker.connection(target, isEligible);
     return to === undefined ? null : { to, hops: 0 };
+  }
+
+  /** Returns the responsive members that could serve or forward `call`, unless it names a node. */
+  candidatesFor({ target }: Call, nowMs: MonotonicMs): readonly NodeConnection[] {
+    if (typeof target === "number") return [];
+    return this.#tracker
+      .nodes(this.#tracker.isOwn)
+      .filter((node) => node.remote.hello.hasJoined && this.#detector.isAvailable(node, nowMs));
   }
 
   /**
@@ -91,7 +107,8 @@ export class Router {
     if (leader.address !== null) tracker.dial(leader.address);
     const forwarders = tracker
       .nodes(tracker.isOwn)
-      .filter((node) => node !== direct && this.#detector.isAvailable(node, nowMs));
+      .filter((node) => node !== direct && this.#detector.isAvailable(node, nowMs))
+      .filter((node) => !this.#isRefusedBy(node, call, nowMs));
     // Try the forwarders in rotation, because some of them may be unable to reach the leader too.
     const position = call.rejections + ((call.unansweredAttempts + 1) >> 1);
     const forwarder = forwarders[position % Math.max(1, forwarders.length)];
@@ -103,7 +120,13 @@ export class Router {
     return isConnecting && !avoidsLeader ? null : { to: forwarder, hops: 1 };
   }
 
+  /** Reports whether a node would refuse a call, because it knows of no member on this machine. */
+  #isRefusedBy(node: NodeConnection, { request }: Call, nowMs: MonotonicMs): boolean {
+    return this.#refusals.isRefusing(node, nowMs) && leastOperationOf(request) === "data";
+  }
+
   #shouldAvoidLeader(call: Call, leader: NodeConnection | undefined, nowMs: MonotonicMs): boolean {
+    if (leader !== undefined && this.#isRefusedBy(leader, call, nowMs)) return true;
     // A forwarded copy of a large request would compete with the replication of the original.
     if (call.isLarge && leader !== undefined && this.#detector.isAvailable(leader, nowMs))
       return false;

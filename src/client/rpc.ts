@@ -51,6 +51,7 @@ import { RaftError } from "./errors.ts";
 import { FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
 import { requestError, isMutating, timeoutError, type FailureContext } from "./failures.ts";
 import { LeaderTracker } from "./leader-tracker.ts";
+import { MachineRefusals } from "./machine-refusals.ts";
 import type { ClientOptions } from "./options.ts";
 import { longPollMs, RetryPolicy } from "./retry-policy.ts";
 import { type RequestRoute, Router } from "./router.ts";
@@ -80,6 +81,7 @@ export class RpcClient {
   readonly #binding: ClusterBinding;
   readonly #detector = new FailureDetector();
   readonly #downloads: Downloads;
+  readonly #refusals: MachineRefusals;
   readonly #router: Router;
   readonly #retryPolicy: RetryPolicy;
   readonly #monitor: ClusterMonitor;
@@ -111,7 +113,8 @@ export class RpcClient {
     this.#userHost = options.userHost ?? null;
     this.#binding = new ClusterBinding(network, key.cluster, clusterId);
     this.tracker = new LeaderTracker(network, key, this.#binding, () => this.#handleRouteChange());
-    this.#router = new Router(this.tracker, this.#detector);
+    this.#refusals = new MachineRefusals(options.ownNodeIds);
+    this.#router = new Router(this.tracker, this.#detector, this.#refusals);
     this.#timer = new CallTimer(clock, (firedMs) => this.#handleTimer(firedMs));
     this.#monitor = new ClusterMonitor(clock, this.tracker, (nodes, query) =>
       this.#sendQuery(nodes, query),
@@ -288,9 +291,12 @@ export class RpcClient {
     call.unansweredAttempts = 0;
     if (response.type === "rejected") {
       this.#attempts.delete(frame.attemptId);
-      return this.#handleRejection(attempt, frame.attemptId, response, nowMs);
+      const candidates = () => this.#router.candidatesFor(call, nowMs);
+      const rejection = this.#refusals.handleRejection(response, from, call, candidates, nowMs);
+      return this.#handleRejection(attempt, frame.attemptId, rejection, nowMs);
     }
     if (!call.isAnsweredBy(response)) return;
+    this.#refusals.handleSuccess(call.request);
     this.#retryPolicy.recordResponseTime(call.request, nowMs - attempt.sentMs);
     if (call.target === "any") this.#router.preferredNode = attempt.to;
     this.cancel(call);

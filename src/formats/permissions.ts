@@ -1,11 +1,12 @@
 /**
  * Decides what a sender without administrative permission may request. In a cluster with a key,
- * that is a holder of the client key. The node decides who is an administrator (`Peers.isAdmin`).
+ * that is a holder of the client key. The node decides who is an administrator (base/access.ts).
  *
  * The tables in this file list what is permitted, and they are exhaustive. A new type of request,
  * store command or store query does not compile until it has a row. WIRE.md has the threat model.
  */
 
+import type { Operation } from "../base/access.ts";
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from "../base/limits.ts";
 import { type StoreCommand, tryDecodeCommand } from "./kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "./kv/limits.ts";
@@ -18,7 +19,7 @@ import type { Request } from "./requests.ts";
 /**
  * Who may send a request.
  *
- * - "client": Every sender.
+ * - "client": Every sender that may use the data.
  * - "admin": Only an administrator.
  * - "invalid": No client, because the request is malformed or could harm the store.
  */
@@ -98,6 +99,15 @@ const STORE_QUERIES: Table<StoreQuery> = {
 /** Returns who may send an untrusted request. It takes time in proportion to the request's size. */
 export function permissionOf(request: Request): Permission {
   return lookUp<Request>(REQUESTS, request);
+}
+
+/**
+ * Returns the operation that a request needs at least. A new type of request counts as a use of the
+ * data, so that a machine without a member gets only what is listed here.
+ */
+export function leastOperationOf({ type }: Request): Exclude<Operation, "admin"> {
+  if (type === "status" || type === "leader") return "monitor";
+  return type === "append" ? "append" : "data";
 }
 
 type AdminType = {

@@ -79,6 +79,9 @@ export const rejectionCode = choice(
 /** The reason for which a node rejected a request. */
 export type RejectionCode = ValueOf<typeof rejectionCode>;
 
+/** The `number` of the rejection "forbidden" if only the machines of members get the data. */
+export const FOREIGN_MACHINE_DETAIL = 1;
+
 /** The wire code of the `appended` response. */
 export const APPENDED_CODE = 0;
 
@@ -160,7 +163,7 @@ export const responses = variants({
       /**
        * A detail that depends on the code: the expected sequence number for "out of order", the
        * index of the last client entry for "last index mismatch", and the first available index for
-       * "trimmed".
+       * "trimmed". For "forbidden", it can be {@link FOREIGN_MACHINE_DETAIL}.
        */
       number: nullable(uint),
     },

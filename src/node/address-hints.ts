@@ -12,6 +12,9 @@
  * and cannot displace an address from `--peers` or from an earlier connection. The sender repeats
  * its hints with each keep-alive. As with a beacon, only the handshake decides which process is at
  * an address.
+ *
+ * A node whose machine has several addresses also lists all of them, as hints about itself. The
+ * receiver does not dial those. It [serves the clients](member-machines.ts) that send from them.
  */
 
 import {
@@ -27,8 +30,11 @@ import type { AddressHint } from "../formats/frames.ts";
 import type { NodeHello } from "../formats/hello.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";
 import { UNRESPONSIVE_TIMEOUT_MS } from "../network/transport/peer.ts";
-import type { NodeConnection } from "../network/transport/types.ts";
+import type { NodeConnection, UdpSocket } from "../network/transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
+
+/** The most addresses that a node lists for its machine, which leaves room for the other hints. */
+const MAX_MACHINE_HOSTS = 24;
 
 /** The dependencies of `AddressHints`. */
 export interface AddressHintsDependencies {
@@ -36,6 +42,9 @@ export interface AddressHintsDependencies {
   readonly bootId: BootId;
   /** Returns the IP addresses at which this node listens. */
   readonly localHosts: () => readonly string[];
+  /** Returns all addresses of this machine in the node's family, with the external ones first. */
+  readonly machineHosts: () => readonly string[];
+  readonly socket: Pick<UdpSocket, "address">;
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "dial">;
   readonly directory: Pick<DataDirectory, "clusterId">;
 }
@@ -47,6 +56,8 @@ export class AddressHints {
   readonly #dialLimiter = new HostRateLimiter();
   /** The processes and addresses that the latest hints described, as text for comparison. */
   #lastShared = "";
+  /** Whether this machine has ever had several addresses, so that the peers need every change. */
+  #hasHadSeveralHosts = false;
 
   constructor(deps: AddressHintsDependencies) {
     this.#deps = deps;
@@ -61,13 +72,15 @@ export class AddressHints {
    */
   maybeShare(isRepeatDue: boolean, nowMs: MonotonicMs): void {
     const responsive = this.#responsiveNodes(nowMs);
+    const own = this.#hintsAboutMachine();
     const shared = responsive
       .map(({ remote }) => `${remote.identity.bootId} ${formatAddress(remote.address)}`)
+      .concat(own.map(({ address }) => address.host))
       .join();
     if (shared === this.#lastShared && !isRepeatDue) return;
     this.#lastShared = shared;
     for (const receiver of responsive) {
-      const hints = responsive.flatMap((subject) => this.#hintsAbout(subject, receiver));
+      const hints = own.concat(responsive.flatMap((each) => this.#hintsAbout(each, receiver)));
       if (hints.length > 0) this.#deps.endpoint.send(receiver, { type: "addressHints", hints });
     }
   }
@@ -83,6 +96,15 @@ export class AddressHints {
       if (!this.#dialLimiter.tryConsume(from.host, nowMs)) return;
       this.#deps.endpoint.dial(address, nowMs, 1);
     }
+  }
+
+  /** Returns a hint for each external address of this machine, or none if it has only one. */
+  #hintsAboutMachine(): readonly AddressHint[] {
+    const { bootId, machineHosts, socket } = this.#deps;
+    const hosts = externalHosts(machineHosts()).slice(0, MAX_MACHINE_HOSTS);
+    this.#hasHadSeveralHosts ||= hosts.length > 1;
+    if (!this.#hasHadSeveralHosts) return [];
+    return hosts.map((host) => ({ bootId, address: { host, port: socket.address.port } }));
   }
 
   /** Returns the hints, at most two, that tell `receiver` where `subject` may be. */
@@ -138,9 +160,12 @@ function nearestDeclaredAddress(subject: NodeHello, receiver: NodeHello): Addres
   return subject.addresses.find(({ host }) => host === nearest);
 }
 
-/** Returns the hosts in a hello, without loopback and the container bridges that follow it. */
 function externalHostsOf({ addresses }: NodeHello): readonly string[] {
-  const hosts = addresses.map(({ host }) => host);
+  return externalHosts(addresses.map(({ host }) => host));
+}
+
+/** Returns a machine's hosts without loopback and the container bridges that follow it. */
+function externalHosts(hosts: readonly string[]): readonly string[] {
   const loopbackAt = hosts.findIndex(isLoopback);
   return loopbackAt < 0 ? hosts : hosts.slice(0, loopbackAt);
 }

@@ -5,6 +5,7 @@
  * travels in the other direction, through the callbacks of the endpoint and the scheduler.
  */
 
+import { familyOf } from "../base/hosts.ts";
 import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Discovery } from "../network/discovery/discovery.ts";
@@ -25,6 +26,8 @@ import { Dispatcher } from "./dispatcher.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { EventLoop } from "./event-loop.ts";
 import type { Emit } from "./events.ts";
+import { Gatekeeper } from "./gatekeeper.ts";
+import { MemberMachines } from "./member-machines.ts";
 import { Maintenance } from "./maintenance.ts";
 import { OutgoingRequests } from "./outgoing-requests.ts";
 import { PauseMonitor } from "./pause-monitor.ts";
@@ -137,7 +140,9 @@ function createFoundation(
   const outgoing = new OutgoingRequests(endpoint);
   const peers = new Peers({ options, userHost, localHosts, socket, endpoint, directory, core });
   const { bootId } = self;
-  const addressHints = new AddressHints({ bootId, localHosts, endpoint, directory });
+  const machineHosts = () => env.localHosts(familyOf(socket.address.host));
+  const hosts = { localHosts, machineHosts };
+  const addressHints = new AddressHints({ bootId, ...hosts, socket, endpoint, directory });
   const diagnostics = new DiagnosticTracker();
   return {
     receiveWindowBytes,
@@ -150,6 +155,20 @@ function createFoundation(
     addressHints,
     diagnostics,
   };
+}
+
+/** Creates the check of who may send which request. */
+function createGatekeeper(
+  options: NodeOptions,
+  { env, directory, socket }: Pick<NodeResources, "env" | "directory" | "socket">,
+  { peers, endpoint }: Foundation,
+  core: NodeHooks["core"],
+): Gatekeeper {
+  const { clock, userHost, containerNetworks = () => [], forgetLocalHosts = () => {} } = env;
+  const machineHosts = () => env.localHosts(familyOf(socket.address.host));
+  const network = { machineHosts, containerNetworks, forgetLocalHosts };
+  const machines = new MemberMachines({ clock, ...network, peers, endpoint, directory, core });
+  return new Gatekeeper({ options, userHost, machines, peers, directory });
 }
 
 /** Creates the components that bootstrap the node, describe it, serve requests and shut it down. */
@@ -216,10 +235,10 @@ function createHandlers(
   });
   const router = new RequestRouter({
     self,
-    userHost,
     clock,
     endpoint,
     peers,
+    gatekeeper: createGatekeeper(options, { env, directory, socket }, foundation, core),
     outgoing,
     directory,
     bootstrapState,

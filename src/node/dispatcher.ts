@@ -79,8 +79,10 @@ export class Dispatcher {
     if (remote.kind !== "node") return;
     if (frame.type === "membershipNotice")
       return this.#deps.startReplica(bootstrapper.handleMembershipNotice(remote.hello, frame));
-    if (frame.type === "addressHints")
+    if (frame.type === "addressHints") {
+      peers.handleAddressHints(remote.identity, frame.hints);
       return this.#deps.addressHints.handleHints(frame.hints, remote.address, nowMs);
+    }
     if (frame.type === "shutdown") {
       peers.handleShutdown(remote.identity, nowMs);
       this.#deps.maintenance.checkSoon();

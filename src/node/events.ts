@@ -44,6 +44,8 @@ export type NodeEvent =
       readonly otherHosts?: readonly string[];
       /** "key" if the cluster has a key, or "none" if it runs without authentication. */
       readonly auth: "none" | "key";
+      /** True if the node serves its data to every machine, provided that it has no key. */
+      readonly isInsecure?: boolean;
       readonly dataDir: string;
       /** A summary of the data from earlier runs, or null if the data directory is new. */
       readonly existingState: ExistingState | null;

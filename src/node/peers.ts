@@ -13,6 +13,7 @@ import {
 } from "../base/hosts.ts";
 import type { BootId, Incarnation, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import type { PeerName } from "../diagnostics/format.ts";
+import type { AddressHint } from "../formats/frames.ts";
 import type { NodeHello } from "../formats/hello.ts";
 import type { LeaderHint } from "../formats/responses.ts";
 import type { SuccessorNode } from "../formats/status-report.ts";
@@ -51,6 +52,8 @@ export interface KnownPeer {
   lastContactMs: MonotonicMs;
   /** Whether the peer has announced its shutdown and has not connected again since. */
   stopped: boolean;
+  /** The addresses that the peer has reported for its machine, if that has several. */
+  machineHosts: readonly string[];
 }
 
 /** The current connection to a node, if any, and the last known state of that node. */
@@ -128,7 +131,16 @@ export class Peers {
       directory.rememberSuccessorMember(id, { id, incarnation, clusterId, userHost });
     }
     if (this.#hasOtherIncarnation(hello)) return;
-    this.known.set(hello.id, { hello, address, lastContactMs: nowMs, stopped: false });
+    const before = this.known.get(id);
+    const machineHosts = before?.hello.bootId === hello.bootId ? before.machineHosts : [];
+    this.known.set(id, { hello, address, lastContactMs: nowMs, stopped: false, machineHosts });
+  }
+
+  /** Records the addresses of a peer's machine, which are its hints about itself. */
+  handleAddressHints({ id, bootId }: NodeIdentity, hints: readonly AddressHint[]): void {
+    const known = this.known.get(id);
+    if (known?.hello.bootId !== bootId) return;
+    known.machineHosts = hints.flatMap((hint) => (hint.bootId === bootId ? hint.address.host : []));
   }
 
   /** Returns the node of a successor cluster that last used the ID of a member, if any. */
@@ -337,39 +349,6 @@ export class Peers {
     const remoteAddress = remote?.kind === "node" ? this.addressOf(remote) : null;
     const address = isSelf ? this.localAddress() : remoteAddress;
     return { id: core.leader, term: core.term, address };
-  }
-
-  /**
-   * Reports whether a connection may send administrative requests.
-   *
-   * In a cluster with a key, this requires the cluster key instead of a client key. A cluster
-   * without authentication accepts such requests only from the local machine and from machines that
-   * run a member. A node that has no configuration yet trusts the peers that claim to be members.
-   */
-  isAdmin({ remote }: Connection): boolean {
-    if (remote.kind === "client" && !remote.hasNodeKey) return false;
-    const { host } = remote.address;
-    if (this.#deps.options.key.auth === "key" || isLoopback(host)) return true;
-    if (this.#deps.localHosts().includes(host)) return true;
-    const members = this.#deps.core()?.configuration.members;
-    if (members !== undefined) return members.some(({ id }) => this.#hostsOf(id).includes(host));
-    return this.#deps.endpoint
-      .nodes()
-      .some(({ remote: other }) => other.hello.hasJoined && other.address.host === host);
-  }
-
-  /**
-   * Returns all known IP addresses of a member's machine. A client on that machine may use another
-   * interface than the node, and may reach a new leader before the node does.
-   */
-  #hostsOf(id: NodeId): readonly string[] {
-    const { connection, known } = this.statusOf(id);
-    const addresses = [
-      connection?.remote.address,
-      known?.address ?? this.#deps.directory.rememberedAddress(id),
-      ...(known?.hello.addresses ?? []),
-    ];
-    return addresses.flatMap((address) => address?.host ?? []);
   }
 
   /**

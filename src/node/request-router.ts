@@ -4,13 +4,12 @@
  */
 
 import { assert } from "../base/assert.ts";
-import { splitUserHost } from "../base/hosts.ts";
 import type { ClusterId, MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { shortId } from "../diagnostics/format.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { crc32 } from "../formats/bytes.ts";
 import type { Frame } from "../formats/frames.ts";
-import { isAdminRequest, permissionOf } from "../formats/permissions.ts";
+import { isAdminRequest } from "../formats/permissions.ts";
 import { decodeRequest, encodeResponse } from "../formats/request-codec.ts";
 import { type AppendRequest, isAppendRequest, type Request } from "../formats/requests.ts";
 import type { RejectionCode, Response } from "../formats/responses.ts";
@@ -25,6 +24,7 @@ import type { BootstrapState } from "./bootstrap/bootstrap-state.ts";
 import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Caller, Emit } from "./events.ts";
+import type { Gatekeeper } from "./gatekeeper.ts";
 import type { ResponseHandler, OutgoingRequests } from "./outgoing-requests.ts";
 import type { Peers } from "./peers.ts";
 import type { Reader } from "./replica/read-queue.ts";
@@ -61,11 +61,10 @@ const UNSOLICITED_ATTEMPT_ID = 0;
 /** The dependencies of `RequestRouter`. */
 export interface RequestRouterDependencies {
   readonly self: NodeIdentity;
-  /** The user and host name of this process, such as "ana@lab-07". */
-  readonly userHost: string;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly endpoint: Pick<Endpoint, "send" | "connections" | "helloChanged">;
   readonly peers: Peers;
+  readonly gatekeeper: Pick<Gatekeeper, "check" | "isAdmin">;
   readonly outgoing: Pick<OutgoingRequests, "send" | "forward">;
   readonly directory: Pick<DataDirectory, "identity">;
   readonly bootstrapState: Pick<BootstrapState, "phase">;
@@ -134,7 +133,7 @@ export class RequestRouter {
     const previousPolicy = isPrevious ? policy.policy : undefined;
     const respond = this.#audit.observe(from, caller, request, sendResponse, previousPolicy);
     const refusal =
-      this.#checkAvailability(replica, request) ?? this.#checkPermission(from, request);
+      this.#checkAvailability(replica, request) ?? this.#deps.gatekeeper.check(from, request);
     if (refusal !== null) return respond(refusal);
     switch (request.type) {
       case "status":
@@ -236,22 +235,6 @@ export class RequestRouter {
   }
 
   /**
-   * Returns a rejection if the sender lacks the permission for a request. The node that the client
-   * has contacted must check, because the leader trusts a request that a member has forwarded.
-   */
-  #checkPermission(from: Connection, request: Request): Response | null {
-    if (this.#deps.peers.isAdmin(from)) return null;
-    switch (permissionOf(request)) {
-      case "client":
-        return null;
-      case "admin":
-        return this.#forbidden(from);
-      case "invalid":
-        return rejection("bad request", "the request is malformed, or not valid for the store");
-    }
-  }
-
-  /**
    * Handles a request that needs the log. Any member serves reads, but only the leader serves
    * writes.
    */
@@ -267,7 +250,7 @@ export class RequestRouter {
     if (request.type === "readEntries")
       return replica.reads.handleEntriesRequest(request.indexes, respond, nowMs, from);
     if (request.type === "readIndex") {
-      if (replica.core.role !== "leader") return respond(rejection("not leader"));
+      if (replica.core.role !== "leader") return forward();
       return replica.reads.handleRequest(null, respond, nowMs, from);
     }
     if (request.type === "sessions")
@@ -374,7 +357,7 @@ export class RequestRouter {
       return rejection("busy", "the node is serving too many requests for its events");
     const recorded = recorder?.report(fromSequence);
     const empty = { nowMs, state: null, tail: [], firstSequence: 0, events: [], hasMore: false };
-    const isAdmin = this.#deps.peers.isAdmin(from);
+    const isAdmin = this.#deps.gatekeeper.isAdmin(from);
     return { type: "trace", report: { node, bootId, ...(recorded ?? empty), isAdmin } };
   }
 
@@ -463,18 +446,6 @@ export class RequestRouter {
       return respond(rejection("busy", text));
     }
     replica.handleMembershipChange(change, configurationIndex, respond);
-  }
-
-  /** Returns the rejection for a connection that lacks administrative permission. */
-  #forbidden({ remote }: Connection): Response {
-    const { host } = splitUserHost(this.#deps.userHost);
-    const hasClientKey = remote.kind === "client" && !remote.hasNodeKey;
-    return rejection(
-      "forbidden",
-      hasClientKey
-        ? "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)"
-        : `a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on ${host} (${this.#deps.peers.localAddress().host}), or set up a cluster key`,
-    );
   }
 }
 

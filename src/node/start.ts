@@ -114,7 +114,7 @@ export async function startNodeIn(
 
 /** Builds the event that describes the node and its data directory at startup. */
 function startedEvent(
-  { id, version, key, dataDir }: NodeOptions,
+  { id, version, key, dataDir, isInsecure }: NodeOptions,
   directory: DataDirectory,
   { socket, unavailablePort }: DataSocket,
   { address, otherHosts }: RaftNode,
@@ -128,6 +128,7 @@ function startedEvent(
     type: "started",
     cluster: key.cluster,
     auth: key.auth,
+    isInsecure,
     clusterId,
     predecessor,
     version,

@@ -283,7 +283,7 @@ export class Collector {
       const report = await this.#client
         .trace(tracker.id, { ...position, timeoutMs: TRACE_TIMEOUT_MS })
         .catch(asResult);
-      if (report instanceof RaftError) return;
+      if (report instanceof RaftError) return tracker.handleTraceError(report);
       // Only a status report tells a restarted member from a wiped node with the same ID.
       if (report.bootId !== position.bootId) return this.refresh();
       if (tracker.handleTrace(report, sentMs, this.#clock.monotonicMs())) this.refresh();

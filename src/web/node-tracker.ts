@@ -5,6 +5,9 @@
  */
 
 import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { RaftError } from "../client/errors.ts";
+import { rejectionOf } from "../client/failures.ts";
+import { asParagraph } from "../diagnostics/format.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../formats/status-report.ts";
 import type { DownCause, NodeState, TraceEvent, TraceReport } from "../formats/trace/events.ts";
@@ -52,6 +55,8 @@ export class NodeTracker {
   #down: DownCause | null = null;
   #auth: NodeReport["auth"] = "none";
   #isAdmin = true;
+  /** The reason that the node has given for rejecting the latest trace request, or null. */
+  #traceRefusal: string | null = null;
   #lastContactMs: MonotonicMs = -Infinity;
   #lastTraceMs: MonotonicMs = -Infinity;
   #lastEventMs: MonotonicMs = -Infinity;
@@ -106,8 +111,17 @@ export class NodeTracker {
     this.#state = report.state;
     this.#lastTraceMs = nowMs;
     this.#isAdmin = report.isAdmin;
+    this.#traceRefusal = null;
     this.log = report.state && { node: this.id, state: report.state, tail: report.tail };
     return this.#summary() !== before;
+  }
+
+  /** Handles a trace request that has failed. */
+  handleTraceError(error: RaftError): void {
+    const { code, summary } = error;
+    if (code === "PERMISSION_DENIED") this.#isAdmin = false;
+    const isRefusal = code === "PERMISSION_DENIED" || code === "BUSY";
+    this.#traceRefusal = isRefusal ? asParagraph(rejectionOf(error)?.text ?? summary) : null;
   }
 
   /**
@@ -170,7 +184,8 @@ export class NodeTracker {
     if (process === null) return null;
     const silentMs = this.#lastContactMs - Math.max(this.#lastTraceMs, process.firstContactMs);
     return silentMs >= TRACE_STALE_MS && nowMs - this.#lastContactMs < TRACE_STALE_MS
-      ? `Node ${this.id} is running, but its events do not reach this machine. A firewall may be in the way.`
+      ? (this.#traceRefusal ??
+          `Node ${this.id} is running, but its events do not reach this machine. A firewall may be in the way.`)
       : null;
   }
 

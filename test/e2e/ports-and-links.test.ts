@@ -28,7 +28,7 @@ describe.skipIf(noLanReason !== null)("raft up", () => {
     machine.setLinkUp(false);
     const node = machine.up(1, "--size", "1");
     await node.ready();
-    expect(node.lines.join("\n")).toMatch(/0\.0\.0\.0:7401[^]*anyone on this network can read/);
+    expect(node.lines.join("\n")).toMatch(/0\.0\.0\.0:7401[^]*anyone on this network can append/);
     await node.waitForLine(/this machine has no network connection/);
     machine.setLinkUp(true);
     await node.waitForLine(/the network is up: other machines can reach this node/);

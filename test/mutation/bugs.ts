@@ -650,10 +650,18 @@ export const BUGS: readonly Bug[] = [
   {
     name: "removed-machine-administers",
     description: "Without a key, the machine of a removed node may still stop the other nodes.",
-    file: "src/node/peers.ts",
-    find: "if (members !== undefined) return members.some(({ id }) => this.#hostsOf(id).includes(host));",
-    replace: "if (members?.some(({ id }) => this.#hostsOf(id).includes(host))) return true;",
-    detectedBy: ["test/unit/node/peers.test.ts"],
+    file: "src/node/member-machines.ts",
+    find: "if (members !== undefined)",
+    replace: "if (members?.some(({ id }) => this.#hostsOf(id).includes(host)) === true)",
+    detectedBy: ["test/unit/node/gatekeeper.test.ts"],
+  },
+  {
+    name: "any-machine-reads",
+    description: "Without a key, a machine that has no member may read the log and the store.",
+    file: "src/formats/permissions.ts",
+    find: 'return type === "append" ? "append" : "data";',
+    replace: 'return "append";',
+    detectedBy: ["test/unit/node/gatekeeper.test.ts"],
   },
   {
     name: "client-key-skips-validation",

@@ -4,7 +4,15 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { homedir, hostname, networkInterfaces, userInfo } from "node:os";
 import type { NetworkInterfaceInfo } from "node:os";
-import { type Address, familyOf, type IpFamily, ipv4Number, isIp, isLoopback } from "../hosts.ts";
+import {
+  type Address,
+  familyOf,
+  type IpFamily,
+  ipv4Number,
+  isIp,
+  isLoopback,
+  type Network,
+} from "../hosts.ts";
 import { messageOf, printable } from "../text.ts";
 import type { MonotonicMs } from "../types.ts";
 import { systemClock } from "./clock.ts";
@@ -121,6 +129,12 @@ export function localHosts(
     cachedHosts = { hosts, untilMs: nowMs + LOCAL_HOSTS_CACHE_MS };
   }
   return cachedHosts.hosts[family];
+}
+
+/** Returns the networks of the bridges to local containers, from the cache of {@link localHosts}. */
+export function containerNetworks(): readonly Network[] {
+  localHosts("both");
+  return cachedInterfaces.filter(({ isHostOnly }) => isHostOnly);
 }
 
 /** Makes the next call of {@link localHosts} ask the operating system. */

@@ -10,7 +10,7 @@ import { DEFAULT_CALL_TIMEOUT_MS, CHANGE_TIMEOUT_MS } from "../../client/timeout
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { asParagraph } from "../../diagnostics/format.ts";
 import { savedPeerAddresses } from "../../client/lookup/node-directories.ts";
-import { ownLogIds } from "../../client/lookup/own-nodes.ts";
+import { ownLogIds, ownNodeIds } from "../../client/lookup/own-nodes.ts";
 import { inheritedClusterId } from "../../client/lookup/variables.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { userAtHost } from "../../base/os/host.ts";
@@ -189,6 +189,7 @@ export function readClientSettings(
       ownLogIds: acceptsAnyLog
         ? undefined
         : () => ownLogIds(readOwnNodes(context.machine), cluster),
+      ownNodeIds: () => ownNodeIds(readOwnNodes(context.machine), cluster),
       peers,
       knownAddresses: savedPeerAddresses(
         readOwnNodes(context.machine),

@@ -410,7 +410,7 @@ function describeStart(event: EventOf<"started">, isLocal: boolean): readonly Lo
     `Data directory: ${directory} (${formatExistingData(event, isLocal)})`,
     event.auth === "key"
       ? "Nodes and clients authenticate with a cluster key."
-      : formatMissingKeyRisk(event.address.host),
+      : formatMissingKeyRisk(event.address.host, event.isInsecure === true),
   );
   const records = [
     record("node.started", banner, {
@@ -466,8 +466,10 @@ function formatExistingData({ existingState }: EventOf<"started">, isLocal: bool
 }
 
 /** Says who can access a node that has no cluster key and listens on the IP address `host`. */
-export function formatMissingKeyRisk(host: string): string {
+export function formatMissingKeyRisk(host: string, isInsecure: boolean): string {
   const network = familyOf(host) === "IPv6" ? "network, and perhaps on the internet," : "network";
+  if (!isInsecure && !isLoopback(host))
+    return `No cluster key: anyone on this ${network} can append entries, but not read.`;
   return `No cluster key: anyone on this ${isLoopback(host) ? "machine" : network} can read, write or falsify the data.`;
 }
 

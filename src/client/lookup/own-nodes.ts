@@ -5,7 +5,7 @@
  */
 
 import { join } from "node:path";
-import type { ClusterId } from "../../base/types.ts";
+import type { ClusterId, NodeId } from "../../base/types.ts";
 import { isReadable } from "../../base/os/file-system.ts";
 import { logIdOf } from "../../formats/cluster-id.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
@@ -65,6 +65,11 @@ export function candidateClusters(
 /** Reports whether a node belongs to `raft up --local`, or has never been part of a cluster. */
 export function isDemoOrUnused({ cluster, identity }: OwnNode): boolean {
   return cluster === LOCAL_CLUSTER || identity?.bootstrapRecord === null;
+}
+
+/** Returns the IDs of the nodes of `cluster`, whether or not they run and are members. */
+export function ownNodeIds(nodes: readonly OwnNode[], cluster: string): readonly NodeId[] {
+  return [...new Set(nodes.flatMap((node) => (node.cluster === cluster ? node.id : [])))];
 }
 
 /**

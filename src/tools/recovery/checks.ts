@@ -1,13 +1,6 @@
 /** The checks that decide whether a recovery may proceed. None of them changes anything. */
 
-import {
-  type Address,
-  familyOf,
-  ipBytes,
-  IPV6_LINK_BITS,
-  isLoopback,
-  parseAddress,
-} from "../../base/hosts.ts";
+import { type Address, familyOf, isInNetwork, isLoopback, parseAddress } from "../../base/hosts.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { ClusterStatus, DiscoveredCluster } from "../../client/types.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
@@ -85,24 +78,12 @@ export function checkNetwork(
     address !== null && isRemote(address) && !isSurvivor(id, survivors) ? address.host : [],
   );
   const isOnLink = (host: string): boolean =>
-    connected.some(({ address, netmask }) => isSameSubnet(host, address, netmask));
+    connected.some((network) => isInNetwork(host, network));
   if (hosts.length === 0 || hosts.some(isOnLink)) return null;
   const addresses = connected
     .map(({ address }) => address)
     .filter((address) => hosts.some((host) => familyOf(host) === familyOf(address)));
   return { type: "off network", hosts: [...new Set(hosts)], addresses };
-}
-
-/**
- * Reports whether two IP addresses are in the same subnet, which implies the same family. DHCPv6
- * assigns addresses with a netmask of 128 bits, so only the bits of the link count.
- */
-function isSameSubnet(first: string, second: string, netmask: string): boolean {
-  if (familyOf(first) !== familyOf(second)) return false;
-  const [a, b] = [ipBytes(first), ipBytes(second)];
-  return ipBytes(netmask)
-    .subarray(0, IPV6_LINK_BITS / 8)
-    .every((mask, at) => (a[at]! & mask) === (b[at]! & mask));
 }
 
 /**

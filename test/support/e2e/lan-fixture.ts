@@ -338,6 +338,24 @@ export class LanHost extends ProcessFixture {
     }`);
   }
 
+  /**
+   * Turns this host into a container that runs only clients. `machine` hides it from the LAN behind
+   * its own address.
+   *
+   * @param hasBridge - True to connect it through a bridge, as Docker does, and not through a route.
+   */
+  moveIntoClientContainer(machine: LanHost, hasBridge: boolean): void {
+    this.#moveBehind(machine, "172.17.0");
+    machine.#applyRules(`flush ruleset
+      table ip outbound { chain postrouting { type nat hook postrouting priority 100;
+        ip saddr 172.17.0.0/24 oifname "eth0" masquerade; }
+      }`);
+    if (!hasBridge) return;
+    ip(machine.#namespace, "addr flush dev routed");
+    machine.bridge("docker0", "172.17.0.1/24");
+    ip(machine.#namespace, "link set routed master docker0");
+  }
+
   /** Links this host only to `router`, which masquerades what it forwards to this host. */
   #moveBehind(router: LanHost, network: string): string {
     const [inner, outer] = [this.#namespace, router.#namespace];

@@ -31,13 +31,19 @@ function connectionOf(
 }
 
 /** Creates the `AddressHints` of node 1, which runs on 10.0.0.1. */
-function setUp(connections: readonly NodeConnection[], clusterId: string | null = null) {
+function setUp(
+  connections: readonly NodeConnection[],
+  clusterId: string | null = null,
+  machineHosts = LOCAL_HOSTS,
+) {
   const dialed: string[] = [];
   let sent: Record<number, string[]> = {};
   const hints = new AddressHints(
     stub<AddressHintsDependencies>({
       bootId: "boot 1",
       localHosts: () => LOCAL_HOSTS,
+      machineHosts: () => machineHosts,
+      socket: { address: { host: "0.0.0.0", port: 7_401 } },
       directory: { clusterId },
       endpoint: {
         nodes: () => connections,
@@ -59,6 +65,17 @@ function setUp(connections: readonly NodeConnection[], clusterId: string | null 
 }
 
 describe("AddressHints.maybeShare", () => {
+  it("lists the external addresses of a machine that has several, and every later change", () => {
+    const machineHosts = ["10.0.0.1", "127.0.0.1", "172.17.0.1"];
+    const { share } = setUp([connectionOf(2)], null, machineHosts);
+    expect(share()).toEqual({});
+    machineHosts.unshift("10.0.0.101");
+    expect(share()).toEqual({ 2: ["10.0.0.101:7401", "10.0.0.1:7401"] });
+    expect(share()).toEqual({});
+    machineHosts.shift();
+    expect(share()).toEqual({ 2: ["10.0.0.1:7401"] });
+  });
+
   it("sends hints after a change, and otherwise only if a repeat is due", () => {
     const connections = [connectionOf(2), connectionOf(3)];
     const { share } = setUp(connections);

@@ -1,10 +1,10 @@
-/** Tests what a node knows and reports about its peers: admin rights, liveness and addresses. */
+/** Tests what a node knows and reports about its peers: liveness and addresses. */
 
 import { describe, expect, it } from "vitest";
 import { peerReports, type PeerReportDependencies } from "../../../src/node/peer-reports.ts";
 import { Peers, type PeersDependencies } from "../../../src/node/peers.ts";
 import type { Endpoint } from "../../../src/network/transport/endpoint.ts";
-import type { Connection, NodeConnection } from "../../../src/network/transport/types.ts";
+import type { NodeConnection } from "../../../src/network/transport/types.ts";
 import { helloOf } from "../../support/node/bootstrap-fixture.ts";
 import { leaderOfThree } from "../../support/node/fake-status.ts";
 import { stub, type Stub } from "../../support/stub.ts";
@@ -68,57 +68,6 @@ function setUp(
   const peers = new Peers(stub<PeersDependencies>({ ...deps, core }));
   return { peers, reportDeps: { ...stub<PeerReportDependencies>(deps), peers } };
 }
-
-describe("Peers.isAdmin", () => {
-  it.each([
-    ["a member", [{ id: 2, incarnation: "2a" }]],
-    ["a non-member", null],
-  ])(
-    "allows admin requests only from the cluster's own machines if no cluster key is set (on %s)",
-    (_, members) => {
-      const { peers } = setUp(
-        [connectionOf(2, "10.0.0.2", { hasJoined: true }), connectionOf(5)],
-        members,
-      );
-      const hosts = ["127.0.0.1", "10.0.0.1", "10.0.0.2", "10.0.0.5", "10.0.0.11"];
-      const isAdmin = hosts.map((host) => peers.isAdmin(connectionOf(9, host)));
-      expect(isAdmin).toEqual([true, true, true, false, false]);
-    },
-  );
-
-  it("rejects the machine of a removed node, although that node claims to be a member", () => {
-    const connections = [2, 3].map((id) => connectionOf(id, `10.0.0.${id}`, { hasJoined: true }));
-    const { peers } = setUp(connections, [{ id: 2, incarnation: "2a" }]);
-    const isAdmin = ["10.0.0.2", "10.0.0.3"].map((host) => peers.isAdmin(connectionOf(9, host)));
-    expect(isAdmin).toEqual([true, false]);
-  });
-
-  it("accepts every address of a member's machine, also while the member is not connected", () => {
-    const members = [{ id: 2, incarnation: "2a" }];
-    const { peers } = setUp([], members, "10.0.0.22");
-    const adminHosts = () =>
-      ["10.0.0.22", "10.0.0.2", "192.168.56.2", "10.0.0.11"].filter((host) =>
-        peers.isAdmin(connectionOf(9, host)),
-      );
-    expect(adminHosts()).toEqual(["10.0.0.22"]);
-    const hello = helloOf({ id: 2, addresses: [{ host: "192.168.56.2", port: 7_402 }] });
-    peers.handleHello(hello, { host: "10.0.0.2", port: 7_402 }, NOW_MS);
-    expect(adminHosts()).toEqual(["10.0.0.2", "192.168.56.2"]);
-  });
-
-  it.each([true, false])(
-    "allows admin requests from a remote machine only if the client has the cluster key (has the key: %s)",
-    (hasNodeKey) => {
-      const remote = {
-        kind: "client",
-        hasNodeKey,
-        address: { host: "10.0.0.11", port: 9 },
-      } as const;
-      const { peers } = setUp([], null, null, "key");
-      expect(peers.isAdmin({ remote } as Connection)).toBe(hasNodeKey);
-    },
-  );
-});
 
 describe("Peers.reachableHosts", () => {
   it("chooses the network of a peer even before the bootstrap, when no address is saved", () => {

@@ -31,7 +31,6 @@ interface RouterOptions {
   readonly peers?: Exclude<Stub<Peers>, Peers>;
   readonly outgoing?: OutgoingRequests;
   readonly hops?: number;
-  readonly hasNodeKey?: boolean;
   readonly bootstrapRecord?: Stub<BootstrapRecord>;
 }
 
@@ -48,11 +47,11 @@ function responseTo(request: Request, options: RouterOptions): Response | string
       helloChanged: () => {},
     },
     peers: {
-      isAdmin: () => true,
       leaderHint: () => null,
       localAddress: () => ({ host: "10.0.0.2", port: 7402 }),
       ...options.peers,
     },
+    gatekeeper: { check: () => null, isAdmin: () => false },
     replica: () => ({ core: { role: "leader" }, ...options.replica }),
     shutdown: { isShuttingDown: false },
     bootstrapper: { exclusion: null },
@@ -61,10 +60,9 @@ function responseTo(request: Request, options: RouterOptions): Response | string
     outgoing: options.outgoing ?? {},
     directory: { identity: { bootstrapRecord: options.bootstrapRecord ?? null } },
     self: { id: 2, incarnation: incarnationOf(2), bootId: BOOT_ID },
-    userHost: "ana@lab-a",
   });
   const from = {
-    remote: { kind: "client", hasNodeKey: options.hasNodeKey, address: leader.address },
+    remote: { kind: "client", hasNodeKey: true, address: leader.address },
   } as Connection;
   const frame = {
     attemptId: 1,
@@ -91,7 +89,6 @@ describe("RequestRouter", () => {
     });
     const options = {
       replica: { recorder: { report, admitReport: () => true } },
-      peers: { isAdmin: () => false },
     };
     expect(responseTo({ type: "trace", bootId, fromSequence: 7 }, options)).toMatchObject({
       type: "trace",
@@ -173,22 +170,6 @@ describe("RequestRouter", () => {
       ).toMatchObject({ type });
     },
   );
-
-  it.each([
-    [
-      "from an untrusted machine, and names a machine that may send it",
-      true,
-      "a cluster without authentication accepts this operation only from a machine that runs one of its members; run the command on lab-a (10.0.0.2), or set up a cluster key",
-    ],
-    [
-      "with a client key, and explains that the cluster key is required",
-      false,
-      "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)",
-    ],
-  ])("rejects an admin request %s", (_, hasNodeKey, text) => {
-    const response = responseTo(TRANSFER, { hasNodeKey, peers: { isAdmin: () => false } });
-    expect(response).toMatchObject({ code: "forbidden", text });
-  });
 });
 
 describe("RequestRouter with a membership change", () => {

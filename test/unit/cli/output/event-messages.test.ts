@@ -41,7 +41,7 @@ describe("createEventFormatter", () => {
     expect(text.split("\n")).toEqual([
       'starting node 1 of cluster "g4" on 10.0.0.7:7401 (raft 1.0.0)',
       "Data directory: /home/ana/.local/state/raft/g4/1 (42 entries, cluster created 14 Nov 14:05, last used 14 Nov 15:31)",
-      "No cluster key: anyone on this network can read, write or falsify the data.",
+      "No cluster key: anyone on this network can append entries, but not read.",
       "UDP port 7400 is already in use, so this node uses port 7401 instead",
       "The node has saved this choice and will use port 7401 again after a restart.",
     ]);

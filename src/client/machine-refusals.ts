@@ -1,0 +1,80 @@
+/**
+ * Decides what a client does if a node of a cluster without a key refuses this machine, because it
+ * knows of no member here. Performs no I/O.
+ *
+ * The nodes can disagree. Behind NAT or in a container, each sees the client under another address.
+ * The client therefore tries every node, and lets one that accepts it forward its writes. If all
+ * refuse, that is final, unless this machine is likely to be accepted soon.
+ */
+
+import { formatNodes } from "../base/lists.ts";
+import type { MonotonicMs, NodeId } from "../base/types.ts";
+import { leastOperationOf } from "../formats/permissions.ts";
+import type { Request } from "../formats/requests.ts";
+import { FOREIGN_MACHINE_DETAIL, type Rejection } from "../formats/responses.ts";
+import type { NodeConnection } from "../network/transport/types.ts";
+import type { Call } from "./call.ts";
+import { SUSPICION_MS } from "./failure-detector.ts";
+
+/** The time for which the client avoids a node that has refused it. */
+const AVOID_MS = 5_000;
+/** The time for which the list of local nodes is cached, because it is read from the disk. */
+const LOCAL_NODES_CACHE_MS = 1_000;
+
+/** Remembers which nodes have refused this machine. */
+export class MachineRefusals {
+  readonly #listLocalNodes: () => readonly NodeId[];
+  readonly #refusedMs = new WeakMap<NodeConnection, MonotonicMs>();
+  #localNodes = { ids: [] as readonly NodeId[], untilMs: -Infinity };
+  /** Whether a node has ever served data to this client. */
+  #wasServed = false;
+
+  /** @param listLocalNodes - Returns the IDs of the cluster's nodes that have data here. */
+  constructor(listLocalNodes: () => readonly NodeId[] = () => []) {
+    this.#listLocalNodes = listLocalNodes;
+  }
+
+  /** Reports whether a node has recently refused this machine. */
+  isRefusing(node: NodeConnection, nowMs: MonotonicMs): boolean {
+    return nowMs < (this.#refusedMs.get(node) ?? -Infinity) + AVOID_MS;
+  }
+
+  /** Records that a request has succeeded. */
+  handleSuccess(request: Request): void {
+    this.#wasServed ||= leastOperationOf(request) === "data";
+  }
+
+  /**
+   * Returns the rejection that the call should act on. A refusal of this machine becomes "busy" if
+   * another attempt can succeed. Any other rejection is returned unchanged.
+   *
+   * @param listCandidates - Returns the responsive nodes that could serve the call.
+   */
+  handleRejection(
+    rejection: Rejection,
+    from: NodeConnection,
+    { startedMs }: Call,
+    listCandidates: () => readonly NodeConnection[],
+    nowMs: MonotonicMs,
+  ): Rejection {
+    if (rejection.code !== "forbidden" || rejection.number !== FOREIGN_MACHINE_DETAIL)
+      return rejection;
+    this.#refusedMs.set(from, nowMs);
+    if (nowMs >= this.#localNodes.untilMs)
+      this.#localNodes = { ids: this.#listLocalNodes(), untilMs: nowMs + LOCAL_NODES_CACHE_MS };
+    const { ids } = this.#localNodes;
+    if (ids.length > 0) return { ...rejection, code: "busy", text: formatLocalNodeAdvice(ids) };
+    // A new client may still be connecting to the other nodes. One that was served before is on a
+    // machine whose address has changed, or whose member has been removed.
+    const maySucceed =
+      this.#wasServed ||
+      nowMs - startedMs < SUSPICION_MS.suspect ||
+      listCandidates().some((node) => !this.isRefusing(node, nowMs));
+    return maySucceed ? { ...rejection, code: "busy" } : rejection;
+  }
+}
+
+function formatLocalNodeAdvice(ids: readonly NodeId[]): string {
+  const id = ids[0]!;
+  return `a cluster without a key serves its data only to the machines of its members, and it knows of no member at this machine's address\nThis machine has the data of ${formatNodes(ids)}. Start node ${id} if it is stopped. If it is running, 'raft status' says how to add it to the cluster.`;
+}

@@ -1,0 +1,122 @@
+/**
+ * Checks each request on the UDP port against the rules of base/access.ts, and words the refusals.
+ * The node that the client has contacted must check, because the leader trusts a request that a
+ * member has forwarded.
+ */
+
+import { type AccessPolicy, findRefusal, type Refusal, type Sender } from "../base/access.ts";
+import { splitUserHost } from "../base/hosts.ts";
+import { isAdminRequest, leastOperationOf, permissionOf } from "../formats/permissions.ts";
+import type { Request } from "../formats/requests.ts";
+import { FOREIGN_MACHINE_DETAIL, type Response } from "../formats/responses.ts";
+import { isSuccessorOf } from "../formats/successor.ts";
+import type { Connection } from "../network/transport/types.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { MemberMachines } from "./member-machines.ts";
+import type { Peers } from "./peers.ts";
+import { rejection } from "./responses.ts";
+import type { NodeOptions } from "./types.ts";
+
+/** The dependencies of `Gatekeeper`. */
+export interface GatekeeperDependencies {
+  readonly options: Pick<NodeOptions, "key" | "isInsecure" | "isInLocalCluster">;
+  /** The user and host name of this process, such as "ana@lab-07". */
+  readonly userHost: string;
+  readonly machines: Pick<MemberMachines, "includes">;
+  readonly peers: Pick<Peers, "localAddress">;
+  readonly directory: Pick<DataDirectory, "identity">;
+}
+
+/** Decides which requests of a connection this node accepts. */
+export class Gatekeeper {
+  readonly #deps: GatekeeperDependencies;
+
+  constructor(deps: GatekeeperDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Reports whether a connection may send administrative requests. */
+  isAdmin(from: Connection): boolean {
+    return findRefusal(this.#policy, this.#senderOf(from), "admin") === null;
+  }
+
+  /** Returns the rejection of a request, or null if its sender may make it. */
+  check(from: Connection, request: Request): Response | null {
+    const policy = this.#policy;
+    const sender = this.#senderOf(from);
+    const adminRefusal = findRefusal(policy, sender, "admin");
+    if (adminRefusal === null) return null;
+    if (isAdminRequest(request)) return this.#reject(adminRefusal);
+    // Check this first, because `permissionOf` decodes the whole request.
+    const refusal = findRefusal(policy, sender, leastOperationOf(request));
+    if (refusal === "foreign machine")
+      return request.type === "read" && this.#isReplacedMember(from) ? null : this.#rejectData();
+    if (refusal !== null) return this.#reject(refusal);
+    switch (permissionOf(request)) {
+      case "client":
+        return null;
+      case "admin":
+        return this.#reject(adminRefusal);
+      case "invalid":
+        return rejection("bad request", "the request is malformed, or not valid for the store");
+    }
+  }
+
+  /** The current policy. It changes when a cluster gets its first key. */
+  get #policy(): AccessPolicy {
+    const { key, isInsecure, isInLocalCluster = false } = this.#deps.options;
+    return { hasKey: key.auth === "key", isInsecure, isDemo: isInLocalCluster };
+  }
+
+  #senderOf(from: Connection): Sender {
+    const { remote } = from;
+    // Without a cluster key, anyone can derive the keys of both roles from the cluster's name.
+    if (this.#deps.options.key.auth === "none") {
+      const isOnMemberMachine = this.#deps.machines.includes(from);
+      return { credential: "none", isOnMemberMachine, user: "unknown" };
+    }
+    const credential = remote.kind === "node" || remote.hasNodeKey ? "cluster key" : "client key";
+    return { credential, isOnMemberMachine: false, user: "unknown" };
+  }
+
+  /**
+   * Reports whether a connection leads to a node of the cluster from which this one was restored or
+   * recovered. That node reads one record, to tell its user whether only it has some entries.
+   */
+  #isReplacedMember({ remote }: Connection): boolean {
+    const own = this.#deps.directory.identity.bootstrapRecord;
+    const other = remote.kind === "node" ? remote.hello.bootstrapRecord : null;
+    return own !== null && other !== null && isSuccessorOf(own, other);
+  }
+
+  #rejectData(): Response {
+    const text = `a cluster without a key serves its data only to the machines of its members; ${this.#formatRemedy()}`;
+    return rejection("forbidden", text, FOREIGN_MACHINE_DETAIL);
+  }
+
+  #reject(refusal: Refusal): Response {
+    switch (refusal) {
+      case "needs cluster key":
+      case "needs credential":
+        return rejection(
+          "forbidden",
+          "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)",
+        );
+      case "foreign demo":
+        return rejection(
+          "forbidden",
+          `this demo belongs to ${this.#deps.userHost}; give yours a name of its own with --cluster NAME`,
+        );
+      case "foreign machine":
+        return rejection(
+          "forbidden",
+          `a cluster without authentication accepts this operation only from a machine that runs one of its members; ${this.#formatRemedy()}`,
+        );
+    }
+  }
+
+  #formatRemedy(): string {
+    const { host } = splitUserHost(this.#deps.userHost);
+    return `run the command on ${host} (${this.#deps.peers.localAddress().host}), or set up a cluster key`;
+  }
+}

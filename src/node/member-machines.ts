@@ -1,0 +1,106 @@
+/**
+ * Tells whether a sender is on the machine of a member, which matters in a cluster without a key.
+ *
+ * A client often sends from another address than the node on its machine: from a temporary IPv6
+ * address, from the first address if the node listens on a second one, or from a container. A
+ * machine therefore counts with all of its addresses, which the members
+ * [tell each other](address-hints.ts).
+ */
+
+import { isInNetwork, isLoopback, type Network } from "../base/hosts.ts";
+import type { Clock } from "../base/os/clock.ts";
+import type { MonotonicMs, NodeId } from "../base/types.ts";
+import type { Core } from "../raft/core.ts";
+import type { Endpoint } from "../network/transport/endpoint.ts";
+import type { Connection } from "../network/transport/types.ts";
+import type { DataDirectory } from "./data-directory.ts";
+import type { Peers } from "./peers.ts";
+
+/** The shortest time between two queries for the addresses that an unknown sender causes. */
+const MIN_REFRESH_INTERVAL_MS = 1_000;
+
+/** The dependencies of `MemberMachines`. */
+export interface MemberMachinesDependencies {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** Returns all addresses of this machine in the node's family, whatever the node listens on. */
+  readonly machineHosts: () => readonly string[];
+  /** Returns the networks of this machine's bridges to containers and virtual machines. */
+  readonly containerNetworks: () => readonly Network[];
+  /** Empties the cache behind the two functions above. */
+  readonly forgetLocalHosts: () => void;
+  readonly peers: Pick<Peers, "statusOf">;
+  readonly endpoint: Pick<Endpoint, "nodes">;
+  readonly directory: Pick<DataDirectory, "rememberedAddress">;
+  /** Returns the Raft core, or undefined while this node has no replica. */
+  readonly core: () => Pick<Core, "configuration"> | undefined;
+}
+
+/** The set of machines that have a member of this node's cluster, including this machine. */
+export class MemberMachines {
+  readonly #deps: MemberMachinesDependencies;
+  /** The connections that have come from an unknown address. */
+  readonly #unknown = new WeakSet<Connection>();
+  #refreshedMs: MonotonicMs = -Infinity;
+
+  constructor(deps: MemberMachinesDependencies) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Reports whether a connection comes from one of the machines. A node that has no configuration
+   * yet trusts the peers that claim to be members.
+   */
+  includes(connection: Connection): boolean {
+    const { host } = connection.remote.address;
+    if (this.#hasHost(host)) return true;
+    // This machine may have just got that address, or have started its first container.
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (this.#unknown.has(connection) || nowMs < this.#refreshedMs + MIN_REFRESH_INTERVAL_MS)
+      return false;
+    this.#unknown.add(connection);
+    this.#refreshedMs = nowMs;
+    this.#deps.forgetLocalHosts();
+    return this.#hasHost(host);
+  }
+
+  #hasHost(host: string): boolean {
+    if (isLoopback(host) || this.#deps.machineHosts().includes(host)) return true;
+    const members = this.#deps.core()?.configuration.members;
+    if (members !== undefined)
+      return members.some(({ id }) => this.#hostsOf(id).includes(host)) || this.#isContainer(host);
+    return this.#deps.endpoint
+      .nodes()
+      .some(({ remote }) => remote.hello.hasJoined && remote.address.host === host);
+  }
+
+  /** Returns all known addresses of a member's machine, also while the member is down. */
+  #hostsOf(id: NodeId): readonly string[] {
+    const { connection, known } = this.#deps.peers.statusOf(id);
+    const addresses = [
+      connection?.remote.address,
+      known?.address ?? this.#deps.directory.rememberedAddress(id),
+      ...(known?.hello.addresses ?? []),
+    ];
+    return [...addresses.flatMap((address) => address?.host ?? []), ...(known?.machineHosts ?? [])];
+  }
+
+  /**
+   * Reports whether an address belongs to a container on this machine. The other members see such a
+   * container under an address of this machine. A bridge on which another member runs does not
+   * count, because it is the cluster's network, and its other hosts are machines of their own.
+   */
+  #isContainer(host: string): boolean {
+    const { containerNetworks, machineHosts, peers } = this.#deps;
+    const network = containerNetworks().find((each) => isInNetwork(host, each));
+    if (network === undefined) return false;
+    return !this.#deps.core()!.configuration.members.some(({ id }) => {
+      const address =
+        peers.statusOf(id).known?.address ?? this.#deps.directory.rememberedAddress(id);
+      return (
+        address !== null &&
+        !machineHosts().includes(address.host) &&
+        isInNetwork(address.host, network)
+      );
+    });
+  }
+}

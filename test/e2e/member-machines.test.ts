@@ -1,0 +1,113 @@
+/** Tests which machines get the data of a cluster without a key, on a simulated LAN. */
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { until } from "../support/e2e/cluster-fixture.ts";
+import {
+  bootstrapLan,
+  createIpv6Lan,
+  createLan,
+  type LanHost,
+  noLanReason,
+} from "../support/e2e/lan-fixture.ts";
+
+const REFUSAL =
+  /only to the machines of its members; run the command on .* or set up a cluster key/s;
+
+type FourHosts = [LanHost, LanHost, LanHost, LanHost];
+
+/** Uses the store, the log and a lock from `host`. */
+async function useData(host: LanHost, ...flags: string[]): Promise<void> {
+  await host.mustRun(["kv", "put", "color", `blue ${host.id}`, ...flags]);
+  expect(await host.mustRun(["kv", "get", "color", ...flags])).toContain(`blue ${host.id}`);
+  await host.mustRun(["log", ...flags]);
+  await host.mustRun(["lock", "job", ...flags, "--", "true"]);
+}
+
+describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
+  it("lets another machine only append and ask for the status, until it is --insecure", async () => {
+    const [member, stranger] = createLan(2) as [LanHost, LanHost];
+    await member.up(1, "--size", "1").ready();
+    await member.mustRun(["send", "hunter1"]);
+    await member.mustRun(["kv", "put", "password", "hunter2"]);
+
+    for (const args of [
+      ["send", "hello"],
+      ["leader"],
+      ["status", "--verbose"],
+      ["status", "--json"],
+    ])
+      expect(await stranger.mustRun(args)).not.toMatch(/hunter|password/);
+    for (const args of [
+      ["log"],
+      ["log", "--stale", "--follow"],
+      ["kv", "get", "password"],
+      ["kv", "delete", "password"],
+      ["kv", "watch", "password"],
+      ["lock", "job", "--", "true"],
+      ["backup", join(stranger.directory, "copy")],
+    ]) {
+      const { code, stdout, stderr } = await stranger.run(args);
+      expect({ args, code, stdout }).toEqual({
+        args,
+        code: args[0] === "lock" ? 125 : 8,
+        stdout: "",
+      });
+      expect(stderr).toMatch(REFUSAL);
+    }
+    expect(await member.mustRun(["kv", "get", "password"])).toContain("hunter2");
+
+    await member.node(1).stop();
+    await member.up(1, "--insecure").ready();
+    await useData(stranger);
+  });
+
+  it.each([
+    ["IPv4", createLan, "10.77.0.10", (host: LanHost) => `10.77.0.10${host.id}`],
+    ["IPv6", createIpv6Lan, "2001:db8::10", (host: LanHost) => host.address],
+  ] as const)(
+    "serves a member's machine at another %s address, even after its node has stopped",
+    async (_, create, prefix, listenOf) => {
+      const hosts = create(3);
+      // Clients send from the first IPv4 address, and from the latest IPv6 address.
+      for (const host of hosts) host.addAddress(`${prefix}${host.id}`);
+      for (const host of hosts) host.up(host.id, "--listen", listenOf(host));
+      await Promise.all(hosts.map((host) => host.ready()));
+      const last = hosts[2]!;
+      await until("every node serves the machine", async () => {
+        const reads = hosts.map(({ id }) => last.run(["log", "--node", `${id}`]));
+        return (await Promise.all(reads)).every(({ code }) => code === 0);
+      });
+      await last.node(3).stop();
+      await useData(last);
+    },
+  );
+
+  it("serves a container on the machine of its only node", async () => {
+    const [member, container] = createLan(2) as [LanHost, LanHost];
+    await member.up(1, "--size", "1").ready();
+    container.moveIntoClientContainer(member, true);
+    await useData(container, "--peers", member.address);
+  });
+
+  it("serves a container through another node if the leader cannot recognize it", async () => {
+    const [first, second, third, container] = createLan(4) as FourHosts;
+    await bootstrapLan([first, second, third]);
+    container.moveIntoClientContainer(first, false);
+    await first.mustRun(["transfer-leader", "1"]);
+    const peers = ["--peers", [first, second, third].map(({ address }) => address).join()];
+    await expectFailure(container, ["log", "--node", "1", ...peers], 8, REFUSAL);
+    await useData(container, ...peers);
+  });
+
+  it("keeps a machine with a node waiting, until that node has been added", async () => {
+    const [member, newcomer] = createLan(2) as [LanHost, LanHost];
+    await member.up(1, "--size", "1").ready();
+    await member.mustRun(["send", "hello"]);
+    await newcomer.up(2, "--join-only").waitForLine(/not a member/);
+    const follower = newcomer.start(["log", "--follow"]);
+    await expectFailure(newcomer, ["kv", "get", "a"], 4, /has the data of node 2\. Start node 2/);
+    await member.mustRun(["members", "add", "2"]);
+    await follower.waitForLine(/hello/);
+  });
+});

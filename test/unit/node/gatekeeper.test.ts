@@ -1,0 +1,205 @@
+/** Tests which requests a node accepts from which machines. */
+
+import { describe, expect, it } from "vitest";
+import type { BootstrapRecord } from "../../../src/base/types.ts";
+import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
+import type { NodeHello } from "../../../src/formats/hello.ts";
+import type { Request } from "../../../src/formats/requests.ts";
+import { FOREIGN_MACHINE_DETAIL } from "../../../src/formats/responses.ts";
+import type { Connection, NodeConnection } from "../../../src/network/transport/types.ts";
+import { Gatekeeper, type GatekeeperDependencies } from "../../../src/node/gatekeeper.ts";
+import {
+  MemberMachines,
+  type MemberMachinesDependencies,
+} from "../../../src/node/member-machines.ts";
+import { Peers, type PeersDependencies } from "../../../src/node/peers.ts";
+import { bootstrapRecord, requests } from "../../support/fuzz/sample-frames.ts";
+import { helloOf } from "../../support/node/bootstrap-fixture.ts";
+import { stub } from "../../support/stub.ts";
+
+const READ = requests.find(({ type }) => type === "read")!;
+const TRANSFER: Request = { type: "transfer", term: 7, to: null };
+const STRANGER = "10.0.0.11";
+
+function clientAt(host: string, hasNodeKey = true): Connection {
+  return { remote: { kind: "client", hasNodeKey, address: { host, port: 9 } } } as Connection;
+}
+
+function nodeAt(
+  id: number,
+  host = `10.0.0.${id}`,
+  changes: Partial<NodeHello> = {},
+): NodeConnection {
+  const hello = helloOf({ id, ...changes });
+  const remote = { kind: "node", identity: hello, hello, address: { host, port: 7_400 + id } };
+  return { remote, rttMs: 0.2, lastContactMs: 0, unansweredSinceMs: Infinity } as NodeConnection;
+}
+
+interface Options {
+  /** The connected nodes. */
+  readonly nodes?: readonly NodeConnection[];
+  /** False if node 1 has no configuration yet. Otherwise the members are nodes 1 and 2. */
+  readonly isMember?: boolean;
+  /** The address of node 2 from before the last restart. */
+  readonly rememberedHost?: string;
+  readonly auth?: "none" | "key";
+  readonly isInsecure?: boolean;
+  readonly record?: BootstrapRecord;
+}
+
+/** Creates the gatekeeper of node 1. Its machine has 10.0.0.1, and a bridge to containers. */
+function setUp(options: Options = {}) {
+  const { nodes = [], isMember = true, rememberedHost, auth = "none", record = null } = options;
+  const machine = { nowMs: 0, hosts: ["10.0.0.1", "127.0.0.1", "172.17.0.1"] };
+  let cachedHosts = [...machine.hosts];
+  const members = [1, 2].map((id) => ({ id, incarnation: `${id}a` }));
+  const shared = {
+    core: () => (isMember ? { configuration: { members } } : undefined),
+    endpoint: {
+      nodes: () => nodes,
+      nodeConnection: (id: number) => nodes.find(({ remote }) => remote.identity.id === id),
+    },
+    directory: {
+      identity: { bootstrapRecord: record },
+      rememberSuccessorMember: () => {},
+      rememberedAddress: (id: number) =>
+        id === 2 && rememberedHost !== undefined ? { host: rememberedHost, port: 7_402 } : null,
+    },
+  };
+  const peers = new Peers(stub<PeersDependencies>(shared));
+  for (const { remote } of nodes) peers.handleHello(remote.hello, remote.address, 0);
+  const machines = new MemberMachines(
+    stub<MemberMachinesDependencies>({
+      ...shared,
+      peers,
+      clock: { monotonicMs: () => machine.nowMs },
+      machineHosts: () => cachedHosts,
+      containerNetworks: () => [{ address: "172.17.0.1", netmask: "255.255.0.0" }],
+      forgetLocalHosts: () => void (cachedHosts = [...machine.hosts]),
+    }),
+  );
+  const gatekeeper = new Gatekeeper(
+    stub<GatekeeperDependencies>({
+      options: { key: { auth }, isInsecure: options.isInsecure ?? false },
+      userHost: "ana@lab-a",
+      machines,
+      peers: { localAddress: () => ({ host: "10.0.0.1", port: 7_401 }) },
+      directory: shared.directory,
+    }),
+  );
+  /** Returns those of the hosts that may read. They may also administer the cluster. */
+  const served = (...hosts: string[]): readonly string[] =>
+    hosts.filter((host) => {
+      const mayRead = gatekeeper.check(clientAt(host), READ) === null;
+      expect(gatekeeper.isAdmin(clientAt(host))).toBe(mayRead);
+      return mayRead;
+    });
+  return { gatekeeper, peers, machine, served };
+}
+
+describe("Gatekeeper without a cluster key", () => {
+  it.each([true, false])(
+    "accepts only appends, the status and the leader from another machine (node key: %s)",
+    (hasNodeKey) => {
+      const { gatekeeper } = setUp();
+      const accepted = requests.filter(
+        (request) => gatekeeper.check(clientAt(STRANGER, hasNodeKey), request) === null,
+      );
+      const types = new Set(accepted.map(({ type }) => type));
+      expect([...types].toSorted()).toEqual(["append", "leader", "status"]);
+    },
+  );
+
+  it("names a member's machine and the key, and marks only a refusal of data as temporary", () => {
+    const { gatekeeper } = setUp();
+    const text = expect.stringMatching(
+      /run the command on lab-a \(10\.0\.0\.1\), or set up a cluster key$/,
+    );
+    const [read, transfer] = [READ, TRANSFER].map((each) =>
+      gatekeeper.check(clientAt(STRANGER), each),
+    );
+    expect(read).toMatchObject({ code: "forbidden", text, number: FOREIGN_MACHINE_DETAIL });
+    expect(transfer).toMatchObject({ code: "forbidden", text, number: null });
+  });
+
+  it("serves the data, but no administration, to every machine with --insecure", () => {
+    const { gatekeeper } = setUp({ isInsecure: true });
+    expect(gatekeeper.check(clientAt(STRANGER), READ)).toBeNull();
+    expect(gatekeeper.check(clientAt(STRANGER), TRANSFER)).toMatchObject({ code: "forbidden" });
+  });
+
+  it.each([true, false])("serves only the cluster's own machines (member: %s)", (isMember) => {
+    const nodes = [nodeAt(2, "10.0.0.2", { hasJoined: true }), nodeAt(5)];
+    const own = ["127.0.0.1", "10.0.0.1", "10.0.0.2"];
+    expect(setUp({ nodes, isMember }).served(...own, "10.0.0.5", STRANGER)).toEqual(own);
+  });
+
+  it("refuses the machine of a removed node, although that node claims to be a member", () => {
+    const nodes = [2, 3].map((id) => nodeAt(id, `10.0.0.${id}`, { hasJoined: true }));
+    expect(setUp({ nodes }).served("10.0.0.2", "10.0.0.3")).toEqual(["10.0.0.2"]);
+  });
+
+  it("serves every address of a member's machine, also while the member is not connected", () => {
+    const { peers, served } = setUp({ rememberedHost: "10.0.0.22" });
+    const hosts = ["10.0.0.22", "10.0.0.2", "192.168.56.2", "10.0.0.102", STRANGER];
+    expect(served(...hosts)).toEqual(["10.0.0.22"]);
+    const hello = helloOf({ id: 2, addresses: [{ host: "192.168.56.2", port: 7_402 }] });
+    peers.handleHello(hello, { host: "10.0.0.2", port: 7_402 }, 0);
+    expect(served(...hosts)).toEqual(["10.0.0.2", "192.168.56.2"]);
+    peers.handleAddressHints(hello, [
+      { bootId: hello.bootId, address: { host: "10.0.0.102", port: 7_402 } },
+      { bootId: "another node", address: { host: STRANGER, port: 7_405 } },
+    ]);
+    peers.handleHello(hello, { host: "10.0.0.2", port: 7_402 }, 0);
+    expect(served(...hosts)).toEqual(["10.0.0.2", "192.168.56.2", "10.0.0.102"]);
+    peers.handleHello({ ...hello, bootId: "next" }, { host: "10.0.0.2", port: 7_402 }, 0);
+    expect(served(...hosts)).toEqual(["10.0.0.2", "192.168.56.2"]);
+  });
+
+  it("ignores the hints of a node that only has a member's ID", () => {
+    const { peers, served } = setUp({ nodes: [nodeAt(2)] });
+    const other = helloOf({ id: 2, incarnation: "2b", bootId: "2b.1" });
+    const address = { host: STRANGER, port: 7_402 };
+    peers.handleHello(other, address, 0);
+    peers.handleAddressHints(other, [{ bootId: other.bootId, address }]);
+    expect(served(STRANGER)).toEqual([]);
+  });
+
+  it("serves a local container, unless its bridge is the network of the members", () => {
+    const hosts = ["172.17.0.9", "172.18.0.9"];
+    expect(setUp({ nodes: [nodeAt(2)] }).served(...hosts)).toEqual(["172.17.0.9"]);
+    expect(setUp({ nodes: [nodeAt(2, "172.17.0.2")] }).served(...hosts)).toEqual([]);
+  });
+
+  it("looks for a new address of its own machine, but at most once a second", () => {
+    const { machine, served } = setUp();
+    machine.hosts.push("10.0.0.31");
+    expect(served("10.0.0.31")).toHaveLength(1);
+    machine.hosts.push("10.0.0.32");
+    expect(served("10.0.0.32")).toHaveLength(0);
+    machine.nowMs += 1_000;
+    expect(served("10.0.0.32")).toHaveLength(1);
+  });
+
+  it("lets only a node of the replaced cluster read, so that it can compare the logs", () => {
+    const replaced = { ...bootstrapRecord, predecessor: null };
+    const predecessor = { ...bootstrapRecord.predecessor!, clusterId: clusterIdOf(replaced) };
+    const { gatekeeper } = setUp({ record: { ...replaced, predecessor } });
+    const old = nodeAt(3, STRANGER, { bootstrapRecord: replaced });
+    expect(gatekeeper.check(old, READ)).toBeNull();
+    expect(gatekeeper.check(old, { type: "sessions" })).not.toBeNull();
+    expect(gatekeeper.check(nodeAt(3, STRANGER), READ)).not.toBeNull();
+  });
+});
+
+describe("Gatekeeper with a cluster key", () => {
+  it("lets the cluster key administer from any machine, and a client key only use the data", () => {
+    const { gatekeeper } = setUp({ auth: "key" });
+    expect(gatekeeper.check(clientAt(STRANGER), TRANSFER)).toBeNull();
+    expect(gatekeeper.check(clientAt(STRANGER, false), READ)).toBeNull();
+    expect(gatekeeper.check(clientAt("127.0.0.1", false), TRANSFER)).toMatchObject({
+      code: "forbidden",
+      text: "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)",
+    });
+  });
+});
