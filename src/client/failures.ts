@@ -100,6 +100,8 @@ export interface FailureContext {
   readonly nowMs: MonotonicMs;
   /** The action with which the caller ended the call, or null if there was none. */
   readonly interruption: Interruption | null;
+  /** The reason if all nodes have refused this machine during the call. Null otherwise. */
+  readonly refusal: string | null;
 }
 
 /**
@@ -220,7 +222,7 @@ function rejectedAppendError(rejection: Rejection, append: Append): RaftError {
     const summary = `${heading}: the if-last condition failed because ${actual}`;
     return new RaftError("LAST_INDEX_MISMATCH", summary, { details: { lastIndex }, advice });
   }
-  // Only the store's commands can be forbidden, and its user does not think of appends.
+  // The request may be a command of the store, whose user does not think of appends.
   if (code === "forbidden")
     return new RaftError("PERMISSION_DENIED", rejectionReason(rejection), {
       advice: RETRY_WILL_FAIL,
@@ -524,7 +526,8 @@ function responsiveNodeIds({ tracker, nowMs, waitedMs }: FailureContext): readon
  * cluster may have no leader, may not be bootstrapped yet, or may be busy. The error has no advice.
  */
 function classifyTimeout(rejection: Rejection | null, context: FailureContext): RaftError {
-  const { tracker } = context;
+  const { tracker, refusal } = context;
+  if (refusal !== null) return new RaftError("BUSY", refusal);
   const status = statusOf(context);
   if (rejection?.code === "disk full" || lacksDiskQuorum(status))
     return new RaftError("DISK_FULL", REJECTION_REASONS["disk full"], explainedBy(status));

@@ -28,6 +28,8 @@ export class MachineRefusals {
   #localNodes = { ids: [] as readonly NodeId[], untilMs: -Infinity };
   /** Whether a node has ever served data to this client. */
   #wasServed = false;
+  /** The latest refusal after which no node was left to try. Null if data was served since. */
+  #unanimous: { readonly text: string; readonly atMs: MonotonicMs } | null = null;
 
   /** @param listLocalNodes - Returns the IDs of the cluster's nodes that have data here. */
   constructor(listLocalNodes: () => readonly NodeId[] = () => []) {
@@ -41,7 +43,9 @@ export class MachineRefusals {
 
   /** Records that a request has succeeded. */
   handleSuccess(request: Request): void {
-    this.#wasServed ||= leastOperationOf(request) === "data";
+    if (leastOperationOf(request) !== "data") return;
+    this.#wasServed = true;
+    this.#unanimous = null;
   }
 
   /**
@@ -60,17 +64,28 @@ export class MachineRefusals {
     if (rejection.code !== "forbidden" || rejection.number !== FOREIGN_MACHINE_DETAIL)
       return rejection;
     this.#refusedMs.set(from, nowMs);
-    if (nowMs >= this.#localNodes.untilMs)
-      this.#localNodes = { ids: this.#listLocalNodes(), untilMs: nowMs + LOCAL_NODES_CACHE_MS };
-    const { ids } = this.#localNodes;
-    if (ids.length > 0) return { ...rejection, code: "busy", text: formatLocalNodeAdvice(ids) };
+    const ids = this.#localNodeIds(nowMs);
+    const text = ids.length > 0 ? formatLocalNodeAdvice(ids) : rejection.text;
+    const isUnanimous = listCandidates().every((node) => this.isRefusing(node, nowMs));
+    if (isUnanimous) this.#unanimous = { text, atMs: nowMs };
     // A new client may still be connecting to the other nodes. One that was served before is on a
     // machine whose address has changed, or whose member has been removed.
     const maySucceed =
-      this.#wasServed ||
-      nowMs - startedMs < SUSPICION_MS.suspect ||
-      listCandidates().some((node) => !this.isRefusing(node, nowMs));
-    return maySucceed ? { ...rejection, code: "busy" } : rejection;
+      !isUnanimous || ids.length > 0 || this.#wasServed || nowMs - startedMs < SUSPICION_MS.suspect;
+    return maySucceed ? { ...rejection, code: "busy", text } : rejection;
+  }
+
+  /** Returns the reason if all nodes have refused this machine since `sinceMs`, or else null. */
+  reasonSince(sinceMs: MonotonicMs): string | null {
+    return this.#unanimous !== null && this.#unanimous.atMs >= sinceMs
+      ? this.#unanimous.text
+      : null;
+  }
+
+  #localNodeIds(nowMs: MonotonicMs): readonly NodeId[] {
+    if (nowMs >= this.#localNodes.untilMs)
+      this.#localNodes = { ids: this.#listLocalNodes(), untilMs: nowMs + LOCAL_NODES_CACHE_MS };
+    return this.#localNodes.ids;
   }
 }
 

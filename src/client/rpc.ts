@@ -202,7 +202,8 @@ export class RpcClient {
     const nowMs = this.clock.monotonicMs();
     const closing = this.#isClosed ? "the client was closed" : null;
     const interruption = signal?.aborted === true ? "the call was aborted" : closing;
-    return { tracker: this.tracker, nowMs, waitedMs: nowMs - startedMs, interruption };
+    const refusal = this.#refusals.reasonSince(startedMs);
+    return { tracker: this.tracker, nowMs, waitedMs: nowMs - startedMs, interruption, refusal };
   }
 
   /** Reruns discovery and asks every node for its status, so that a message can explain a delay. */

@@ -66,7 +66,7 @@ const CHOOSE_ANOTHER_PATH =
 export const keyCommand: RaftCommand = {
   name: "key",
   overview: [
-    "Without a cluster key, anyone on the network can read, write and falsify the cluster's data. Every machine needs a copy of the key file, which also contains the cluster name.",
+    "Without a cluster key, only the machines of members get the data, but anyone on the network can append entries or forge packets. Every machine needs a copy of the key file, which also contains the cluster name.",
   ],
   notes: [
     "`key new` creates the file raft.key. Run it before you start the nodes.",
@@ -392,7 +392,7 @@ async function showKey(
       `No key file was found${paths.length === 0 ? "" : ` at ${formatList(paths, "or")}`}.`,
     );
     terminal.printMessage(
-      `Without a cluster key, a cluster has no authentication: anyone on this network can read, write and falsify its data.\n${formatMissingKeyAdvice(suggestions)}`,
+      `Without a cluster key, a cluster has no authentication: anyone on this network can append entries or forge packets.\n${formatMissingKeyAdvice(suggestions)}`,
     );
     return 0;
   }

@@ -112,7 +112,7 @@ export function checkCredentials(
 
 function explainKeylessTls(suggestions: ClusterTarget["suggestions"]): string {
   return [
-    "cannot use --tls-cert without a cluster key, because the port would demand certificates while anyone could read and write the data with raft's own commands",
+    "cannot use --tls-cert without a cluster key, because the port would demand certificates while users without one could reach the data with raft's own commands",
     "If the other nodes have a key, copy their raft.key to this machine, or add --key-file FILE.",
     advice("If the cluster is new, create a key:", suggestions.command("key new")),
     advice(

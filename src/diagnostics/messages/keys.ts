@@ -135,7 +135,7 @@ function isFirstKey({ nodes }: Pick<KeyRotationDiagnostic, "nodes">): boolean {
 
 function formatRotationState({ step, nodes, source }: KeyRotationDiagnostic): string {
   if (step === "conflict") return "several key rotations were started, with different new keys";
-  const risk = "anyone without a key can still read and write";
+  const risk = "clients without a key are still served";
   if (step !== "drop")
     return `a key rotation is in progress${isFirstKey({ nodes }) ? `, and ${risk}` : ""}`;
   const ids = nodesBehind(nodes, source).map(({ id }) => id);

@@ -21,7 +21,8 @@ export function generateKey(cluster: string): keys.ClusterKey {
 
 /**
  * Returns the key of a cluster that has no authentication. The key is derived from the name, so
- * anyone on the network can read, write and falsify the data of such a cluster.
+ * anyone on the network can append entries or forge packets. Only the machines of members get the
+ * data of such a cluster.
  *
  * @throws {RaftError} `INVALID_ARGUMENT` if the name is invalid.
  *

@@ -345,6 +345,7 @@ export class LanHost extends ProcessFixture {
    * @param hasBridge - True to connect it through a bridge, as Docker does, and not through a route.
    */
   moveIntoClientContainer(machine: LanHost, hasBridge: boolean): void {
+    if (hasBridge) machine.bridge("docker0", "172.17.0.1/24");
     this.#moveBehind(machine, "172.17.0");
     machine.#applyRules(`flush ruleset
       table ip outbound { chain postrouting { type nat hook postrouting priority 100;
@@ -352,7 +353,6 @@ export class LanHost extends ProcessFixture {
       }`);
     if (!hasBridge) return;
     ip(machine.#namespace, "addr flush dev routed");
-    machine.bridge("docker0", "172.17.0.1/24");
     ip(machine.#namespace, "link set routed master docker0");
   }
 

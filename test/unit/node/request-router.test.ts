@@ -2,7 +2,7 @@
  * Tests how a node checks, forwards and responds to client requests, and announces a new leader.
  */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { OutgoingRequests } from "../../../src/node/outgoing-requests.ts";
 import type { Peers } from "../../../src/node/peers.ts";
@@ -76,6 +76,14 @@ function responseTo(request: Request, options: RouterOptions): Response | string
 }
 
 describe("RequestRouter", () => {
+  it("forwards the request for a read index, for a client that the leader does not serve", () => {
+    const forward = vi.fn<OutgoingRequests["forward"]>();
+    const peers = { leaderHint: () => leader, leaderConnection: () => stub<Connection>({}) };
+    const options = { peers, outgoing: stub<OutgoingRequests>({ forward }), hops: 1 };
+    responseTo({ type: "readIndex" }, { ...options, replica: { core: { role: "follower" } } });
+    expect(forward).toHaveBeenCalledOnce();
+  });
+
   it.each([
     [BOOT_ID, 7],
     [incarnationOf(9), 0],
