@@ -84,7 +84,9 @@ describe.skipIf(noLanReason !== null)("a cluster on machines that have only IPv6
       const entries = ["largest", "under the lock"];
       await expectLivePage(third);
       const backup = join(spare.directory, "backup");
-      await spare.mustRun(["backup", backup, "--timeout", "20s", ...peers(first.address)]);
+      // Without a key, only the machine of a member may make a backup.
+      const reader = discovery === "multicast" ? third : spare;
+      await reader.mustRun(["backup", backup, "--timeout", "20s", ...peers(first.address)]);
 
       for (const [at, lost] of members.entries()) {
         const next = members[(at + 1) % members.length]!;
@@ -213,7 +215,9 @@ describe.skipIf(noLanReason !== null)("nodes and commands", () => {
     const machines = createDualStackLan(2);
     const [server, client] = machines as FourHosts;
     if (option !== undefined) for (const machine of machines) machine.setKernelOption(option, 1);
-    const node = server.start(["up", "--id", "1", "--size", "1", ...flags], { wrapper });
+    const node = server.start(["up", "--id", "1", "--size", "1", "--insecure", ...flags], {
+      wrapper,
+    });
     await node.ready();
     await client.mustRun(["kv", "put", "color", "green"], { wrapper });
     expect(await server.mustRun(["kv", "get", "color"], { wrapper })).toBe("green\n");

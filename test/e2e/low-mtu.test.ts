@@ -26,7 +26,15 @@ describe.skipIf(skipReason !== null)("--mtu", () => {
         machine.setOffload(false);
         machine.dropPacketsAbove(MTU_BYTES + IP_AND_UDP_HEADER_BYTES);
       }
-      const flags = ["--size", "2", "--election-timeout", "1s", "--mtu", String(MTU_BYTES)];
+      const flags = [
+        "--size",
+        "2",
+        "--election-timeout",
+        "1s",
+        "--mtu",
+        String(MTU_BYTES),
+        "--insecure",
+      ];
       follower.up(1, ...flags, "--etcd", "2379", "--http", "8080");
       leader.up(2, ...flags);
       await Promise.all([follower.ready(), leader.ready()]);

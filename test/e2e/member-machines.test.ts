@@ -1,6 +1,7 @@
 /** Tests which machines get the data of a cluster without a key, on a simulated LAN. */
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import type { LiveUpdate } from "../../src/web/portable/api.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { until } from "../support/e2e/cluster-fixture.ts";
 import {
@@ -10,6 +11,7 @@ import {
   type LanHost,
   noLanReason,
 } from "../support/e2e/lan-fixture.ts";
+import { UiFixture } from "../support/e2e/ui-fixture.ts";
 
 const REFUSAL =
   /only to the machines of its members; run the command on .* or set up a cluster key/s;
@@ -82,6 +84,21 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
       await useData(last);
     },
   );
+
+  it("shows the refusal on the page of another machine, and no entry", async () => {
+    const [member, stranger] = createLan(2) as [LanHost, LanHost];
+    await member.up(1, "--size", "1").ready();
+    await member.mustRun(["send", "hunter1"]);
+    const ui = await UiFixture.start(stranger);
+    const url = `http://127.0.0.1:${ui.http.port}/api/live?cursor=0`;
+    await until("the page has the reason", async () => {
+      const text = await stranger.mustRun(["-fsS", "--oauth2-bearer", ui.token, url], {
+        program: "curl",
+      });
+      expect(text).not.toContain("hunter");
+      return REFUSAL.test((JSON.parse(text) as LiveUpdate).nodes[0]?.noEventsReason ?? "");
+    });
+  });
 
   it("serves a container on the machine of its only node", async () => {
     const [member, container] = createLan(2) as [LanHost, LanHost];

@@ -85,6 +85,7 @@ describe.skipIf(noLanReason !== null)("raft send and raft log --follow", () => {
         machines.slice(0, 3),
         "--election-timeout",
         "600ms",
+        ...(isClientOnNodeHost === true ? [] : ["--insecure"]),
       );
       const client = isClientOnNodeHost === true ? others[0] : (machines[3] as LanHost);
       const follower = client.start(["log", "--follow", "--raw"]);

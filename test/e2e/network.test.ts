@@ -50,7 +50,7 @@ describe.skipIf(noLanReason !== null)("nodes on a LAN", () => {
     skip,
   }) => {
     const machines = createLan(4);
-    const { leader } = await bootstrapLan(machines.slice(0, 3));
+    const { leader } = await bootstrapLan(machines.slice(0, 3), "--insecure");
     if (!leader.limitBandwidth("1600kbit")) skip("this kernel cannot limit bandwidth (tbf)");
     const load = ["bench", "--outstanding", "60", "--entry-size", "1000", "--seconds", "3"];
     const result = await machines[3]?.mustRun([...load, "--yes", "--json"], { timeoutMs: 60_000 });
@@ -161,7 +161,7 @@ describe.skipIf(noLanReason !== null).concurrent("raft on a LAN with connectivit
     onTestFinished,
   }) => {
     const [one, client] = createLan(2, onTestFinished) as [LanHost, LanHost];
-    await bootstrapLan([one]);
+    await bootstrapLan([one], "--insecure");
     client.dropUnsolicited();
     const firewallMessage =
       /does not receive its own multicast packets on 10\.77\.0\.2\.?\n +Its firewall/;

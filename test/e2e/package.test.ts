@@ -505,7 +505,7 @@ describe.skipIf(noLanReason !== null)("a Node.js program on another machine", ()
       const machines = create(4);
       const user = machines.pop()!;
       prepare?.(user);
-      const { leader } = await bootstrapLan(machines, "--listen", listen);
+      const { leader } = await bootstrapLan(machines, "--listen", listen, "--insecure");
       const launcher = [...user.wrapper, ...wrapper];
       const program = project.start("node", ["programs/failover.js"], user.env, launcher);
       await program.waitForLine(/^appending$/);
@@ -533,7 +533,7 @@ describe("the key-value store", () => {
       for (const { env } of machines) env["RAFT_CLUSTER"] = "";
       const user = machines.pop()!;
       user.env["RAFT_TIMEOUT"] = "30s";
-      await bootstrapLan(machines);
+      await bootstrapLan(machines, "--insecure");
       const watch = user.start(["kv", "watch", "shell", "--from", "1", "--count", "5"]);
       const program = project.start("node", ["programs/store.js"], user.env, user.wrapper);
       const written: string[] = [];

@@ -118,7 +118,7 @@ describe.skipIf(noLanReason !== null)(
     it("backs up a trimmed log, including the request IDs of the trimmed entries", async () => {
       const machines = createLan(3);
       const client = machines[2]!;
-      const { leader, others } = await bootstrapLan(machines.slice(0, 2));
+      const { leader, others } = await bootstrapLan(machines.slice(0, 2), "--insecure");
       await leader.mustRun(["send", "trimmed", "--request-id", "order-1"]);
       const { index } = JSON.parse(await leader.mustRun(["send", "kept", "--json"]));
       await leader.mustRun(["trim", "--before", `${index}`, "--yes"]);

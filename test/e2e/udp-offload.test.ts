@@ -17,7 +17,7 @@ async function readCounter(host: LanHost, protocol: string, name: string): Promi
 
 async function startNodeAndClient(): Promise<[node: LanHost, client: LanHost]> {
   const [node, client] = createLan(2) as [LanHost, LanHost];
-  await node.bootstrap(1);
+  await node.bootstrap(1, "--insecure");
   return [node, client];
 }
 

@@ -135,6 +135,8 @@ export async function checkUnderFaults(
   try {
     for (const host of hosts) {
       const args = ["up", "--id", String(host.id), "--etcd", String(PORT), ...NODE_FLAGS];
+      // One client has a machine of its own.
+      args.push("--insecure");
       if (family === "IPv6") args.push("--listen", "::");
       nodes.start(args, { wrapper: host.wrapper });
       clients.push(new GrpcClient(PORT, await host.relayPort(PORT)));

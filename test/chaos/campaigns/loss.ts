@@ -57,7 +57,7 @@ export const lossCampaign: Campaign = {
         machine.setOffload(false);
         Object.assign(machine.env, offloadEnvironment(0));
       }
-      await bootstrapLan(lan.machines.slice(0, 3));
+      await bootstrapLan(lan.machines.slice(0, 3), "--insecure");
       const trials = await runTrials(budget, lossCampaign, 1, async () => {
         for (const inFlight of IN_FLIGHT_COUNTS)
           rounds.push(

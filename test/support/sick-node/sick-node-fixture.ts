@@ -47,7 +47,7 @@ export class SickNodeFixture {
     const { sick, healthy, clientHost } = fixture;
     // Use a long election timeout, so that a busy machine does not cause an election by itself.
     const flags = ["--etcd", "0.0.0.0:2379", "--etcd-insecure", "--election-timeout", "1s"];
-    await setUp(bootstrapLan([sick, ...healthy], ...flags));
+    await setUp(bootstrapLan([sick, ...healthy], ...flags, "--insecure"));
     await clientHost.waitUntilHealthy();
     await sick.runUntil(["transfer-leader", role === "leader" ? "1" : "2"], 0);
     return fixture;
