@@ -4,10 +4,10 @@
  * I/O.
  */
 
+import { capitalize } from "../base/text.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { RaftError } from "../client/errors.ts";
 import { rejectionOf } from "../client/failures.ts";
-import { asParagraph } from "../diagnostics/format.ts";
 import type { NodeStatus } from "../client/types.ts";
 import type { NodeReport } from "../formats/status-report.ts";
 import type { DownCause, NodeState, TraceEvent, TraceReport } from "../formats/trace/events.ts";
@@ -121,7 +121,8 @@ export class NodeTracker {
     const { code, summary } = error;
     if (code === "PERMISSION_DENIED") this.#isAdmin = false;
     const isRefusal = code === "PERMISSION_DENIED" || code === "BUSY";
-    this.#traceRefusal = isRefusal ? asParagraph(rejectionOf(error)?.text ?? summary) : null;
+    const reason = (rejectionOf(error)?.text ?? summary).replace("\n", ". ").replace(/\.?$/, ".");
+    this.#traceRefusal = isRefusal ? capitalize(reason) : null;
   }
 
   /**

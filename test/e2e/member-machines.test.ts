@@ -28,7 +28,7 @@ async function useData(host: LanHost, ...flags: string[]): Promise<void> {
 
 describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
   it("lets another machine only append and ask for the status, until it is --insecure", async () => {
-    const [member, stranger] = createLan(2) as [LanHost, LanHost];
+    const [member, outsider] = createLan(2) as [LanHost, LanHost];
     await member.up(1, "--size", "1").ready();
     await member.mustRun(["send", "hunter1"]);
     await member.mustRun(["kv", "put", "password", "hunter2"]);
@@ -39,7 +39,7 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
       ["status", "--verbose"],
       ["status", "--json"],
     ])
-      expect(await stranger.mustRun(args)).not.toMatch(/hunter|password/);
+      expect(await outsider.mustRun(args)).not.toMatch(/hunter|password/);
     for (const args of [
       ["log"],
       ["log", "--stale", "--follow"],
@@ -47,9 +47,9 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
       ["kv", "delete", "password"],
       ["kv", "watch", "password"],
       ["lock", "job", "--", "true"],
-      ["backup", join(stranger.directory, "copy")],
+      ["backup", join(outsider.directory, "copy")],
     ]) {
-      const { code, stdout, stderr } = await stranger.run(args);
+      const { code, stdout, stderr } = await outsider.run(args);
       expect({ args, code, stdout }).toEqual({
         args,
         code: args[0] === "lock" ? 125 : 8,
@@ -61,7 +61,7 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
 
     await member.node(1).stop();
     await member.up(1, "--insecure").ready();
-    await useData(stranger);
+    await useData(outsider);
   });
 
   it.each([
@@ -86,13 +86,13 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
   );
 
   it("shows the refusal on the page of another machine, and no entry", async () => {
-    const [member, stranger] = createLan(2) as [LanHost, LanHost];
+    const [member, outsider] = createLan(2) as [LanHost, LanHost];
     await member.up(1, "--size", "1").ready();
     await member.mustRun(["send", "hunter1"]);
-    const ui = await UiFixture.start(stranger);
+    const ui = await UiFixture.start(outsider);
     const url = `http://127.0.0.1:${ui.http.port}/api/live?cursor=0`;
     await until("the page has the reason", async () => {
-      const text = await stranger.mustRun(["-fsS", "--oauth2-bearer", ui.token, url], {
+      const text = await outsider.mustRun(["-fsS", "--oauth2-bearer", ui.token, url], {
         program: "curl",
       });
       expect(text).not.toContain("hunter");

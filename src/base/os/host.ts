@@ -131,7 +131,7 @@ export function localHosts(
   return cachedHosts.hosts[family];
 }
 
-/** Returns the networks of the bridges to local containers, from the cache of {@link localHosts}. */
+/** Returns the networks of the bridges to local containers. The result is cached. */
 export function containerNetworks(): readonly Network[] {
   localHosts("both");
   return cachedInterfaces.filter(({ isHostOnly }) => isHostOnly);

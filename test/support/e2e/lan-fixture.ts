@@ -342,7 +342,7 @@ export class LanHost extends ProcessFixture {
    * Turns this host into a container that runs only clients. `machine` hides it from the LAN behind
    * its own address.
    *
-   * @param hasBridge - True to connect it through a bridge, as Docker does, and not through a route.
+   * @param hasBridge - True to connect it through a bridge, as Docker does, instead of a route.
    */
   moveIntoClientContainer(machine: LanHost, hasBridge: boolean): void {
     if (hasBridge) machine.bridge("docker0", "172.17.0.1/24");

@@ -19,7 +19,7 @@ import { stub } from "../../support/stub.ts";
 
 const READ = requests.find(({ type }) => type === "read")!;
 const TRANSFER: Request = { type: "transfer", term: 7, to: null };
-const STRANGER = "10.0.0.11";
+const OUTSIDER = "10.0.0.11";
 
 function clientAt(host: string, hasNodeKey = true): Connection {
   return { remote: { kind: "client", hasNodeKey, address: { host, port: 9 } } } as Connection;
@@ -103,7 +103,7 @@ describe("Gatekeeper without a cluster key", () => {
     (hasNodeKey) => {
       const { gatekeeper } = setUp();
       const accepted = requests.filter(
-        (request) => gatekeeper.check(clientAt(STRANGER, hasNodeKey), request) === null,
+        (request) => gatekeeper.check(clientAt(OUTSIDER, hasNodeKey), request) === null,
       );
       const types = new Set(accepted.map(({ type }) => type));
       expect([...types].toSorted()).toEqual(["append", "leader", "status"]);
@@ -116,7 +116,7 @@ describe("Gatekeeper without a cluster key", () => {
       /run the command on lab-a \(10\.0\.0\.1\), or set up a cluster key$/,
     );
     const [read, transfer] = [READ, TRANSFER].map((each) =>
-      gatekeeper.check(clientAt(STRANGER), each),
+      gatekeeper.check(clientAt(OUTSIDER), each),
     );
     expect(read).toMatchObject({ code: "forbidden", text, number: FOREIGN_MACHINE_DETAIL });
     expect(transfer).toMatchObject({ code: "forbidden", text, number: null });
@@ -124,14 +124,14 @@ describe("Gatekeeper without a cluster key", () => {
 
   it("serves the data, but no administration, to every machine with --insecure", () => {
     const { gatekeeper } = setUp({ isInsecure: true });
-    expect(gatekeeper.check(clientAt(STRANGER), READ)).toBeNull();
-    expect(gatekeeper.check(clientAt(STRANGER), TRANSFER)).toMatchObject({ code: "forbidden" });
+    expect(gatekeeper.check(clientAt(OUTSIDER), READ)).toBeNull();
+    expect(gatekeeper.check(clientAt(OUTSIDER), TRANSFER)).toMatchObject({ code: "forbidden" });
   });
 
   it.each([true, false])("serves only the cluster's own machines (member: %s)", (isMember) => {
     const nodes = [nodeAt(2, "10.0.0.2", { hasJoined: true }), nodeAt(5)];
     const own = ["127.0.0.1", "10.0.0.1", "10.0.0.2"];
-    expect(setUp({ nodes, isMember }).served(...own, "10.0.0.5", STRANGER)).toEqual(own);
+    expect(setUp({ nodes, isMember }).served(...own, "10.0.0.5", OUTSIDER)).toEqual(own);
   });
 
   it("refuses the machine of a removed node, although that node claims to be a member", () => {
@@ -141,14 +141,14 @@ describe("Gatekeeper without a cluster key", () => {
 
   it("serves every address of a member's machine, also while the member is not connected", () => {
     const { peers, served } = setUp({ rememberedHost: "10.0.0.22" });
-    const hosts = ["10.0.0.22", "10.0.0.2", "192.168.56.2", "10.0.0.102", STRANGER];
+    const hosts = ["10.0.0.22", "10.0.0.2", "192.168.56.2", "10.0.0.102", OUTSIDER];
     expect(served(...hosts)).toEqual(["10.0.0.22"]);
     const hello = helloOf({ id: 2, addresses: [{ host: "192.168.56.2", port: 7_402 }] });
     peers.handleHello(hello, { host: "10.0.0.2", port: 7_402 }, 0);
     expect(served(...hosts)).toEqual(["10.0.0.2", "192.168.56.2"]);
     peers.handleAddressHints(hello, [
       { bootId: hello.bootId, address: { host: "10.0.0.102", port: 7_402 } },
-      { bootId: "another node", address: { host: STRANGER, port: 7_405 } },
+      { bootId: "another node", address: { host: OUTSIDER, port: 7_405 } },
     ]);
     peers.handleHello(hello, { host: "10.0.0.2", port: 7_402 }, 0);
     expect(served(...hosts)).toEqual(["10.0.0.2", "192.168.56.2", "10.0.0.102"]);
@@ -159,10 +159,10 @@ describe("Gatekeeper without a cluster key", () => {
   it("ignores the hints of a node that only has a member's ID", () => {
     const { peers, served } = setUp({ nodes: [nodeAt(2)] });
     const other = helloOf({ id: 2, incarnation: "2b", bootId: "2b.1" });
-    const address = { host: STRANGER, port: 7_402 };
+    const address = { host: OUTSIDER, port: 7_402 };
     peers.handleHello(other, address, 0);
     peers.handleAddressHints(other, [{ bootId: other.bootId, address }]);
-    expect(served(STRANGER)).toEqual([]);
+    expect(served(OUTSIDER)).toEqual([]);
   });
 
   it("serves a local container, unless its bridge is the network of the members", () => {
@@ -185,18 +185,18 @@ describe("Gatekeeper without a cluster key", () => {
     const replaced = { ...bootstrapRecord, predecessor: null };
     const predecessor = { ...bootstrapRecord.predecessor!, clusterId: clusterIdOf(replaced) };
     const { gatekeeper } = setUp({ record: { ...replaced, predecessor } });
-    const old = nodeAt(3, STRANGER, { bootstrapRecord: replaced });
+    const old = nodeAt(3, OUTSIDER, { bootstrapRecord: replaced });
     expect(gatekeeper.check(old, READ)).toBeNull();
     expect(gatekeeper.check(old, { type: "sessions" })).not.toBeNull();
-    expect(gatekeeper.check(nodeAt(3, STRANGER), READ)).not.toBeNull();
+    expect(gatekeeper.check(nodeAt(3, OUTSIDER), READ)).not.toBeNull();
   });
 });
 
 describe("Gatekeeper with a cluster key", () => {
   it("lets the cluster key administer from any machine, and a client key only use the data", () => {
     const { gatekeeper } = setUp({ auth: "key" });
-    expect(gatekeeper.check(clientAt(STRANGER), TRANSFER)).toBeNull();
-    expect(gatekeeper.check(clientAt(STRANGER, false), READ)).toBeNull();
+    expect(gatekeeper.check(clientAt(OUTSIDER), TRANSFER)).toBeNull();
+    expect(gatekeeper.check(clientAt(OUTSIDER, false), READ)).toBeNull();
     expect(gatekeeper.check(clientAt("127.0.0.1", false), TRANSFER)).toMatchObject({
       code: "forbidden",
       text: "a client key only allows reading and writing data; this operation requires the cluster key (the raft.key that the nodes use)",
