@@ -16,6 +16,13 @@ import {
 } from "./request-id.ts";
 import type { Submission } from "./send-queue.ts";
 
+/**
+ * The time after which a busy leader ends a call with a chosen request ID. A leader that cannot tell
+ * whether the ID is new is busy until any earlier use is a minute old, and then appends the entries.
+ * A retry that starts within 30 s of the first attempt must not wait for that.
+ */
+const MAX_BUSY_WITH_REQUEST_ID_MS = 20_000;
+
 /** A call that appends the entries of one or more `send` calls as a single record. */
 export class AppendCall extends Call<AppendRequest> {
   readonly session: ClusterSession;
@@ -36,6 +43,8 @@ export class AppendCall extends Call<AppendRequest> {
     this.submissions = submissions;
     this.#onResult = onResult;
     this.#gapFiller = gapFiller;
+    if (this.requestId !== null && session.sessionStartIndex === 0)
+      this.traits = { busyDeadlineMs: submissions[0]!.startedMs + MAX_BUSY_WITH_REQUEST_ID_MS };
   }
 
   /** The request ID that the caller supplied, or null if the caller supplied none. */
@@ -95,6 +104,9 @@ export class AppendCall extends Call<AppendRequest> {
   }
 
   handleResult(response: AppendedResponse | null, nowMs: MonotonicMs): MonotonicMs | void {
+    const isStillBusy =
+      this.lastRejection?.code === "busy" && nowMs >= (this.traits.busyDeadlineMs ?? Infinity);
+    if (response === null && isStillBusy) this.expire(nowMs);
     return this.#onResult(this, response, nowMs);
   }
 

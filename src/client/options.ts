@@ -127,7 +127,8 @@ export interface SendOptions {
   readonly ifLast?: LogIndex;
   /**
    * An idempotency key, which lets any client repeat the call without appending the entries twice.
-   * Use a unique string of your own, or the `requestId` of an `OUTCOME_UNKNOWN` error.
+   * Use a unique string of your own, or the `requestId` of an `OUTCOME_UNKNOWN` error. The
+   * cluster remembers a string of your own for at least 30 seconds.
    */
   readonly requestId?: string;
   /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */

@@ -180,6 +180,22 @@ export const BUGS: readonly Bug[] = [
     detectedBy: ["test/simulation/storage-corruption.test.ts"],
   },
   {
+    name: "evicted-request-id-forgotten",
+    description: "A node forgets a chosen request ID as soon as the session table evicts it.",
+    file: "src/storage/state/evicted-requests.ts",
+    find: "    if (!isOneChosenRequest(clientId, session)) return;\n",
+    replace: "    if (isOneChosenRequest(clientId, session) || session.lastIndex > 0) return;\n",
+    detectedBy: ["test/unit/node/replica/request-id-guard.test.ts"],
+  },
+  {
+    name: "request-id-forgotten-at-restart",
+    description: "A restarted leader ignores the request IDs that its snapshot lacks.",
+    file: "src/node/replica/request-id-guard.ts",
+    find: "  return evicted.missingUpTo > 0 && nowMs < endMs;\n",
+    replace: "  return evicted.missingUpTo < 0 && nowMs < endMs;\n",
+    detectedBy: ["test/unit/node/replica/request-id-guard.test.ts"],
+  },
+  {
     name: "two-changes-at-once",
     description: "A second membership change starts before the first is committed.",
     file: "src/raft/configuration-change.ts",

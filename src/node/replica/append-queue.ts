@@ -49,6 +49,7 @@ import {
   isConditional,
 } from "./held-requests.ts";
 import type { ReadQueue } from "./read-queue.ts";
+import { findSession, RequestIdGuard, type RequestIdGuardDependencies } from "./request-id-guard.ts";
 import { estimateRequest, StoreBacklog } from "./store-backlog.ts";
 
 /** The number of records awaiting a commit at which the leader rejects appends as "busy". */
@@ -107,7 +108,7 @@ export interface AppendQueueDependencies {
     | "firstRetainedIndex"
     | "readRetained"
     | "isRetainedReadPending"
-  >;
+  > & RequestIdGuardDependencies["log"];
   readonly reads: Pick<ReadQueue, "handleRequest">;
   readonly diskQuorum: Pick<DiskQuorum, "isFull" | "hasSpaceForSave">;
   readonly clusterClock: Pick<ClusterClock, "timeMs">;
@@ -125,6 +126,7 @@ export class AppendQueue {
   #pending: PendingRecord[] = [];
   #pendingStart = 0;
   readonly #held = new HeldRequests();
+  readonly #requestIds: RequestIdGuard;
   #storeBacklog = new StoreBacklog();
 
   /** The times from appending a record to committing it, in milliseconds. */
@@ -132,6 +134,7 @@ export class AppendQueue {
 
   constructor(deps: AppendQueueDependencies) {
     this.#deps = deps;
+    this.#requestIds = new RequestIdGuard(deps);
   }
 
   /**
@@ -179,6 +182,7 @@ export class AppendQueue {
       this.#acknowledge(record);
     }
     this.#dropAcknowledged();
+    this.#requestIds.handleCommit(nowMs);
   }
 
   /**
@@ -212,8 +216,12 @@ export class AppendQueue {
       for (const { respond } of attempts) respond(rejection("unknown"));
   }
 
-  /** Appends or rejects the held requests whose deadline has passed. Call at `nextDeadlineMs`. */
+  /**
+   * Appends or rejects the held requests whose deadline has passed, and continues the search for
+   * request IDs. Call this method at `nextDeadlineMs`.
+   */
   tick(nowMs: MonotonicMs): void {
+    this.#requestIds.tick(nowMs);
     if (nowMs < this.#held.nextDeadlineMs) return;
     for (const held of this.#held.takeExpired(nowMs)) {
       const { request, respond, readIndex } = held;
@@ -224,9 +232,9 @@ export class AppendQueue {
     }
   }
 
-  /** Returns the time at which `tick` is next due, or Infinity if no request is held. */
+  /** Returns the time at which `tick` is next due, or Infinity if it has no work. */
   nextDeadlineMs(): MonotonicMs {
-    return this.#held.nextDeadlineMs;
+    return Math.min(this.#held.nextDeadlineMs, this.#requestIds.nextDeadlineMs);
   }
 
   /**
@@ -309,7 +317,7 @@ export class AppendQueue {
    */
   #decide(request: EstimatedRequest, readIndex: LogIndex | null, isHoldExpired = false): Decision {
     const { core, log } = this.#deps;
-    const session = log.state.sessions.get(request.clientId);
+    const session = findSession(log.state, request);
     const sequence = checkSequence(request, session, log.state.summary.evictedUpTo);
     if (sequence === "duplicate") return "duplicate";
     if (sequence === "overlap")
@@ -380,13 +388,18 @@ export class AppendQueue {
   /**
    * Appends a request to the log as one record. This is the only time that the record is encoded.
    *
-   * @returns False if the Raft core rejected the proposal.
+   * @returns False if `RequestIdGuard` or the Raft core rejected the request.
    */
   #append(request: EstimatedRequest, respond: Respond, nowMs: MonotonicMs): boolean {
     const { core, log, clusterClock, recorder } = this.#deps;
     const { clientId, firstSequence, payloads } = request;
     const lastSequence = log.state.sessions.get(clientId)?.lastSequence ?? 0;
     assert(firstSequence === lastSequence + 1, "a request was appended twice, or out of order");
+    const obstacle = this.#requestIds.admit(request, nowMs);
+    if (obstacle !== null) {
+      respond(rejection("busy", obstacle));
+      return false;
+    }
     const proposed = core.propose(request.count, PAYLOADS_OFFSET + payloads.length);
     if (!proposed.ok) {
       respond(rejection(proposed.reason));
@@ -418,7 +431,7 @@ export class AppendQueue {
     const header = findOriginalRecord(log, request);
     const offset = request.firstSequence - (header?.firstSequence ?? 0);
     const isSameContent = header !== undefined && hasSamePayloads(log, header, offset, request);
-    const { lastIndex = 0, lastSequence = 0 } = log.state.sessions.get(request.clientId) ?? {};
+    const { lastIndex = 0, lastSequence = 0 } = findSession(log.state, request) ?? {};
     if (!isSameContent && log.isRetainedReadPending(lastIndex))
       return respond(
         rejection(

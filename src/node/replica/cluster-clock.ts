@@ -20,7 +20,7 @@ import type { DiskLog } from "../../storage/log/disk-log.ts";
  * The difference between two wall clocks above which one of them is considered wrong. A clock that
  * is far ahead would make all entries look old enough to trim.
  */
-const MAX_CLOCK_SKEW_MS = 3_600_000;
+export const MAX_CLOCK_SKEW_MS = 3_600_000;
 /**
  * The time for which age-based trimming waits after a node starts or its clock jumps, because a
  * clock that has just been set may be wrong and may soon be corrected.

@@ -17,6 +17,7 @@ import {
 } from "../../formats/record.ts";
 import { appendKindOf, type AppendRequest } from "../../formats/requests.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
+import { findSession } from "./request-id-guard.ts";
 
 /** The number of records that the search for an original record examines before it gives up. */
 const MAX_SEARCH_RECORDS = 4_096;
@@ -48,7 +49,7 @@ export function findOriginalRecord(
   request: AppendRequest,
 ): RecordHeader | undefined {
   const lastSequence = request.firstSequence + request.count - 1;
-  const session = log.state.sessions.get(request.clientId);
+  const session = findSession(log.state, request);
   let index = session === undefined ? 0 : session.lastIndex - (session.lastSequence - lastSequence);
   let page: readonly RecordHeader[] = [];
   for (let pages = 0, records = 0; index > 0;) {

@@ -13,6 +13,7 @@ import type { LogIndex } from "../../base/types.ts";
 import { type ControlCommand, readControlCommand } from "../../formats/control-command.ts";
 import { isSessionKind, type RecordHeader, recordHeadersOf } from "../../formats/record.ts";
 import type { Configuration, TermRun } from "../../raft/types.ts";
+import { EvictedRequests } from "./evicted-requests.ts";
 import { type ClientSession, MAX_SESSIONS, SessionTable } from "./session-table.ts";
 import { type AppliedRecord, copySummary, type LogSummary, summarizeRecord } from "./summary.ts";
 
@@ -54,18 +55,23 @@ export class ReplicatedState {
   summary: LogSummary;
   /** The last append of each client, for duplicate detection. */
   readonly sessions: SessionTable;
+  /** The chosen request IDs that `sessions` has evicted. They can differ between nodes. */
+  readonly evictedRequests: EvictedRequests;
+  /** The first index that was applied to this object. Earlier entries came with the snapshot. */
+  firstAppliedIndex: LogIndex = Number.MAX_SAFE_INTEGER;
   /** The recently applied records, oldest first. */
   private applied: AppliedRecord[] = [];
   /** The position in `applied` of the first record that can still be rolled back. */
   private firstUnsettled = 0;
   /** The summary before the first record in `applied`. */
   private baseSummary: LogSummary;
-  /** The first index that was applied to this object. Earlier entries came with the snapshot. */
-  private firstAppliedIndex: LogIndex = Number.MAX_SAFE_INTEGER;
 
   constructor(snapshot: StateSnapshot, maxSessions = MAX_SESSIONS) {
     this.sessions = new SessionTable(maxSessions);
     this.sessions.load(snapshot.sessions);
+    // A table with free rows has evicted nothing, although a restore may have set `evictedUpTo`.
+    const missingUpTo = this.sessions.size < maxSessions ? 0 : snapshot.summary.evictedUpTo;
+    this.evictedRequests = new EvictedRequests(missingUpTo, snapshot.summary.newestTimeMs);
     this.summary = snapshot.summary;
     this.baseSummary = snapshot.summary;
     this.termRuns.push(...snapshot.termRuns);
@@ -88,6 +94,9 @@ export class ReplicatedState {
     const sessionUndo = isSessionKind(header.kind)
       ? this.sessions.recordAppend(header.clientId, lastSequence, header.lastIndex)
       : null;
+    this.evictedRequests.handleRecord(header);
+    const evicted = sessionUndo?.evicted;
+    if (evicted) this.evictedRequests.handleEviction(evicted.clientId, evicted.session, header);
     const applied = summarizeRecord(this.summary, header, command, sessionUndo);
     this.applied.push(applied);
     this.summary = applied;
@@ -118,6 +127,7 @@ export class ReplicatedState {
       if (last.sessionUndo !== null) this.sessions.undo(last.sessionUndo);
       this.summary = this.applied.at(-1) ?? this.baseSummary;
     }
+    this.evictedRequests.rollback(this.summary.evictedUpTo);
     while ((this.termRuns.at(-1)?.firstIndex ?? 0) >= index) this.termRuns.pop();
     while (this.configurations.length > 1 && (this.configurations.at(-1)?.index ?? 0) >= index) {
       this.configurations.pop();

@@ -26,8 +26,8 @@ import { payloadHash } from "./record-tree.ts";
 /** The maximum number of times that a request is sent again after an unknown outcome. */
 const MAX_RETRIES = 3;
 /**
- * The smallest session table with which the workload uses custom request IDs. The cluster detects a
- * duplicate of such an ID only until its session is evicted.
+ * The smallest session table with which the workload uses custom request IDs. A slow retry can
+ * outlast the time for which the cluster remembers such an ID after its session is evicted.
  */
 const MIN_SESSIONS_FOR_REQUEST_IDS = 64;
 /**

@@ -73,12 +73,18 @@ describe("RaftClient.send with a request ID", () => {
     },
   );
 
-  it("fails with REQUEST_ID_EXPIRED and appends no duplicate if the session is evicted during the call", async () => {
+  it("fails with REQUEST_ID_EXPIRED and appends no duplicate if the ID is forgotten during the call", async () => {
     const { cluster, client } = await createClient();
-    cluster.confirmationDelayMs = 60_000;
-    const sent = client.send("x", { ...CUSTOM_ID, timeoutMs: 5_000 });
+    cluster.confirmationDelayMs = 600_000;
+    const sent = client.send("x", { ...CUSTOM_ID, timeoutMs: 100_000 });
+    // The call fails before the test awaits it.
+    sent.catch(() => {});
     await cluster.runFor(20);
     await cluster.openSessions();
+    for (let second = 0; second < 61; second++) {
+      await cluster.runFor(1_000);
+      await cluster.openSessions(1);
+    }
     const error = await expectFailure(cluster, sent);
     expect(error.code, error.message).toBe("REQUEST_ID_EXPIRED");
     expect(error.message).toContain("Check the log before you retry");
