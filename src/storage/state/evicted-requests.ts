@@ -10,7 +10,6 @@
  * leader. node/replica/request-id-guard.ts finds the IDs that were evicted before the snapshot.
  */
 
-import { ID_BYTES, writeId } from "../../base/ids.ts";
 import { MAX_ENTRIES_PER_RECORD } from "../../base/limits.ts";
 import type { LogIndex, WallMs } from "../../base/types.ts";
 import type { RecordHeader } from "../../formats/record.ts";
@@ -28,8 +27,8 @@ export const MAX_EVICTED_REQUESTS = (MAX_REQUEST_IDS_PER_SECOND * REQUEST_ID_RET
 
 /** The most time that counts as having passed between two consecutive records. */
 const MAX_RECORD_INTERVAL_MS = 1_000;
-const MIN_BLOCK_IDS = 1_024;
-const MAX_BLOCK_IDS = 262_144;
+const SMALL_BLOCK_IDS = 4_096;
+const LARGE_BLOCK_IDS = 262_144;
 const GENERATED_ID_SUFFIX = "0".repeat(16);
 
 /**
@@ -133,8 +132,8 @@ function countIds(blocks: readonly IdBlock[]): number {
 function addTo(blocks: IdBlock[], clientId: string, session: ClientSession, seed: number): IdBlock {
   let block = blocks.at(-1);
   if (block === undefined || block.size === block.capacity) {
-    const capacity = 2 ** Math.ceil(Math.log2(Math.max(MIN_BLOCK_IDS, countIds(blocks))));
-    block = new IdBlock(Math.min(capacity, MAX_BLOCK_IDS), seed);
+    // Each lookup visits every block, so only a light load gets small blocks.
+    block = new IdBlock(blocks.length < 2 ? SMALL_BLOCK_IDS : LARGE_BLOCK_IDS, seed);
     blocks.push(block);
   }
   computeKey(clientId);
@@ -150,15 +149,23 @@ function findKey(blocks: readonly IdBlock[]): ClientSession | undefined {
   return undefined;
 }
 
-/** The result of the last `computeKey`, in the first two words. Sharing it saves an allocation. */
-const key = new Int32Array(ID_BYTES / 4);
-const keyBytes = new Uint8Array(key.buffer);
+/** The result of the last `computeKey`. Sharing it saves an allocation. */
+const key = new Int32Array(2);
 
 /** Reduces a client ID to 64 bits, which is as many as a generated client ID has. */
 function computeKey(clientId: string): void {
-  writeId(keyBytes, 0, clientId);
-  key[0] = key[0]! + Math.imul(key[2]!, 0x2c1b_3c6d);
-  key[1] = key[1]! + Math.imul(key[3]!, 0x297a_2d39);
+  key[0] = wordAt(clientId, 0) + Math.imul(wordAt(clientId, 16), 0x2c1b_3c6d);
+  key[1] = wordAt(clientId, 8) + Math.imul(wordAt(clientId, 24), 0x297a_2d39);
+}
+
+/** Decodes 8 hex digits. It runs for every chosen ID, and `writeId` takes too long for that. */
+function wordAt(text: string, offset: number): number {
+  let word = 0;
+  for (let at = offset; at < offset + 8; at++) {
+    const code = text.charCodeAt(at);
+    word = (word << 4) | ((code & 15) + 9 * (code >> 6));
+  }
+  return word;
 }
 
 /**

@@ -27,7 +27,7 @@ function stateAfter(headers: readonly RecordHeader[]): ReplicatedState {
 
 describe("EvictedRequests", () => {
   it("forgets exactly the IDs whose eviction a truncation undoes", () => {
-    const indexes = Array.from({ length: 5_000 }, (_, i) => i + 1);
+    const indexes = Array.from({ length: 10_000 }, (_, i) => i + 1);
     const state = stateAfter(indexes.map((index) => headerAt(index)));
     state.rollback(1_001);
     const found = indexes.flatMap((i) => state.evictedRequests.get(chosenId(i))?.lastIndex ?? []);
