@@ -17,9 +17,9 @@ import {
 import type { Submission } from "./send-queue.ts";
 
 /**
- * The time after which a busy leader ends a call with a chosen request ID. A leader that cannot tell
- * whether the ID is new is busy until any earlier use is a minute old, and then appends the entries.
- * A retry that starts within 30 s of the first attempt must not wait for that.
+ * The time after which a busy leader ends a call with a chosen request ID. A leader that cannot
+ * tell whether the ID is new is busy until any earlier use is a minute old, and then appends the
+ * entries. A retry that starts within 30 s of the first attempt must not wait for that.
  */
 const MAX_BUSY_WITH_REQUEST_ID_MS = 20_000;
 

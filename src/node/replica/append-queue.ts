@@ -49,7 +49,11 @@ import {
   isConditional,
 } from "./held-requests.ts";
 import type { ReadQueue } from "./read-queue.ts";
-import { findSession, RequestIdGuard, type RequestIdGuardDependencies } from "./request-id-guard.ts";
+import {
+  findSession,
+  RequestIdGuard,
+  type RequestIdGuardDependencies,
+} from "./request-id-guard.ts";
 import { estimateRequest, StoreBacklog } from "./store-backlog.ts";
 
 /** The number of records awaiting a commit at which the leader rejects appends as "busy". */
@@ -108,7 +112,8 @@ export interface AppendQueueDependencies {
     | "firstRetainedIndex"
     | "readRetained"
     | "isRetainedReadPending"
-  > & RequestIdGuardDependencies["log"];
+  > &
+    RequestIdGuardDependencies["log"];
   readonly reads: Pick<ReadQueue, "handleRequest">;
   readonly diskQuorum: Pick<DiskQuorum, "isFull" | "hasSpaceForSave">;
   readonly clusterClock: Pick<ClusterClock, "timeMs">;

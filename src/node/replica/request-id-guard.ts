@@ -42,7 +42,10 @@ const SEARCH_TEXT =
 
 /** The dependencies of `RequestIdGuard`. */
 export interface RequestIdGuardDependencies {
-  readonly log: Pick<DiskLog, "state" | "durableIndex" | "baseIndex" | "baseTimeMs" | "closedSegments" | "read">;
+  readonly log: Pick<
+    DiskLog,
+    "state" | "durableIndex" | "baseIndex" | "baseTimeMs" | "closedSegments" | "read"
+  >;
   readonly clusterClock: Pick<ClusterClock, "timeMs">;
 }
 

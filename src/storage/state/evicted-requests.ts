@@ -169,8 +169,8 @@ function wordAt(text: string, offset: number): number {
 }
 
 /**
- * A hash table of fixed capacity. A list of these grows and expires one block at a time, so it never
- * stalls the event loop to rehash, and its typed arrays give the garbage collector no work.
+ * A hash table of fixed capacity. A list of these grows and expires one block at a time, so it
+ * never stalls the event loop to rehash, and its typed arrays give the garbage collector no work.
  */
 class IdBlock {
   /** The maximum number of IDs, a power of two. */

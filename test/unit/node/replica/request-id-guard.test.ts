@@ -1,4 +1,5 @@
-/** Tests that a retry with a chosen request ID appends nothing after the table has evicted the ID. */
+/** Tests that a retry with a chosen request ID appends nothing after the table has evicted the
+ *  ID. */
 
 import { describe, expect, it } from "vitest";
 import { parseRequestId } from "../../../../src/client/request-id.ts";
@@ -135,7 +136,8 @@ describe("RequestIdGuard", () => {
   it("limits the rate of chosen IDs, but not of generated ones", () => {
     const guard = new RequestIdGuard(new FakeLeader().deps);
     const fields = { count: 1, ifLast: null, payloads: encodePayloads([new Uint8Array(1)]) };
-    const requestOf = (id: string) => ({ type: "append", ...fields, ...parseRequestId(id) }) as const;
+    const requestOf = (id: string) =>
+      ({ type: "append", ...fields, ...parseRequestId(id) }) as const;
     const chosen = requestOf("order-17");
     let admitted = 0;
     for (let i = 0; i < 2 * MAX_REQUEST_IDS_PER_SECOND; i++)

@@ -15,7 +15,14 @@ const chosenId = (number: number): string => number.toString(16).padStart(8, "0"
 
 function headerAt(index: number, timeMs = 0, clientId = chosenId(index)): RecordHeader {
   const fields = { count: 1, term: 1, firstSequence: 1, checksum: index, bytes: 72 };
-  return { ...fields, kind: RECORD_KIND.client, firstIndex: index, lastIndex: index, timeMs, clientId };
+  return {
+    ...fields,
+    kind: RECORD_KIND.client,
+    firstIndex: index,
+    lastIndex: index,
+    timeMs,
+    clientId,
+  };
 }
 
 /** Returns a state with a table of two sessions, which has applied the given records. */
