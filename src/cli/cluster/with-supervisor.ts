@@ -24,6 +24,7 @@ import {
 } from "../output/supervisor-messages.ts";
 import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
 import { earlySuggestions } from "./target.ts";
+import { checkNoUserSwitch } from "./user-switch.ts";
 import { type CommandClient, withClient } from "./with-client.ts";
 
 /** The user's program, and the name of the lock under which it runs. */
@@ -52,6 +53,7 @@ export async function withSupervisor(
       EXIT.rejected,
     );
   const file = checkProgram(program, args, context);
+  checkNoUserSwitch(program.name, program.argv, args, context);
   // Look up the program first, so that a misspelled name fails before the lease is acquired.
   const runner = createRunner(program, file, context);
   // A stopped or unread terminal must not keep this process from renewing the lease.

@@ -60,6 +60,16 @@ export function formatProcessEvent(event: ProcessEvent, file: string, lockName: 
           ? "they did not exit in time after SIGTERM"
           : `another client may already hold the lock "${lockName}"`,
       );
+    case "kill failed": {
+      const pids = event.pids.length === 0 ? "" : ` (PID ${event.pids.join(", ")})`;
+      const effect = event.isLost
+        ? `The lock "${lockName}" was lost, so its next holder can run at the same time.`
+        : `The lock "${lockName}" is held until they exit.`;
+      return labeled(
+        "error",
+        `the command "${file}" is still running, because raft is not allowed to kill its processes${pids}\n${effect} Stop them as root. If the command changes its user, start it with 'sudo raft lock'.`,
+      );
+    }
     case "watchdog died":
       return formatKill(file, event.reason);
   }
@@ -92,7 +102,7 @@ export function reportOutcome(outcome: SupervisorOutcome, file: string): number 
         EXIT.lockHeld,
       );
     case "lock lost":
-      // The message has already been printed for the "lock lost" event.
+      // The message has already been printed for the event "lock lost" or "kill failed".
       throw new CommandError("", EXIT.lockFailed);
   }
 }

@@ -11,19 +11,17 @@
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
-import { type Clock, sleep } from "../../base/os/clock.ts";
+import type { Clock } from "../../base/os/clock.ts";
+import { systemEntropy } from "../../base/os/entropy.ts";
 import { type Launch, prepareLaunch, toByteString } from "../../base/os/posix/launch.ts";
 import { IS_LINUX } from "../../base/os/posix/libc.ts";
-import {
-  adoptOrphans,
-  listChildren,
-  listDescendants,
-  reapChildren,
-} from "../../base/os/posix/process-tree.ts";
-import { catchSignals, sendSignal } from "../../base/os/posix/signals.ts";
+import { ProcessTracker } from "../../base/os/posix/process-tracker.ts";
+import { adoptOrphans, listChildren, reapChildren } from "../../base/os/posix/process-tree.ts";
+import { catchSignals } from "../../base/os/posix/signals.ts";
 import { keepTerminalSettingsOnExit } from "../../base/os/posix/spawn.ts";
 import { isSuspended } from "../../base/os/process.ts";
 import { type OwnProgram, spawnSameBuild } from "../../base/os/same-build.ts";
+import { killProcesses } from "./kill.ts";
 import type {
   ProcessEvent,
   ReceivedSignal,
@@ -33,19 +31,14 @@ import type {
 } from "./types.ts";
 import {
   type MessageFromWatchdog,
-  KILL_INTERVAL_MS,
   type MessageToWatchdog,
+  type RunMessage,
   WATCHDOG_ARGUMENT,
   WATCHDOG_NAME,
 } from "./watchdog-protocol.ts";
 
 /** The longest wait for the watchdog to exit, in case it is suspended. */
 const EXIT_TIMEOUT_MS = 2_000;
-/**
- * The environment variable that makes the runtime kill its descendants when it exits. It is used on
- * systems that lack Linux's orphan adoption.
- */
-const NO_ORPHANS_VARIABLE = "BUN_FEATURE_FLAG_NO_ORPHANS";
 
 /** The program that a {@link CommandRunner} runs. */
 export interface Program {
@@ -96,11 +89,14 @@ export class CommandRunner {
     if (!this.#watchdog.isConnected)
       this.#watchdog = new WatchdogProcess(this.#launch, this.#dependencies);
     const added = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
+    // The name is unique, so that a nested lock adds its marker instead of replacing this one.
+    const marker = `LOCK_WATCHDOG_${Buffer.from(systemEntropy(16)).toString("hex")}=1`;
+    if (!IS_LINUX) added.push(marker);
     const inherited = this.#launch.environment.filter(
       (entry) => !Object.hasOwn(environment, entry.split("=", 1)[0] ?? ""),
     );
     const launch = { ...this.#launch, environment: [...inherited, ...added.map(toByteString)] };
-    return this.#watchdog.start({ type: "run", launch, ttlMs });
+    return this.#watchdog.start({ type: "run", launch, ttlMs, marker });
   }
 
   /** Waits for the watchdog to exit, so that an enclosing lock sees no background process. */
@@ -119,13 +115,12 @@ class WatchdogProcess {
   readonly #child: ChildProcess;
   /** The messages to send when the watchdog is ready, or null once it is ready. */
   #queue: MessageToWatchdog[] | null = [];
-  /** The callbacks that settle the promises of the current run, or null between runs. */
+  /** The processes of the current run and the callbacks for its promises. Null between runs. */
   #run: {
+    readonly processes: ProcessTracker;
     readonly onLeaseExpiring: () => void;
     readonly onFinished: (result: RunResult) => void;
   } | null = null;
-  /** A result that is reported only after the watchdog has exited. Not used on Linux. */
-  #deferredResult: RunResult | null = null;
 
   constructor({ descriptors }: Launch, dependencies: RunnerDependencies) {
     this.#dependencies = dependencies;
@@ -140,7 +135,6 @@ class WatchdogProcess {
     // The user's BUN_* variables are meant for the command and must not change the watchdog.
     const variables = Object.entries(dependencies.environment);
     const env = Object.fromEntries(variables.filter(([name]) => !name.startsWith("BUN_")));
-    if (!IS_LINUX) env[NO_ORPHANS_VARIABLE] = "1";
     // The arguments omit the lock's name. Otherwise `pkill -f NAME` would signal both processes,
     // which looks like a signal to the group and is not forwarded.
     this.#child = spawnSameBuild(dependencies, [WATCHDOG_ARGUMENT], {
@@ -158,10 +152,14 @@ class WatchdogProcess {
     return this.#child.connected;
   }
 
-  start(request: MessageToWatchdog): RunningCommand {
+  start(request: RunMessage): RunningCommand {
     const leaseExpiring = Promise.withResolvers<void>();
     const result = Promise.withResolvers<RunResult>();
-    this.#run = { onLeaseExpiring: leaseExpiring.resolve, onFinished: result.resolve };
+    this.#run = {
+      processes: new ProcessTracker(request.marker),
+      onLeaseExpiring: leaseExpiring.resolve,
+      onFinished: result.resolve,
+    };
     this.#send(request);
     return {
       recordRenewal: (sentMs) => this.#send({ type: "renewed", sentMs }),
@@ -199,21 +197,22 @@ class WatchdogProcess {
       }
       case "lease expiring":
         return this.#run?.onLeaseExpiring();
+      case "tracked":
+        if (this.#run !== null) this.#run.processes.known = message.processes;
+        return;
       case "background running":
       case "background terminated":
       case "killed":
+      case "kill failed":
         return this.#dependencies.onEvent(message);
       case "finished":
-        if (IS_LINUX) return this.#finishRun(message);
-        // On other systems, background processes only die when the watchdog exits.
-        this.#deferredResult = message;
-        return this.#child.disconnect();
+        return this.#finishRun(message);
     }
   }
 
   async #handleExit(cause: string): Promise<void> {
     if (this.#run === null) return;
-    if (this.#deferredResult !== null) return this.#finishRun(this.#deferredResult);
+    const { processes } = this.#run;
     const failure = `the watchdog process that supervises the command exited unexpectedly (${cause})`;
     if (this.#queue !== null)
       return this.#finishRun({
@@ -222,17 +221,26 @@ class WatchdogProcess {
         isLost: false,
         startError: failure,
       });
-    // This process has adopted the watchdog's orphans. Kill them, because nothing supervises them.
-    for (let orphans = this.#listOrphans(); orphans.length > 0; orphans = this.#listOrphans()) {
-      for (const pid of orphans) sendSignal(pid, constants.signals.SIGKILL);
-      await sleep(this.#dependencies.clock, KILL_INTERVAL_MS);
-    }
-    this.#dependencies.onEvent({ type: "watchdog died", reason: failure });
-    this.#finishRun({ wasStarted: true, exitCode: 125, isLost: true, startError: null });
+    // Kill the watchdog's orphans, because nothing supervises them.
+    const { clock, onEvent } = this.#dependencies;
+    const pids = await killProcesses(() => this.#listOrphans(processes), clock);
+    if (pids === null) onEvent({ type: "watchdog died", reason: failure });
+    else onEvent({ type: "kill failed", pids, isLost: true });
+    const isStillRunning = pids !== null;
+    this.#finishRun({
+      wasStarted: true,
+      exitCode: 125,
+      isLost: true,
+      isStillRunning,
+      startError: null,
+    });
   }
 
-  #listOrphans(): readonly number[] {
-    return reapChildren().hasChildren ? listDescendants(this.#unrelatedChildren) : [];
+  /** Returns the IDs of the processes that the watchdog has left, or null if there are none. */
+  #listOrphans(processes: ProcessTracker): readonly number[] | null {
+    if (IS_LINUX && !reapChildren().hasChildren) return null;
+    const pids = processes.listAll(this.#unrelatedChildren);
+    return pids.length === 0 ? null : pids;
   }
 
   #finishRun(result: RunResult): void {

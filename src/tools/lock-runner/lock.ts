@@ -40,6 +40,8 @@ export function runWithLock(
         ({ lock } = acquisition);
         onEvent({ type: "lock acquired", lock });
         result = await runUnderLock(supervisor, contender, lock);
+        // A restart would run the command a second time beside the processes that are left.
+        if (result.isStillRunning === true) return { type: "lock lost" };
         if (result.isLost) onEvent({ type: "lock lost", lock, isRestartEnabled: shouldRestart });
       } finally {
         await contender.release();

@@ -16,7 +16,7 @@ export type SupervisorOutcome =
   | { readonly type: "start failed"; readonly reason: string; readonly exitCode: number }
   /** Another client holds the lock, and the caller chose not to wait. */
   | { readonly type: "lock busy"; readonly lock: LockInfo }
-  /** The lock was lost, and the command has been stopped. */
+  /** The lock was lost. An event has reported whether the command could be stopped. */
   | { readonly type: "lock lost" };
 
 /** A progress report about a lease, or about the command that runs under the lease. */
@@ -45,8 +45,10 @@ export type ProcessEvent =
   | { readonly type: "background running"; readonly pids: readonly number[] }
   /** The command has failed, so its background processes are being terminated. */
   | { readonly type: "background terminated" }
-  /** The command and its descendants have been sent SIGKILL. */
+  /** The command and its descendants have been sent SIGKILL, and have exited. */
   | { readonly type: "killed"; readonly cause: KillCause }
+  /** Some processes could not be killed. Unless `isLost`, the lease is held until they exit. */
+  | { readonly type: "kill failed"; readonly pids: readonly number[]; readonly isLost: boolean }
   /** The watchdog process exited while the command was running, so the command was killed. */
   | { readonly type: "watchdog died"; readonly reason: string };
 
@@ -78,7 +80,8 @@ export interface RunningCommand {
   readonly forwardSignal: (signal: number, isStop: boolean) => void;
   /** A promise that resolves if the command gets SIGTERM because its lease was not renewed. */
   readonly leaseExpiring: Promise<void>;
-  /** The result of the run. It is available once all descendants have exited too. */
+  /** The result of the run. It is available once all descendants have exited, or cannot be
+   *  killed. */
   readonly result: Promise<RunResult>;
 }
 
@@ -90,6 +93,8 @@ export interface RunResult {
   readonly exitCode: number;
   /** True if the lease or the watchdog was lost, so `exitCode` is not the command's own result. */
   readonly isLost: boolean;
+  /** True if the run is lost, and some of its processes could not be killed. */
+  readonly isStillRunning?: boolean;
   /** The reason why starting the command failed, or null. If set, `exitCode` is 125 to 127. */
   readonly startError: string | null;
 }

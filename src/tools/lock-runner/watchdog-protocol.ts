@@ -2,16 +2,14 @@
 
 import { constants } from "node:os";
 import type { Launch } from "../../base/os/posix/launch.ts";
-import type { KillCause, RunResult } from "./types.ts";
+import type { TrackedProcess } from "../../base/os/posix/process-tracker.ts";
+import type { ProcessEvent, RunResult } from "./types.ts";
 
 /** The hidden command-line argument that makes the raft executable run as a watchdog. */
 export const WATCHDOG_ARGUMENT = "_watchdog";
 
 /** The watchdog's process name. It omits "raft", so that `pkill -9 raft` spares the watchdog. */
 export const WATCHDOG_NAME = "lock-watchdog";
-
-/** The interval at which SIGKILL is repeated, for processes that were forked in the meantime. */
-export const KILL_INTERVAL_MS = 20;
 
 /** The signals that ask `raft lock` itself to stop, and are not only meant for its command. */
 export const STOP_SIGNALS: readonly number[] = [
@@ -26,6 +24,8 @@ export interface RunMessage {
   readonly launch: Launch;
   /** The TTL of the lease. */
   readonly ttlMs: number;
+  /** The marker for the run's `ProcessTracker`. */
+  readonly marker: string;
 }
 
 /** A message to the watchdog. Apart from "run", each one carries a call of `RunningCommand`. */
@@ -39,7 +39,7 @@ export type MessageToWatchdog =
 export type MessageFromWatchdog =
   | { readonly type: "ready" }
   | { readonly type: "lease expiring" }
-  | { readonly type: "background running"; readonly pids: readonly number[] }
-  | { readonly type: "background terminated" }
-  | { readonly type: "killed"; readonly cause: KillCause }
+  /** The command's processes, for the case that the watchdog dies. Not used on Linux. */
+  | { readonly type: "tracked"; readonly processes: readonly TrackedProcess[] }
+  | Exclude<ProcessEvent, { type: "watchdog died" }>
   | ({ readonly type: "finished" } & RunResult);

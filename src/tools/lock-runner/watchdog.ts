@@ -3,21 +3,17 @@
  * itself, so the command stops in time even if the process that renews the lease is suspended or
  * killed. command-runner.ts is the other end of its IPC channel.
  *
- * Nothing that can block may run here. The watchdog's own standard streams are /dev/null, it never
- * writes to the command's descriptors, and it leaves all messages for the user to its parent.
+ * Nothing may block here without a time limit. The watchdog's own standard streams are /dev/null,
+ * it never writes to the command's descriptors, and it leaves all messages to its parent.
  */
 
 import { constants } from "node:os";
 import { LeaseDeadlines } from "../../client/lock/lease-deadlines.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
-import {
-  adoptOrphans,
-  listChildren,
-  listDescendants,
-  reapChildren,
-  setProcessName,
-} from "../../base/os/posix/process-tree.ts";
+import { IS_LINUX } from "../../base/os/posix/libc.ts";
+import { ProcessTracker } from "../../base/os/posix/process-tracker.ts";
+import { adoptOrphans, reapChildren, setProcessName } from "../../base/os/posix/process-tree.ts";
 import {
   catchSignals,
   ignoreSignals,
@@ -26,9 +22,9 @@ import {
 } from "../../base/os/posix/signals.ts";
 import { killWhenThisProcessDies, spawnCommand } from "../../base/os/posix/spawn.ts";
 import { isIgnoringSignal } from "../../base/os/process.ts";
+import { killProcesses } from "./kill.ts";
 import type { KillCause, RunResult } from "./types.ts";
 import {
-  KILL_INTERVAL_MS,
   type MessageFromWatchdog,
   type MessageToWatchdog,
   type RunMessage,
@@ -36,7 +32,7 @@ import {
   WATCHDOG_NAME,
 } from "./watchdog-protocol.ts";
 
-const { SIGCONT, SIGKILL, SIGTERM } = constants.signals;
+const { SIGCONT, SIGTERM } = constants.signals;
 
 /**
  * The delay before a signal is forwarded. If the signal was sent to the whole process group, the
@@ -45,6 +41,8 @@ const { SIGCONT, SIGKILL, SIGTERM } = constants.signals;
 const GROUP_SIGNAL_DELAY_MS = 20;
 /** The time after the command has exited at which its background processes are reported. */
 const BACKGROUND_NOTICE_DELAY_MS = 2_000;
+/** The interval at which the command's processes are listed, on systems other than Linux. */
+const TRACK_INTERVAL_MS = 1_000;
 
 /**
  * Runs the watchdog until its parent disconnects and no process under a lease is left. This process
@@ -108,6 +106,7 @@ class SupervisedRun {
   /** The signals that the watchdog has received itself since the command started. */
   readonly #receivedSignals: Set<number>;
   readonly #deadlines: LeaseDeadlines;
+  readonly #processes: ProcessTracker;
   readonly #finished = Promise.withResolvers<void>();
   /** Signals that arrived before the command started. */
   readonly #earlySignals: number[] = [];
@@ -128,6 +127,9 @@ class SupervisedRun {
    */
   readonly #stoppingPids = new Set<number>();
   #isKilling = false;
+  /** The reason for the SIGKILL to report when the run finishes. Null if there was none, or it
+   *  failed. */
+  #killCause: KillCause | null = null;
   #isFinished = false;
   #cancelTimer = (): void => {};
 
@@ -136,6 +138,7 @@ class SupervisedRun {
     this.#clock = clock;
     this.#receivedSignals = receivedSignals;
     this.#deadlines = new LeaseDeadlines(request.ttlMs);
+    this.#processes = new ProcessTracker(request.marker);
   }
 
   handleMessage(message: Exclude<MessageToWatchdog, RunMessage>): void {
@@ -147,7 +150,7 @@ class SupervisedRun {
     else if (this.#pid === null) this.#finish({ wasStarted: false, exitCode: 0, startError: null });
     else {
       this.#isLost = true;
-      this.#kill("lock lost");
+      void this.#kill("lock lost");
     }
   }
 
@@ -157,7 +160,9 @@ class SupervisedRun {
       STOP_SIGNALS.includes(signal) && !this.#request.launch.ignoredSignals.includes(signal);
     if (!isStop || this.#pid === null || this.#isFinished) return;
     this.#isStopping = true;
-    for (const pid of listDescendants()) {
+    // Only Linux tells which signals a process ignores, and a shell's background jobs ignore these.
+    if (!IS_LINUX && signal !== SIGTERM) return;
+    for (const pid of this.#processes.listAll()) {
       if (isInOwnProcessGroup(pid) && !isIgnoringSignal(pid, signal)) this.#stoppingPids.add(pid);
     }
   }
@@ -168,14 +173,22 @@ class SupervisedRun {
     await this.#finished.promise;
   }
 
-  /** Reaps exited children, and finishes the run if the command and all other children are gone. */
+  /** Handles SIGCHLD. */
   reap(): void {
+    // Each listing by ps(1) causes a SIGCHLD too, which must not lead to another listing.
+    if (IS_LINUX || this.#exitCode === null) this.#checkProcesses();
+  }
+
+  /** Reaps exited children, and finishes the run if the command and all other processes are
+   *  gone. */
+  #checkProcesses(): void {
     if (this.#pid === null || this.#isFinished) return;
     const { exits, hasChildren } = reapChildren();
     const wasRunning = this.#exitCode === null;
     const exitCode = (this.#exitCode ??= exits.get(this.#pid) ?? null);
     if (exitCode === null) return;
-    if (!hasChildren) this.#finish({ wasStarted: true, exitCode, startError: null });
+    const hasProcesses = IS_LINUX ? hasChildren : this.#processes.listAll().length > 0;
+    if (!hasProcesses) this.#finish({ wasStarted: true, exitCode, startError: null });
     // A signal to the process group may have ended the command, so wait for the watchdog's copy.
     else if (wasRunning)
       this.#clock.after(GROUP_SIGNAL_DELAY_MS, () => this.#handleBackgroundProcesses(exitCode));
@@ -192,7 +205,8 @@ class SupervisedRun {
     }
     if (this.#isStopping) this.#terminateDescendants();
     this.#clock.after(BACKGROUND_NOTICE_DELAY_MS, () => {
-      if (!this.#isFinished) send({ type: "background running", pids: listChildren() });
+      if (!this.#isFinished)
+        send({ type: "background running", pids: this.#processes.listRoots() });
     });
   }
 
@@ -214,7 +228,8 @@ class SupervisedRun {
     if (this.#isFinished || this.#pid === null) return;
     const wasSentToGroup = this.#receivedSignals.delete(signal);
     if (isFirstStop && this.#exitCode !== null) return this.#terminateDescendants();
-    for (const pid of this.#exitCode === null ? [this.#pid] : listChildren()) {
+    this.#track();
+    for (const pid of this.#exitCode === null ? [this.#pid] : this.#processes.listRoots()) {
       if (!wasSentToGroup || !isInOwnProcessGroup(pid)) sendSignal(pid, signal);
     }
   }
@@ -227,7 +242,7 @@ class SupervisedRun {
       if (action === null) break;
       if (action === "start") this.#start();
       else if (action === "terminate") this.#handleLeaseExpiring();
-      else this.#kill("deadline");
+      else void this.#kill("deadline");
     }
     const delayMs = this.#deadlines.nextCheckDelayMs(sinceBootMs());
     if (delayMs !== null && !this.#isFinished)
@@ -247,6 +262,24 @@ class SupervisedRun {
     this.#pid = spawned.pid;
     killWhenThisProcessDies(spawned.pid);
     for (const signal of this.#earlySignals) sendSignal(spawned.pid, signal);
+    this.#processes.addCommand(spawned.pid);
+    if (!IS_LINUX) this.#poll();
+  }
+
+  /** Follows the processes on a system that reports neither their start nor the exit of orphans. */
+  #poll(): void {
+    if (this.#isFinished) return;
+    this.#track();
+    if (this.#exitCode !== null) this.#checkProcesses();
+    this.#clock.after(TRACK_INTERVAL_MS, () => this.#poll());
+  }
+
+  /** Records the command's current processes. Call it before a signal that can make them
+   *  orphans. */
+  #track(): void {
+    if (IS_LINUX) return;
+    this.#processes.listAll();
+    send({ type: "tracked", processes: this.#processes.known });
   }
 
   /** Asks the command to stop, because its lease has not been renewed in time. */
@@ -254,40 +287,59 @@ class SupervisedRun {
     this.#isLost = true;
     // SIGKILL follows, so also warn the processes that have outlived an earlier signal.
     this.#stoppingPids.clear();
+    this.#track();
     if (this.#exitCode !== null) this.#terminateDescendants();
     else if (this.#pid !== null) terminate(this.#pid);
     send({ type: "lease expiring" });
   }
 
   /**
-   * Sends SIGTERM to the descendants that have not been asked to stop. `reap` repeats this, because
-   * a process that is stopping can still start another one and leave it behind.
+   * Sends SIGTERM to the descendants that have not been asked to stop. This is repeated, because a
+   * process that is stopping can still start another one and leave it behind.
    */
   #terminateDescendants(): void {
     this.#terminatesOrphans = true;
-    for (const pid of listDescendants([...this.#stoppingPids])) {
+    for (const pid of this.#processes.listAll([...this.#stoppingPids])) {
       this.#stoppingPids.add(pid);
       terminate(pid);
     }
   }
 
-  /** Sends SIGKILL to the command and its descendants repeatedly, until the run has finished. */
-  #kill(cause: KillCause): void {
+  /**
+   * Kills the command and its descendants. If that fails, the run goes on for as long as the lease
+   * is held, because the lock then still keeps the next holder from starting beside them.
+   */
+  async #kill(cause: KillCause): Promise<void> {
     if (this.#isKilling) return;
     this.#isKilling = true;
-    const killAll = (): void => {
-      if (this.#isFinished) return;
-      if (this.#pid !== null && this.#exitCode === null) sendSignal(this.#pid, SIGKILL);
-      for (const pid of listDescendants()) sendSignal(pid, SIGKILL);
-      this.#clock.after(KILL_INTERVAL_MS, killAll);
-    };
-    killAll();
-    send({ type: "killed", cause });
+    this.#killCause = cause;
+    for (let isFirst = true; ; isFirst = false) {
+      const pids = await killProcesses(() => this.#listRemaining(), this.#clock);
+      if (pids === null) return;
+      this.#killCause = null;
+      if (isFirst || this.#isLost) send({ type: "kill failed", pids, isLost: this.#isLost });
+      if (this.#isLost)
+        return this.#finish({
+          wasStarted: true,
+          exitCode: 125,
+          isStillRunning: true,
+          startError: null,
+        });
+    }
+  }
+
+  /** Returns the IDs of the processes under the lease, or null once the run has finished. */
+  #listRemaining(): readonly number[] | null {
+    if (this.#exitCode !== null) this.#checkProcesses();
+    if (this.#isFinished || this.#pid === null) return null;
+    const command = this.#exitCode === null ? [this.#pid] : [];
+    return [...new Set([...command, ...this.#processes.listAll()])];
   }
 
   #finish(result: Omit<RunResult, "isLost">): void {
     this.#isFinished = true;
     this.#cancelTimer();
+    if (this.#killCause !== null) send({ type: "killed", cause: this.#killCause });
     send({ type: "finished", isLost: this.#isLost, ...result });
     this.#finished.resolve();
   }

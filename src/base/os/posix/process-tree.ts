@@ -12,6 +12,9 @@ import { IS_LINUX, libc, libcProblem, prctl } from "./libc.ts";
 const [PR_SET_PDEATHSIG, PR_SET_NAME, PR_SET_CHILD_SUBREAPER] = [1, 15, 36];
 const WNOHANG = 1;
 
+/** The IDs of each process's children, by its own ID. */
+export type ProcessTree = ReadonlyMap<number, readonly number[]>;
+
 /** Makes this process the parent of every descendant whose own parent exits. */
 export function adoptOrphans(): void {
   prctl(PR_SET_CHILD_SUBREAPER, 1);
@@ -51,13 +54,15 @@ export function reapChildren(): {
 }
 
 /** Lists the children of this process. */
-export function listChildren(): readonly number[] {
-  return childrenByParent().get(process.pid) ?? [];
+export function listChildren(tree = childrenByParent()): readonly number[] {
+  return tree.get(process.pid) ?? [];
 }
 
 /** Lists the descendants of this process, omitting the subtrees of the processes in `except`. */
-export function listDescendants(except: readonly number[] = []): readonly number[] {
-  const tree = childrenByParent();
+export function listDescendants(
+  except: readonly number[] = [],
+  tree = childrenByParent(),
+): readonly number[] {
   const descendantsOf = (parent: number): number[] =>
     (tree.get(parent) ?? []).flatMap((pid) =>
       except.includes(pid) ? [] : [pid, ...descendantsOf(pid)],
@@ -65,7 +70,7 @@ export function listDescendants(except: readonly number[] = []): readonly number
   return descendantsOf(process.pid);
 }
 
-function childrenByParent(): ReadonlyMap<number, readonly number[]> {
+function childrenByParent(): ProcessTree {
   const pids = IS_LINUX ? readdirSync("/proc").map(Number).filter(Number.isInteger) : [];
   return Map.groupBy(pids, (pid) => Number(processStat(pid)?.[1]));
 }

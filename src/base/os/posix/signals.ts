@@ -35,9 +35,14 @@ export function ignoreSignals(signals: readonly number[]): void {
   for (const signal of signals) libc().signal(signal, SIG_IGN);
 }
 
-/** Sends a signal. Does nothing if the process is gone or belongs to another user. */
-export function sendSignal(pid: number, signal: number): void {
-  libc().kill(pid, signal);
+/**
+ * Sends a signal. Does nothing if the process is gone.
+ *
+ * @returns False if the system refuses, usually because the process belongs to another user.
+ */
+export function sendSignal(pid: number, signal: number): boolean {
+  // If the process exists, which getpgid(2) tells any user, only the permission can be missing.
+  return libc().kill(pid, signal) === 0 || libc().getpgid(pid) === -1;
 }
 
 /** Reports whether a signal to this process's group also reaches `pid`. */
