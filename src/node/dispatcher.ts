@@ -40,7 +40,7 @@ export interface DispatcherDependencies {
   /** Returns the discovery service, or null until its sockets are open. */
   readonly discovery: () => Pick<Discovery, "receive"> | null;
   /** Returns the replica, or null until this node has bootstrapped or joined a cluster. */
-  readonly replica: () => Pick<Replica, "handleFrame" | "handleConnection"> | null;
+  readonly replica: () => Pick<Replica, "core" | "handleConnection" | "handleFrame"> | null;
   /** Starts the replica, unless `record` is null or the replica is already running. */
   readonly startReplica: (record: BootstrapRecord | null) => void;
 }
@@ -85,6 +85,7 @@ export class Dispatcher {
     }
     if (frame.type === "shutdown") {
       peers.handleShutdown(remote.identity, nowMs);
+      this.#deps.replica()?.core.reportPeerStopped(remote.identity);
       this.#deps.maintenance.checkSoon();
       endpoint.disconnect(connection);
       // Update the bootstrap state now, so that a stopped process is not included in a new cluster.

@@ -3,7 +3,7 @@
 import { assert } from "../base/assert.ts";
 import type { LogIndex } from "../base/types.ts";
 import { changeMembers, majorityOf, memberOf, votersOf, countVoterChanges } from "./membership.ts";
-import { createProgress } from "./progress.ts";
+import { createProgress, hasShutDown } from "./progress.ts";
 import { type CoreState, hasCommittedInTerm, type LeaderState } from "./state.ts";
 import type { Configuration, ConfigurationResult, Member, MembershipChange } from "./types.ts";
 
@@ -144,7 +144,7 @@ function isReachable(
   const peer = leadership.peers.get(id);
   // A new leader initializes `lastContactMs` to the time of its election, so a recent contact time
   // proves nothing until the peer has replied.
-  if (peer === undefined || peer.ackedRound === 0) return false;
+  if (peer === undefined || peer.ackedRound === 0 || hasShutDown(peer)) return false;
   if (peer.state === "diverged" || peer.state === "lost data") return false;
   return nowMs - peer.lastContactMs < timings.electionMaxMs;
 }

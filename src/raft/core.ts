@@ -383,6 +383,15 @@ export class Core {
   }
 
   /**
+   * Records that a peer has announced its shutdown. A leader then no longer counts on that peer for
+   * a membership change or a leadership transfer, however recently it has replied.
+   */
+  reportPeerStopped({ id, incarnation, bootId }: NodeIdentity): void {
+    const peer = this.#state.leadership?.peers.get(id);
+    if (peer?.incarnation === incarnation) peer.stoppedBootId = bootId;
+  }
+
+  /**
    * Records a sign of life from a peer other than a Raft message. Followers exchange no Raft
    * messages, so this is how they learn that a leader that they have replaced had not crashed.
    */

@@ -89,6 +89,8 @@ export interface Progress {
   lastContactMs: MonotonicMs;
   /** The process that sent the last reply. Null until the follower's current process replies. */
   bootId: BootId | null;
+  /** The follower's last process that has announced its shutdown. Null if none has. */
+  stoppedBootId: BootId | null;
   /** The highest commit index that the leader has sent to the follower. */
   sentCommitIndex: LogIndex;
   /** The time at which to send a commit notice (heartbeat.ts). Infinity if none is needed. */
@@ -147,6 +149,7 @@ export function createProgress(
     pollRound: Infinity,
     lastContactMs: nowMs,
     bootId: null,
+    stoppedBootId: null,
     sentCommitIndex: 0,
     commitNoticeAtMs: Infinity,
     isBackToBack: false,
@@ -155,6 +158,11 @@ export function createProgress(
     rtt: new RttEstimator(),
     rttSample: null,
   };
+}
+
+/** Checks whether a follower has announced its shutdown, and no other process has replied since. */
+export function hasShutDown({ bootId, stoppedBootId }: Progress): boolean {
+  return stoppedBootId !== null && (bootId ?? stoppedBootId) === stoppedBootId;
 }
 
 /**

@@ -7,7 +7,7 @@ import type { MonotonicMs, NodeId, NodeIdentity } from "../base/types.ts";
 import { canCampaign } from "./eligibility.ts";
 import { isVoter } from "./membership.ts";
 import type { TimeoutNow } from "./messages.ts";
-import { type Progress, MAX_RETRY_MS, MIN_RETRY_MS } from "./progress.ts";
+import { hasShutDown, type Progress, MAX_RETRY_MS, MIN_RETRY_MS } from "./progress.ts";
 import { becomeCandidate } from "./roles.ts";
 import { type CoreState, type LeaderState, nextRound, send } from "./state.ts";
 import type { TransferStartResult } from "./types.ts";
@@ -124,5 +124,6 @@ export function transferDeadlineMs(state: CoreState, leadership: LeaderState): n
 function canBeTransferee(state: CoreState, peer: Progress): boolean {
   if (!isVoter(state.configurations.latest, peer.id, peer.incarnation)) return false;
   if (peer.state !== "replicate" && peer.state !== "probe") return false;
+  if (hasShutDown(peer)) return false;
   return state.nowMs - peer.lastContactMs < state.timings.electionMinMs;
 }

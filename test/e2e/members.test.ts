@@ -27,6 +27,17 @@ describe("raft members", () => {
     expect(await change("remove", "2")).toBe("Removed node 2 from the cluster.\n");
   });
 
+  it("refuses to remove a follower just after the other one has stopped", async () => {
+    // With the long election timeout, the last reply of the stopped node stays recent.
+    const fixture = await startCluster(3, "--election-timeout", "3s");
+    const { id: leader } = await fixture.leader();
+    const [stopped, other] = [1, 2, 3].filter((id) => id !== leader);
+    await fixture.runUntil(["status", "--check"], 0);
+    await fixture.node(stopped!).stop();
+    await expectFailure(fixture, ["members", "remove", `${other}`, "--timeout", "2s"], 4, /unsafe/);
+    await fixture.mustRun(["send", "still writable"]);
+  });
+
   it("removes a leader that has just been killed", async () => {
     // The long election timeout makes the followers still name the dead leader.
     const fixture = await startCluster(3, "--election-timeout", "2s");
