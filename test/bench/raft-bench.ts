@@ -23,7 +23,7 @@ export async function runRaftBench(
 ): Promise<RunResult> {
   const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, String(value)]);
   // The process always exits by itself, because every append has a timeout.
-  const args = ["bench", "--json", "--entry-size", String(size), ...flags];
+  const args = ["bench", "--yes", "--json", "--entry-size", String(size), ...flags];
   const { exited, lines, stdoutLines } = cluster.start(args, { stdin: "" });
   if ((await exited).code !== 0) throw new Error(`raft bench failed:\n${lines.join("\n")}`);
   const text = stdoutLines.join("");

@@ -43,7 +43,7 @@ describe("raft bench", () => {
       let report!: BenchReport;
       // On a busy machine, a short run can end before any entry is acknowledged.
       for (const seconds of ["0.3", "3", "30"]) {
-        const commandLine = ["bench", "--json", "--seconds", seconds, ...load.split(" ")];
+        const commandLine = ["bench", "--yes", "--json", "--seconds", seconds, ...load.split(" ")];
         report = JSON.parse(await fixture.mustRun(commandLine)) as BenchReport;
         expect(report, load).toMatchObject({ verified: true, trimmed: 0, interrupted: false });
         if (report.entriesPerSecond > 0) break;
@@ -56,7 +56,7 @@ describe("raft bench", () => {
       last = report.lastIndex;
     }
     // Without --json, the report has the same results and notes that the entries remain in the log.
-    const { code, stdout, stderr } = await fixture.run(["bench", "--seconds", "0.5"]);
+    const { code, stdout, stderr } = await fixture.run(["bench", "--yes", "--seconds", "0.5"]);
     expect(code).toBe(0);
     expect(stdout).toMatch(
       /^Cluster "\S+": 1 client, 64 entries in flight, 100 bytes per entry\. Measured for 0\.5 s\.$/m,
@@ -90,12 +90,12 @@ describe("raft bench", () => {
     const report = await waitForReport(running);
     expect(report).toMatchObject({ verified: false, trimmed: before - report.firstIndex });
     // The second run starts on a log that has entries.
-    const text = (await runWithTrim()).running.stdoutLines.join("\n");
+    const text = (await runWithTrim("--yes")).running.stdoutLines.join("\n");
     const counts = /Partly verified: (\d+) of (\d+) .*\n.* trim deleted (\d+) entries/.exec(text)!;
     expect(Number(counts[1]) + Number(counts[3])).toBe(Number(counts[2]));
   });
 
-  it("needs --yes in a script only if a size limit could delete existing entries", async () => {
+  it("needs --yes in a script if the log has entries, and names a size limit", async () => {
     const fixture = await startCluster(1);
     const bench = ["bench", "--rate", "100", "--seconds", "0.1"];
     await fixture.mustRun(["retention", "8MB", "--yes"]);
@@ -111,10 +111,10 @@ describe("raft bench", () => {
     expect(await child.exited).toBe(4);
     expect(await fixture.mustRun(["log"])).toBe(before);
 
-    await fixture.mustRun([...bench, "--yes"]);
     await fixture.mustRun(["retention", "unlimited", "--yes"]);
-    await fixture.mustRun(["retention", "30d", "--yes"]);
-    await fixture.mustRun(bench);
+    expect(await expectFailure(fixture, bench, 2, /--yes\n/)).not.toContain("size limit");
+    expect(await fixture.mustRun(["log"])).toBe(before);
+    await fixture.mustRun([...bench, "--yes"]);
   });
 
   it("asks on a terminal before it adds to existing entries, even without a size limit", async () => {
@@ -134,7 +134,7 @@ describe("raft bench", () => {
     const fixture = await startCluster(3);
     const { id, term } = await fixture.leader();
     const startMeasuring = async (...flags: string[]) => {
-      const running = fixture.start(["bench", "--json", ...flags]);
+      const running = fixture.start(["bench", "--yes", "--json", ...flags]);
       await running.waitForLine(/^Measuring/);
       return running;
     };
