@@ -19,7 +19,12 @@ import { DiskFailure } from "../../base/os/disk.ts";
 import { checkAccess, listNames } from "../../base/os/file-system.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
-import { wipeDirectory, inspect, inspectStore } from "../../storage/offline/real-directory.ts";
+import {
+  hasOtherNodeFile,
+  wipeDirectory,
+  inspect,
+  inspectStore,
+} from "../../storage/offline/real-directory.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { parseNodeIdOr } from "../args/values.ts";
@@ -179,6 +184,7 @@ function readSpecifiedNode(
  */
 function findUnreadableNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
   if (!listNames(directory).includes(IDENTITY_FILE) || !hasBadSector(directory)) return null;
+  if (!hasOtherNodeFile(directory)) return null;
   const { cluster, id } = readLocalIdentity(directory) ?? fallback;
   return { cluster, id, directory, dataDir: directory, lock: readLockState(directory) };
 }

@@ -42,6 +42,7 @@ import { acquireLock, type DirectoryLock, lockHolder } from "../../storage/direc
 import type { Inspection } from "../../storage/offline/inspect.ts";
 import {
   hasNoNodeData,
+  hasOtherNodeFile,
   inspect,
   unsupportedReasonOf,
 } from "../../storage/offline/real-directory.ts";
@@ -416,6 +417,8 @@ export function nodeRunningError(
 export function readLocalNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
   const data = tryInspect(directory);
   if (data === null) return null;
+  const isIdentityIntact = data.identity !== null || data.unsupportedReason !== null;
+  if (!isIdentityIntact && !hasOtherNodeFile(directory)) return null;
   const { cluster, id } = data.identity ?? fallback;
   // Ignore the lock of a backup, because a backup stays consistent while entries are added to it.
   const lock = data.isBackup ? null : readLockState(directory);

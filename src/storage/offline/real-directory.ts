@@ -6,7 +6,7 @@
 import { orNull } from "../../base/os/disk.ts";
 import { isDirectory } from "../../base/os/file-system.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
-import { isNodeFile } from "../directory/files.ts";
+import { IDENTITY_FILE, isNodeFile } from "../directory/files.ts";
 import { removeLock } from "../directory/lock.ts";
 import { wipeDisk, WIPING_FILE } from "../directory/wipe.ts";
 import {
@@ -58,4 +58,13 @@ export function wipeDirectory(directory: string): void {
 export function hasNoNodeData(directory: string): boolean {
   const names = openRealDisk(directory, false).list();
   return !names.some((name) => isNodeFile(name) || name === WIPING_FILE);
+}
+
+/**
+ * Reports whether a directory has a file of a node besides the identity file. The name of that file
+ * alone proves nothing, because other programs use it too, such as ssh(1).
+ */
+export function hasOtherNodeFile(directory: string): boolean {
+  const names = openRealDisk(directory, false).list();
+  return names.some((name) => isNodeFile(name) && !name.startsWith(IDENTITY_FILE));
 }

@@ -1,10 +1,11 @@
 /** Tests the confirmation prompt and the messages of `raft wipe`. */
 
-import { existsSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { chooseNodes, wipeCommand } from "../../../../src/cli/commands/wipe.ts";
 import { recordCustomDirectory } from "../../../../src/client/lookup/custom-directories.ts";
+import { HARD_STATE_FILE } from "../../../../src/storage/directory/hard-state.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { outcomeOf, runCommand } from "../../../support/cli/run-command.ts";
@@ -47,6 +48,22 @@ describe("raft wipe", () => {
       expect([code, dataExists, messages.at(-1)]).toEqual([4, true, "Nothing was deleted."]);
     },
   );
+
+  it("deletes an unreadable identity only if the directory has another file of a node", async () => {
+    const directory = temporaryDirectory("wipe");
+    const identity = join(directory, "identity");
+    const context = fakeCommandContext(fakeHost(), ["wipe"], []);
+    const run = () =>
+      outcomeOf(runCommand(wipeCommand, { _: [], "data-dir": directory, yes: true }, context));
+    writeFileSync(identity, "a private key of another program");
+    expect((await run()).error).toMatch(/is not a raft data directory$/);
+    expect(existsSync(identity)).toBe(true);
+
+    writeFileSync(join(directory, HARD_STATE_FILE), "");
+    expect([(await run()).code, existsSync(identity)]).toEqual([0, false]);
+    createNodeDirectory(directory, { cluster: "g4", id: 7 });
+    expect([(await run()).code, existsSync(identity)]).toEqual([0, false]);
+  });
 
   it("warns once that wiping several members can delete the whole cluster", async () => {
     const root = temporaryDirectory("wipe");
