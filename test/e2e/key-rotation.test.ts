@@ -99,7 +99,7 @@ describe("key rotation", () => {
   });
 });
 
-describe("raft key rotate --finish, if the key file names another cluster", () => {
+describe("raft key rotate, if the key file names another cluster", () => {
   const OWN = ["--cluster", "test", "--key-file", "own.key"];
 
   /** Starts a rotation on the cluster "test", whose key file names the fixture's cluster. */
@@ -111,11 +111,20 @@ describe("raft key rotate --finish, if the key file names another cluster", () =
     // With two members, this machine stores addresses that the check of the other name also dials.
     for (const id of [5, 6]) fixture.up(id, "--voters", "5,6", ...OWN);
     await fixture.ready();
-    await fixture.mustRun(["key", "rotate", ...OWN]);
+    await fixture.mustRun(["key", "rotate", "--key-file", "own.key"]);
     return { fixture, pathOf };
   }
 
-  it("changes nothing until the members of that cluster have the new key too", async () => {
+  it("starts only under the name in the file", async () => {
+    const fixture = createFixture();
+    const path = (await fixture.mustRun(["key", "new", "--key-file", "own.key"])).trim();
+    const before = fs.readFileSync(path, "utf8");
+    const advice = `key rotate --cluster ${fixture.cluster} --key-file ${path}`;
+    await expectFailure(fixture, ["key", "rotate", ...OWN], 8, advice);
+    expect(fs.readFileSync(path, "utf8")).toBe(before);
+  });
+
+  it("does not finish until the members of that cluster have the new key too", async () => {
     const { fixture, pathOf } = await startRotation();
     await fixture.up(1, "--size", "1", "--key-file", "other.key").ready();
     const rotating = fs.readFileSync(pathOf("own.key"), "utf8");

@@ -283,6 +283,14 @@ async function rotateKey(
       `cannot rotate the cluster key: ${path} is a client key\nRun this command with the cluster key, which is the key file that the nodes use.`,
       8,
     );
+  if (previousKey.cluster !== cluster)
+    throw new CommandError(
+      advice(
+        `cannot rotate the key of only cluster "${cluster}": ${path} belongs to cluster "${previousKey.cluster}"\nNothing was changed. All clusters that share a key file rotate together. If you want that, start the rotation under the file's name, and finish it with --cluster ${cluster}, which checks the members of both:`,
+        `${executable} key rotate --cluster ${previousKey.cluster} --key-file ${shellQuote(path)}`,
+      ),
+      8,
+    );
   if (previousKey.previous !== null)
     throw new CommandError(
       `a key rotation is already in progress: ${path} contains both a new key and the previous key\n${advice("Finish that rotation first. To see its next step:", command("status"))}`,
