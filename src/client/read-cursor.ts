@@ -18,6 +18,11 @@ import type { LogEntry, LogPage } from "./types.ts";
 /** A node's response to a read request, which contains consecutive encoded records. */
 export type RecordsResponse = Extract<Response, { type: "records" }>;
 
+/** Reports whether the sender of a response has not learned the commit index from a leader. */
+export function isCommitUnknown({ staleMs, commitIndex }: RecordsResponse): boolean {
+  return staleMs === null || commitIndex === 0;
+}
+
 /**
  * A reader's position in the log. The cursor returns each entry once and in order, and never skips
  * an entry.
@@ -66,7 +71,7 @@ export class ReadCursor {
   ): LogPage {
     const slices = this.#advance(page, untilIndex, includeInternal);
     this.wasPageEmpty = slices.length === 0;
-    return createPage(page.bytes, slices, this.next);
+    return { ...createPage(page.bytes, slices, this.next), isCommitUnknown: isCommitUnknown(page) };
   }
 
   /** Moves the cursor forward to `index`. The caller must know that it skips no client entry. */

@@ -12,7 +12,7 @@ import type { ReadRequest } from "../formats/requests.ts";
 import { releaseBuffer } from "../network/transport/buffer-pool.ts";
 import { RaftError, isRaftError } from "./errors.ts";
 import type { LogOptions } from "./options.ts";
-import { type RecordsResponse, ReadCursor, joinLines } from "./read-cursor.ts";
+import { type RecordsResponse, ReadCursor, isCommitUnknown, joinLines } from "./read-cursor.ts";
 import type { LogEntry, LogPage } from "./types.ts";
 
 /** The largest page that the client normally requests. */
@@ -92,6 +92,7 @@ export async function* readLog(
     const tail = await readLast(context, last, tailCache);
     yield {
       next: tail.cursor.next,
+      isCommitUnknown: tail.isCommitUnknown,
       entries: () => tail.entries,
       lines: () => joinLines(tail.entries),
     };
@@ -141,12 +142,16 @@ async function readLast(
   context: ReadContext,
   count: number,
   tailCache: TailCache,
-): Promise<{ readonly entries: readonly LogEntry[]; readonly cursor: ReadCursor }> {
+): Promise<{
+  readonly entries: readonly LogEntry[];
+  readonly cursor: ReadCursor;
+  readonly isCommitUnknown: boolean;
+}> {
   const withoutWaiting = { ...context, waitMs: 0 };
-  const { commitIndex } = await withoutWaiting.fetchPage(
+  const end = await withoutWaiting.fetchPage(
     createReadRequest(withoutWaiting, Number.MAX_SAFE_INTEGER),
   );
-  const to = Math.min(context.to ?? Infinity, commitIndex);
+  const to = Math.min(context.to ?? Infinity, end.commitIndex);
   const { next: firstIndex, isFixed } = cursorAt(context.from ?? "oldest");
   let start = Math.max(firstIndex, to + 1);
   /**
@@ -174,7 +179,11 @@ async function readLast(
       for (const entry of read.page.entries()) entries.push(entry);
     }
   }
-  return { entries: entries.slice(Math.max(0, entries.length - count)), cursor };
+  return {
+    entries: entries.slice(Math.max(0, entries.length - count)),
+    cursor,
+    isCommitUnknown: isCommitUnknown(end),
+  };
 }
 
 /**

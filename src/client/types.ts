@@ -83,6 +83,11 @@ export interface LogPage {
   /** The index at which to continue reading. Never compute it from an entry's index: the page may
    *  end with internal entries, and indexes jump after a restore or recovery. */
   readonly next: LogIndex;
+  /**
+   * True if the node that served this page has not learned the commit index from a leader, as after
+   * a restart without a quorum. A stale read may then return none of the node's entries.
+   */
+  readonly isCommitUnknown?: boolean;
   /** Returns copies of the entries in this page. The result may be empty. */
   entries(): readonly LogEntry[];
   /**

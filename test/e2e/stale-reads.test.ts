@@ -4,8 +4,8 @@ import { readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { type ProcessFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
-const NOTE =
-  /^note: node 1 has entries up to index \d+,[^]* hears from a leader[^]* stop the node[^]* log --offline (\S+)\n$/;
+const PROBLEM =
+  /^error: node 1 has entries up to index \d+,[^]* hears from a leader[^]* stop the node[^]* log --offline (\S+)\n$/;
 
 /** Stops all nodes once node 1 has the entry "hello", and starts only node 1 again. */
 async function restartAlone(fixture: ProcessFixture): Promise<void> {
@@ -16,26 +16,44 @@ async function restartAlone(fixture: ProcessFixture): Promise<void> {
 }
 
 describe("raft log --stale on a node that has restarted without a quorum", () => {
-  it("says that the node has entries, and how to read them", async () => {
+  it("exits with code 4 in every format, and says how to read the node's entries", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "hello"]);
     await restartAlone(fixture);
-    const note = { code: 0, stdout: "", stderr: expect.stringMatching(NOTE) };
-    const selections = [[], ["--node", "1"], ["--all"], ["-n", "5"], ["--from", "2"], ["--json"]];
+    const failure = { code: 4, stdout: "", stderr: expect.stringMatching(PROBLEM) };
+    const selections = [
+      [],
+      ["--node", "1"],
+      ["--all"],
+      ["-n", "5"],
+      ["--raw"],
+      ["--from", "2", "--raw"],
+    ];
     for (const flags of selections)
-      expect(await fixture.run(["log", "--stale", ...flags]), flags.join(" ")).toMatchObject(note);
-    const beyondLog = await fixture.run(["log", "--stale", "--from", "1000"]);
-    const polling = await fixture.run(["log", "--stale", "--from", "2", "--json"]);
-    for (const result of [beyondLog, polling])
-      expect(result).toMatchObject({ code: 0, stdout: "", stderr: "" });
+      expect(await fixture.run(["log", "--stale", ...flags]), flags.join(" ")).toMatchObject(
+        failure,
+      );
+    for (const flags of [[], ["--from", "2"]]) {
+      const { code, stdout } = await fixture.run(["log", "--stale", "--json", ...flags]);
+      expect([code, stdout]).toEqual([4, expect.stringContaining("which are committed")]);
+    }
+    for (const flags of [
+      ["--from", "1000"],
+      ["-n", "0"],
+    ])
+      expect(await fixture.run(["log", "--stale", ...flags])).toMatchObject({
+        code: 0,
+        stdout: "",
+        stderr: "",
+      });
 
-    const [, directory = ""] = NOTE.exec((await fixture.run(["log", "--stale"])).stderr) ?? [];
+    const [, directory = ""] = PROBLEM.exec((await fixture.run(["log", "--stale"])).stderr) ?? [];
     await fixture.node(1).stop();
     expect(await fixture.mustRun(["log", "--offline", directory, "--raw"])).toBe("hello\n");
 
     await fixture.up(1).waitForLine(/quorum/);
     const follower = fixture.start(["log", "--stale", "--follow", "--node", "1"]);
-    await follower.waitForLine(/node 1 has entries/);
+    await follower.waitForLine(/^note: node 1 has entries/);
     fixture.up(2);
     await follower.waitForLine(/hello$/);
     const withLeader = await fixture.run(["log", "--stale", "--node", "1", "--raw"]);
@@ -60,7 +78,7 @@ describe("raft log --stale on a node that has restarted without a quorum", () =>
     const { nodes } = JSON.parse((await fixture.run(["status", "--json"])).stdout);
     expect(nodes[0].commitIndex).toBeGreaterThan(0);
     const { code, stdout, stderr } = await fixture.run(["log", "--stale"]);
-    expect({ code, stdout }).toEqual({ code: 0, stdout: "" });
-    expect(stderr).toMatch(NOTE);
+    expect({ code, stdout }).toEqual({ code: 4, stdout: "" });
+    expect(stderr).toMatch(PROBLEM);
   });
 });

@@ -39,7 +39,8 @@ function createNextRelease(current: ProcessFixture): ProcessFixture {
 }
 
 async function isFormatRaised(fixture: ProcessFixture): Promise<boolean> {
-  const log = await fixture.mustRun(["log", "--stale", "--all", "--json", "--node", "1"]);
+  // A node that has just restarted shows its log only after it has heard from a leader.
+  const log = await fixture.runUntil(["log", "--stale", "--all", "--json", "--node", "1"], 0);
   return parseLog(log).some(({ kind }) => kind === "format");
 }
 

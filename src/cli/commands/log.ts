@@ -1,22 +1,23 @@
 /** `raft log` prints or follows the log. Reads are linearizable unless `--stale` is given. */
 
 import { printableJson, shellQuote } from "../../base/text.ts";
-import type { LogIndex } from "../../base/types.ts";
+import { ignoreRaftError } from "../../client/errors.ts";
 import { entryJson } from "../../client/json.ts";
 import type { FollowOptions } from "../../client/options.ts";
 import type { LogEntry, LogPage } from "../../client/types.ts";
+import { labeled } from "../../diagnostics/format.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { customFlag, pickFlags } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import type { ExitCode } from "../exit-codes.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { type LogSelection, openOfflineLog, readOfflineLog } from "../host/offline-log.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
 import {
   formatStoreHint,
-  formatUnknownCommitNote,
+  formatUnknownCommit,
   wantsStoreHint,
   withEmptyLogHint,
 } from "../output/empty-log-hint.ts";
@@ -35,6 +36,7 @@ export const logCommand: RaftCommand = {
     "With --verbose, the time is the one that the leader gave the entry, shown in this machine's time zone. The option does not change the output of --raw, or of --json, which always has the term and the time.",
     "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut. Old internal entries are missing once the leader has cleaned the log; see `raft help retention`.",
     "If your program needs every user entry, pass --from 1. The command then exits with code 8 if any have been trimmed. It also does so if --follow falls behind a trim, or if the cluster is restored or recovered.",
+    "With --stale, a node that has restarted without a quorum does not know which of its entries are committed. If it can show none, the command exits with code 4, or waits with --follow.",
     "With --offline, a stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read on, pass a later index to --from. If the node was catching up and lacks old entries, the command exits with code 7.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
@@ -103,7 +105,7 @@ export const logCommand: RaftCommand = {
         onUnavailable,
       };
       const pages = client.pages({ ...followOptions, follow: args.isEnabled("follow") });
-      const findHint = (next: LogIndex) => findClusterHint(commandClient, options, next, args);
+      const findHint = (page: LogPage) => findClusterHint(commandClient, options, page, args);
       return printEntries(withEmptyLogHint(pages, findHint, args, context), args, context);
     };
     return withClient(args, context, show, { targetNodeId: options.node ?? null });
@@ -135,26 +137,32 @@ function readOptions(args: ArgumentReader): LogSelection {
 /**
  * Asks the nodes why a read has returned no entry. That needs no leader, so `--stale` works.
  *
- * @param next - The index at which the read would continue.
  * @returns The hint, or null if there is none.
+ * @throws {CommandError} With exit code 4 if the node cannot tell whether its entries are
+ *   committed, unless the command follows the log.
  */
 async function findClusterHint(
   { client, timeoutMs, suggestions }: CommandClient,
   options: LogSelection,
-  next: LogIndex,
+  { next, isCommitUnknown }: LogPage,
   args: ArgumentReader,
 ): Promise<string | null> {
-  // Without a quorum, the status takes a second, which a program that polls must not wait for.
-  const isPolling = args.isSpecified("from") && (args.isEnabled("json") || args.isEnabled("raw"));
-  const wantsNote = args.isEnabled("stale") && !isPolling;
-  if (!wantsNote && !wantsStoreHint(args)) return null;
-  const { reports } = await client.status({ timeoutMs });
-  const note = wantsNote
-    ? formatUnknownCommitNote(reports, options, next, suggestions.executable)
+  // Without a quorum, the status takes a second, so ask for it only if the result is in doubt.
+  const isInDoubt = options.stale === true && isCommitUnknown === true && options.last !== 0;
+  if (!isInDoubt && !wantsStoreHint(args)) return null;
+  const status = client.status({ timeoutMs });
+  const reports = (await (isInDoubt ? status : status.catch(ignoreRaftError)))?.reports ?? [];
+  const problem = isInDoubt
+    ? formatUnknownCommit(reports, options, next, suggestions.executable)
     : null;
-  if (note !== null || !wantsStoreHint(args)) return note;
+  if (problem !== null) {
+    if (args.isEnabled("follow")) return labeled("note", problem);
+    throw new CommandError(problem, EXIT.notApplied);
+  }
   const isUsed = reports.some(({ storeState }) => storeState && isStoreUsed(storeState));
-  return isUsed ? formatStoreHint((command) => suggestions.command(command)) : null;
+  return isUsed && wantsStoreHint(args)
+    ? formatStoreHint((command) => suggestions.command(command))
+    : null;
 }
 
 /** Prints the entries of all pages to standard output as text, JSON or raw bytes. */

@@ -5,7 +5,7 @@ import type { LogIndex } from "../../base/types.ts";
 import { ignoreRaftError } from "../../client/errors.ts";
 import type { LogOptions } from "../../client/options.ts";
 import type { LogPage } from "../../client/types.ts";
-import { advice, labeled } from "../../diagnostics/format.ts";
+import { advice } from "../../diagnostics/format.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
@@ -16,28 +16,29 @@ const FOLLOW_DELAY_MS = 1_000;
 /**
  * Passes the pages on. If they have no entry, prints a hint to standard error.
  *
- * @param findHint - Returns the hint, or null if there is none. It receives the index at which the
- *   read would continue.
+ * @param findHint - Returns the hint, or null if there is none. It receives the last page, whose
+ *   entries it must not read. Without `--follow`, an error that it throws ends the read.
  */
 export async function* withEmptyLogHint(
   pages: AsyncIterable<LogPage>,
-  findHint: (next: LogIndex) => Promise<string | null>,
+  findHint: (lastPage: LogPage) => Promise<string | null>,
   args: ArgumentReader,
   { terminal, clock }: CommandContext,
 ): AsyncIterable<LogPage> {
   let isEmpty = true;
-  let next = 0;
+  let lastPage: LogPage | null = null;
   const maybePrintHint = async (): Promise<void> => {
-    const hint = isEmpty ? await findHint(next).catch(ignoreRaftError) : null;
-    if (isEmpty && typeof hint === "string") terminal.printMessage(hint);
+    const hint = isEmpty && lastPage !== null ? await findHint(lastPage) : null;
+    if (isEmpty && hint !== null) terminal.printMessage(hint);
   };
   let needsTimer = args.isEnabled("follow");
   for await (const page of pages) {
     // Wait for the first page, because `--tail` may search a long log for its entries.
-    if (needsTimer) clock.after(FOLLOW_DELAY_MS, () => void maybePrintHint());
+    if (needsTimer)
+      clock.after(FOLLOW_DELAY_MS, () => void maybePrintHint().catch(ignoreRaftError));
     needsTimer = false;
     isEmpty &&= page.entries().length === 0;
-    ({ next } = page);
+    lastPage = page;
     yield page;
   }
   await maybePrintHint();
@@ -67,30 +68,26 @@ export function formatStoreHint(formatCommand: (command: string) => string): str
 }
 
 /**
- * Returns a note if a stale read has ended before entries that a node has, and otherwise null. That
- * happens after a restart without a quorum, because the commit index is not stored (Figure 2).
+ * Explains why a node that does not know the commit index has returned no entry. That happens after
+ * a restart without a quorum, because the commit index is volatile (Figure 2).
  *
  * @param next - The index at which the read would continue.
+ * @returns Null if the node has no further entries in the requested range.
  */
-export function formatUnknownCommitNote(
+export function formatUnknownCommit(
   reports: readonly NodeReport[],
   { node, to = Infinity }: Pick<LogOptions, "node" | "to">,
   next: LogIndex,
   executable: string,
 ): string | null {
-  const report = reports.find(
-    ({ id, leader, commitIndex, lastIndex }) =>
-      id === (node ?? id) &&
-      leader === null &&
-      commitIndex < next &&
-      next <= Math.min(lastIndex, to),
+  const candidates = reports.filter(
+    ({ id, lastIndex }) => id === (node ?? id) && next <= Math.min(lastIndex, to),
   );
+  // The node may have found a leader since the read.
+  const report = candidates.find(({ leader }) => leader === null) ?? candidates[0];
   if (report === undefined) return null;
-  return labeled(
-    "note",
-    advice(
-      `node ${report.id} has entries up to index ${report.lastIndex}, but does not know which are committed\nThe committed ones appear once it hears from a leader. To read the entries without a quorum, stop the node, and run this on its machine:`,
-      `${executable} log --offline ${shellQuote(report.dataPath)}`,
-    ),
+  return advice(
+    `node ${report.id} has entries up to index ${report.lastIndex}, but does not know which are committed\nThe committed ones appear once it hears from a leader. To read the entries without a quorum, stop the node, and run this on its machine:`,
+    `${executable} log --offline ${shellQuote(report.dataPath)}`,
   );
 }
