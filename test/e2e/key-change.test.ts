@@ -172,7 +172,7 @@ describe("raft key rotate", () => {
     await fixture.ready();
     await expectRefusal(["--finish"], /no key file was found/);
     const started = await fixture.run(["key", "rotate", "--key-file", keyFile(1)]);
-    expect(started.stderr).toMatch(/Anyone without a key[^]*do not switch the client to it yet/);
+    expect(started.stderr).toMatch(/Clients without a key[^]*do not switch the client to it yet/);
     const issued = await fixture.run(["key", "cert", "app", "--out", "app"], on(1));
     expect(issued.stderr).toContain(
       "only when its node has the key file from 'key rotate --finish'",
