@@ -93,8 +93,13 @@ export interface RaftCommand {
    * even if standard output is closed, whereas a read-only command exits at that point.
    */
   readonly hasSideEffects?: boolean;
-  /** The subcommands to which `hasSideEffects` does not apply. */
+  /** The subcommands to which `hasSideEffects` does not apply. "" stands for no argument. */
   readonly readOnlySubcommands?: readonly string[];
+  /**
+   * True if the command needs no `--cluster` beside a demo in spite of `hasSideEffects`, because it
+   * changes no cluster or makes that check itself. See `checkNotMeantForDemo`.
+   */
+  readonly runsBesideDemo?: boolean;
   /** The exit codes that the help lists in addition to 0, 1 and 2, which every command has. */
   readonly exitCodes: readonly ExitCode[];
   /** The command's options by name, as citty argument definitions. */

@@ -239,7 +239,7 @@ function hostFor(command: ListedCommand): HostEnvironment {
  * command is still running, unless the command handles its own shutdown. If the standard output of
  * a read-only command is closed, as in `raft log | head`, returns 0.
  */
-function runUntilAborted(
+async function runUntilAborted(
   command: ListedCommand,
   args: ArgumentReader,
   commandContext: CommandContext,
@@ -261,6 +261,8 @@ function runUntilAborted(
     );
   // A read-only command has nothing left to do once its standard output is closed.
   if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
+  if (hasSideEffects && command.runsBesideDemo !== true)
+    (await import("./cluster/demo-name.ts")).checkNotMeantForDemo(args, commandContext);
   return Promise.race([command.run(args, commandContext), ...outcomes]);
 }
 

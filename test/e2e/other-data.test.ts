@@ -213,7 +213,7 @@ describe("raft up --local", () => {
   ])("refuses a real node of which a variable has %s, and prints a way out", async (_, envOf) => {
     const fixture = await createMachineWithData();
     const env = envOf(join(fixture.directory, "state", "raft", "g4", "1"));
-    const { code, stderr } = await fixture.run(["up", "--local", "1"], { env });
+    const { code, stderr } = await fixture.run(["up", "--local=1"], { env });
     expect([code, stderr]).toEqual([8, expect.stringContaining("--local did not create")]);
     const separate = fixture.start(/raft (up .*)/.exec(stderr)![1]!.split(" "), { env });
     await separate.waitForLine(/bootstrap\.completed/);
@@ -226,7 +226,7 @@ describe("raft up --local", () => {
     async (flags) => {
       const fixture = await createMachineWithData();
       const env = { RAFT_CLUSTER: "g4", RAFT_HTTP: "8080", RAFT_ETCD: "2379" };
-      const { stderr } = await fixture.run(["up", "--local", "1", ...flags], { env });
+      const { stderr } = await fixture.run(["up", "--local=1", ...flags], { env });
       expect(stderr).toMatch(/raft up --local 1 --cluster local --http off --etcd off\n/);
     },
   );
@@ -234,7 +234,7 @@ describe("raft up --local", () => {
   it("keeps the --ui of the demo in that way out", async () => {
     const fixture = await createMachineWithData();
     const env = { RAFT_CLUSTER: "g4" };
-    const { stderr } = await fixture.run(["up", "--local", "1", "--ui"], { env });
+    const { stderr } = await fixture.run(["up", "--local=1", "--ui"], { env });
     expect(stderr).toMatch(/raft up --local 1 --cluster local --ui\n/);
   });
 });

@@ -93,11 +93,13 @@ describe("the README", () => {
     const script = manifest.scripts["demo"] ?? "";
     // The path must be quoted, because Windows would otherwise treat its first slash as an option.
     const demo = /"build\/out\/raft" (.*)$/.exec(script)?.[1] ?? "";
-    expect(demo).toBe("up --local 3 --ui");
+    expect(demo).toBe("up --local 3 --cluster local --ui");
     // A reader of the README sets no cluster name, so the commands must work without one.
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     // Only the nodes get a name, which keeps them apart from a demo that the reader has started.
-    const nodes = fixture.start([...demo.split(" "), "--cluster", fixture.cluster]);
+    const nodes = fixture.start(
+      demo.split(" ").map((arg) => (arg === "local" ? fixture.cluster : arg)),
+    );
     await nodes.waitForLine(/node\.ready.* send .*"hello"/, 90_000);
     await nodes.waitForLine(/node\.ready.* http:\/\/127\.0\.0\.1:\d+\/#token=\w+$/);
     const session = sessionOf(readDocument("src/docs/getting-started.md"));

@@ -1,11 +1,10 @@
 /** Tests that clusters with one key and different names stay apart, even with listed peers. */
 import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { freePorts } from "../bench/free-ports.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
-import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { commandsOf, readDocument, sectionOf } from "../support/guides.ts";
 
 /** Starts a one-node cluster with a key. `trial` has the options that reach it as "trial". */
@@ -75,34 +74,6 @@ describe("an error of a trial beside a real node", () => {
       expect(stderr).not.toContain("raft stop");
     },
   );
-});
-
-describe("raft up --local on a machine with a key", () => {
-  /** Starts two local nodes, and returns the lines of their warnings about the cluster's name. */
-  async function warningsOf(fixture: ProcessFixture, flags: string[], env = {}): Promise<string[]> {
-    const demo = fixture.start(["up", "--local", "2", ...flags], { env });
-    await demo.ready();
-    await demo.stop();
-    return demo.lines.filter((line) => line.includes("node.inherited_name"));
-  }
-
-  it("warns once at each start, and names the source of the cluster's name", async () => {
-    const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
-    const { cluster } = fixture;
-    const keyFile = join(fixture.directory, "config/raft/raft.key");
-    expect(await warningsOf(fixture, [], { RAFT_CLUSTER: `${cluster}-open` })).toEqual([]);
-    mkdirSync(dirname(keyFile), { recursive: true });
-    await fixture.mustRun(["key", "new", "--cluster", cluster, "--key-file", keyFile]);
-    const warning = (source: string) => [
-      expect.stringContaining(`"${cluster}" from ${source}`),
-      expect.stringContaining("can reach this demo until it is wiped"),
-    ];
-    expect(await warningsOf(fixture, [])).toEqual(warning(`the key file ${keyFile}`));
-    expect(await warningsOf(fixture, [], { RAFT_CLUSTER: cluster })).toEqual(
-      warning("the environment variable RAFT_CLUSTER"),
-    );
-    expect(await warningsOf(fixture, ["--cluster", cluster])).toEqual([]);
-  });
 });
 
 describe("a trial restore beside a running node whose options are in raft.env", () => {

@@ -171,7 +171,10 @@ describe("raft ui", () => {
 
   it.runIf(isLinux)("makes the file private to which it prints the address", async () => {
     const fixture = createFixture();
-    const commands = { ui: "ui --port 0 >", up: "up --local 1 --ui 2>" };
+    const commands = {
+      ui: "ui --port 0 >",
+      up: `up --local 1 --cluster ${fixture.cluster} --ui 2>`,
+    };
     for (const [name, command] of Object.entries(commands)) {
       const file = join(fixture.directory, `${name}.txt`);
       const script = `umask 022; exec "$0" ${command} ${file}`;

@@ -92,6 +92,7 @@ export const backupCommand: RaftCommand = {
   ],
   exitCodes: [3, 4, 7, 8, 130],
   hasSideEffects: true,
+  runsBesideDemo: true,
   async run(args, context) {
     const directory = absolutePath(context.machine, args.positionals[0] ?? "");
     checkDataFormat(directory, `back up to ${directory}`, context.executable);

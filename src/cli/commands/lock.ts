@@ -63,6 +63,7 @@ export const lockCommand: RaftCommand = {
   ],
   exitCodes: [3, 4, 124, 125, 126, 127, 130],
   hasSideEffects: true,
+  readOnlySubcommands: [""],
   async run(args, context) {
     const [name, ...command] = args.positionals;
     if (name === undefined) return listLocks(args, context);

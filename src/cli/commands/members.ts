@@ -86,6 +86,7 @@ export const membersCommand: RaftCommand = {
   ],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
+  readOnlySubcommands: ["", "list"],
   async run(args, context) {
     const [action = "list", ...idTexts] = args.positionals;
     const [idText] = idTexts;

@@ -59,6 +59,7 @@ export const retentionCommand: RaftCommand = {
   ],
   exitCodes: [3, 4, 5, 8, 130],
   hasSideEffects: true,
+  readOnlySubcommands: [""],
   async run(args, context) {
     const policy = readPolicy(args);
     return withClient(args, context, async ({ client, cluster, suggestions }) => {

@@ -28,7 +28,6 @@ export const EVENT_LEVELS = {
   "node.option_ignored": "warn",
   "node.env_file": "info",
   "node.local_only": "info",
-  "node.inherited_name": "warn",
   "node.id_in_use": "error",
   "process.failed": "error",
   "process.output": "warn",

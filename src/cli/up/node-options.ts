@@ -58,7 +58,7 @@ export const UP_FLAGS = {
   "join-only": switchWithOff("join-only"),
   cluster: customFlag(
     "cluster",
-    "Name of the cluster to create or join. If you omit it, raft uses the name stored in the key file or, without --local, the name in an installed systemd service, if there is one",
+    "Name of the cluster to create or join. If you omit it, raft uses the name in the key file or in an installed systemd service. --local takes a name only from the command line",
     `"${DEFAULT_CLUSTER}", or "${LOCAL_CLUSTER}" with --local`,
   ),
   ...pickFlags("peers"),

@@ -98,7 +98,7 @@ export class Classroom {
 
   /** Starts all nodes of a cluster in one terminal. */
   upLocal(at: number): void {
-    this.#nodes.set(at, this.#open(at, "raft up --local 3"));
+    this.#nodes.set(at, this.#open(at, `raft up --local 3 --cluster ${CLUSTER}`));
   }
 
   /** Starts a new cluster on all machines, and makes node 1 its leader. */

@@ -188,6 +188,16 @@ export class ProcessFixture {
     return running;
   }
 
+  /**
+   * Adds the name in RAFT_CLUSTER to `up --local N`, which takes it only from the command line. To
+   * run that command unchanged, write `--local=N`.
+   */
+  withDemoName(args: readonly string[], env: RunOptions["env"] = {}): readonly string[] {
+    const name = { ...this.env, ...env }["RAFT_CLUSTER"] ?? "";
+    const lacksName = args[0] === "up" && args.includes("--local") && !args.includes("--cluster");
+    return lacksName && name !== "" ? [...args, "--cluster", name] : args;
+  }
+
   /** Starts `raft up --id ID` with the given additional flags. */
   up(id: NodeId, ...flags: string[]): RunningProcess {
     return this.start(["up", "--id", String(id), ...flags]);
@@ -368,7 +378,7 @@ export class ProcessFixture {
     const [command = "", ...commandArgs] = [
       ...wrapper,
       options.program ?? this.executable,
-      ...args,
+      ...(options.program === undefined ? this.withDemoName(args, options.env) : args),
     ];
     const child = spawn(command, commandArgs, {
       cwd: options.cwd ?? join(this.directory, "work"),

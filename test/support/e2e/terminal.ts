@@ -12,7 +12,7 @@ import { executable, type ProcessFixture } from "./process-fixture.ts";
 export function runInTerminal(fixture: ProcessFixture, args: readonly string[]) {
   const decoder = new TextDecoder();
   let text = "";
-  const child = Bun.spawn([...fixture.wrapper, executable, ...args], {
+  const child = Bun.spawn([...fixture.wrapper, executable, ...fixture.withDemoName(args)], {
     ...(fixture.wrapper.length === 0 && { argv0: "./raft" }),
     cwd: fixture.directory,
     env: fixture.env,

@@ -1,0 +1,84 @@
+/**
+ * Keeps a demo, which `raft up --local` creates, apart from the cluster that a key file or a
+ * variable names. The user does not see that name in the command, and it may be a real cluster's.
+ */
+
+import { orNull } from "../../base/os/disk.ts";
+import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { findKey } from "../../client/lookup/key-file.ts";
+import { listOwnNodes } from "../../client/lookup/own-nodes.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
+import { CLUSTER_VARIABLE, formatVariable } from "../../client/lookup/variables.ts";
+import { advice, lines } from "../../diagnostics/format.ts";
+import type { ArgumentReader } from "../args/argument-reader.ts";
+import { type CommandContext, formatRetryCommand } from "../command.ts";
+import { CommandError, EXIT } from "../exit-codes.ts";
+import { readLocalIdentity, readLockState } from "../host/local-nodes.ts";
+import { inheritedLock } from "./inherited-cluster.ts";
+
+/**
+ * Refuses to start a demo under a name from a key file or a variable, because the demo would
+ * acknowledge the writes that are meant for the real cluster.
+ *
+ * @param dataDirs - The directories that the demo's nodes would use.
+ * @throws {CommandError} With exit code 8.
+ */
+export function checkDemoHasOwnName(
+  dataDirs: readonly string[],
+  args: ArgumentReader,
+  context: CommandContext,
+): void {
+  const implied = findImpliedName(args, context.machine);
+  if (implied === null || implied.cluster === LOCAL_CLUSTER) return;
+  const stored = dataDirs.flatMap((directory) => readLocalIdentity(directory)?.cluster ?? [])[0];
+  const remedy =
+    stored === undefined
+      ? "To start a demo with a name of its own:"
+      : `This demo already has data under the name "${stored}". To start it again:`;
+  const message = lines(
+    `--local does not take the cluster name "${implied.cluster}" from ${implied.source}, because a real cluster may have that name`,
+    advice(remedy, formatRetryCommand(context, stored ?? LOCAL_CLUSTER)),
+  );
+  throw new CommandError(message, EXIT.rejected);
+}
+
+/**
+ * Refuses a command that changes something if a demo is running, and a key file or a variable would
+ * direct the command to another cluster.
+ *
+ * @throws {CommandError} With exit code 8, or with that of a failed `raft lock`.
+ */
+export function checkNotMeantForDemo(args: ArgumentReader, context: CommandContext): void {
+  const { machine, argv } = context;
+  const implied = findImpliedName(args, machine);
+  if (implied === null) return;
+  const demos = listOwnNodes(machine, () => false)
+    .filter(({ identity, directory }) => identity?.isLocal && readLockState(directory) !== null)
+    .map(({ cluster }) => cluster);
+  const [demo] = demos;
+  if (demo === undefined || demos.includes(implied.cluster)) return;
+  // `raft lock` has chosen the cluster for the commands that it runs.
+  if (inheritedLock(implied.cluster, machine.environment) !== null) return;
+  const message = lines(
+    `this command needs --cluster, because the demo "${demo}" is running on this machine, but ${implied.source} names cluster "${implied.cluster}"`,
+    advice(
+      `If you mean that cluster, add --cluster ${implied.cluster}. For the demo:`,
+      formatRetryCommand(context, demo),
+    ),
+  );
+  throw new CommandError(message, argv[0] === "lock" ? EXIT.lockFailed : EXIT.rejected);
+}
+
+/** Returns the name that applies without `--cluster`, and its origin. Null if there is none. */
+function findImpliedName(
+  args: ArgumentReader,
+  machine: HostEnvironment,
+): { readonly cluster: string; readonly source: string } | null {
+  if (args.isOnCommandLine("cluster")) return null;
+  const cluster = args.text("cluster");
+  if (cluster !== null)
+    return { cluster, source: formatVariable(CLUSTER_VARIABLE, machine.envFile) };
+  // The command itself reports an unusable key file, or is about to create it.
+  const found = orNull(() => findKey(args.text("key-file"), machine));
+  return found && { cluster: found.key.cluster, source: `the key file ${found.path}` };
+}
