@@ -74,3 +74,25 @@ export function findRefusal(
 export function dependsOnUser({ hasKey, isInsecure, isDemo }: AccessPolicy): boolean {
   return hasKey || (isDemo && !isInsecure);
 }
+
+/** What a node without data knows about the group with which its user means to bootstrap. */
+export interface BootstrapGroup {
+  /** True if the user has chosen a cluster name, a key or peers, which tell groups apart. */
+  readonly isIdentified: boolean;
+  /** The name of the account that runs the node, or "" if it has none, as in many containers. */
+  readonly account: string;
+}
+
+/**
+ * Reports whether a node needs its user's consent to bootstrap with nodes of these accounts. An
+ * account without a name may be the same account. Letter case is ignored, as Windows ignores it.
+ */
+export function needsConsent(
+  { isIdentified, account }: BootstrapGroup,
+  peerAccounts: readonly string[],
+): boolean {
+  if (isIdentified || account === "") return false;
+  return peerAccounts.some(
+    (other) => other !== "" && other.toLowerCase() !== account.toLowerCase(),
+  );
+}

@@ -46,9 +46,14 @@ export async function confirmAction(
   context: CommandContext,
 ): Promise<boolean> {
   const answer = await promptUser(`${question} [y/N] `, cluster, context);
-  if (/^y(es)?$/i.test(answer ?? "")) return true;
+  if (isYes(answer ?? "")) return true;
   context.terminal.printMessage(declinedMessage);
   return false;
+}
+
+/** Reports whether a line that the user has typed means yes. */
+export function isYes(answer: string): boolean {
+  return /^y(es)?$/i.test(answer.trim());
 }
 
 /**

@@ -96,6 +96,8 @@ export const NODE_LOCAL_TYPES: ReadonlySet<Diagnostic["type"]> = new Set<Diagnos
   "two clusters",
   "bootstrap conflict",
   "shared id",
+  "cannot ask",
+  "not confirmed",
   "superseded",
   "clock skew",
   "missing entries",

@@ -46,6 +46,7 @@ const RANKING = [
   "key mismatch",
   "cluster name mismatch",
   "peer blocked",
+  "cannot ask",
 
   // No node responds, or some cannot be discovered.
   "local node stopped",
@@ -58,6 +59,7 @@ const RANKING = [
   // A member is missing, or cannot do its work. Repairs that need a leader come last.
   "not bootstrapped",
   "undiscovered",
+  "not confirmed",
   "disk full",
   "unreachable",
   "moved to successor",

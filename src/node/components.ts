@@ -134,6 +134,7 @@ function createFoundation(
     initialVoters: options.initialVoters,
     record: identity.bootstrapRecord,
     hasJoined: identity.member,
+    group: options.consent,
   });
   const pauses = new PauseMonitor(timings.electionMinMs - timings.heartbeatMs, env.cpuTimeMs);
   const scheduler = new LoopScheduler(clock, pauses, () => receivers().loop.runIteration());

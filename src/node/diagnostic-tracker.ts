@@ -67,6 +67,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "problem",
   "clockMs",
   "logTimeMs",
+  "unconfirmed",
 ]);
 
 /** A problem that exists now, and the state of its reporting. */

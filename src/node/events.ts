@@ -73,7 +73,7 @@ export type NodeEvent =
       readonly initialMembers: readonly PeerName[];
       /** The number of voters that can fail without a loss of the quorum. */
       readonly failureTolerance: number;
-      /** Whether the initial members were started by more than one user. */
+      /** Whether the initial members have several users, and this node has not asked about them. */
       readonly hasMixedUsers: boolean;
     }
   /** The node has won an election or has learned of a leader. */

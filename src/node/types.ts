@@ -1,5 +1,7 @@
 /** Defines the options, the interface and the default settings of a node. */
 
+import type { BootstrapGroup } from "../base/access.ts";
+import type { PeerName } from "../diagnostics/format.ts";
 import type { Histogram } from "../base/histogram.ts";
 import type { Address } from "../base/hosts.ts";
 import type { LogIndex, NodeId, NodeIdentity } from "../base/types.ts";
@@ -38,6 +40,8 @@ export interface NodeOptions {
    * the node calls it only while it has no bootstrap record.
    */
   readonly localMembers?: () => readonly LocalMember[];
+  /** The means to ask the user about the nodes of other accounts. Without it, none is asked for. */
+  readonly consent?: BootstrapConsent;
   /** Addresses to contact in addition to discovery, as HOST, HOST:PORT or ID=HOST:PORT. */
   readonly peers: readonly string[];
   /** The directory for the log, the term, the vote and the identity. It is created if necessary. */
@@ -269,3 +273,15 @@ export const DEFAULT_LIMITS: RaftLimits = {
   maxUncommittedBytes: 64 << 20,
   maxUncommittedEntries: 1_000_000,
 };
+
+/** The state of the question whether a node may bootstrap with certain peers. */
+export type ConsentAnswer = "yes" | "pending" | "cannot ask";
+
+/** Lets a node ask its user before it bootstraps with the nodes of other accounts. */
+export interface BootstrapConsent extends BootstrapGroup {
+  /**
+   * Asks about `peers`, or withdraws the question if the list is empty. The node calls it several
+   * times a second, so it must not block. A "yes" applies only to the peers of that call.
+   */
+  poll(peers: readonly (PeerName & Pick<NodeIdentity, "incarnation">)[]): ConsentAnswer;
+}

@@ -30,6 +30,21 @@ describe("an exhaustive search of the bootstrap protocol", () => {
     expect(result.states).toBeGreaterThan(searchBootstrapStates({ wipes: 0, crashes: 1 }).states);
   }, 120_000);
 
+  it("finds no order of events in which a node bootstraps without its user's yes", () => {
+    const result = searchBootstrapStates({ wipes: 0, crashes: 0, asks: true });
+    expect(result.path).toEqual([]);
+    expect(result).toMatchObject({ failure: null, isComplete: true });
+    expect(result.states).toBeGreaterThan(searchBootstrapStates({ wipes: 0, crashes: 0 }).states);
+  }, 120_000);
+
+  it("never sees a yes omitted in the first 150,000 states with one disk wipe and one crash", () => {
+    const shouldStop = (states: number): boolean => states >= 150_000;
+    const result = searchBootstrapStates({ wipes: 1, crashes: 1, asks: true, shouldStop });
+    expect(result.path).toEqual([]);
+    expect(result.failure).toBeNull();
+    expect(result.states).toBeGreaterThanOrEqual(150_000);
+  }, 120_000);
+
   it("never sees two clusters form in the first 150,000 states with two disk wipes and one crash", () => {
     const shouldStop = (states: number): boolean => states >= 150_000;
     const result = searchBootstrapStates({ wipes: 2, crashes: 1, shouldStop });

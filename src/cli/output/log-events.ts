@@ -35,6 +35,8 @@ export const EVENT_LEVELS = {
 
   "bootstrap.waiting": "info",
   "bootstrap.completed": "info",
+  "bootstrap.unconfirmed": "info",
+  "bootstrap.cannot_ask": "warn",
   "bootstrap.mixed_users": "warn",
   "bootstrap.not_initial_member": "warn",
   "bootstrap.members_mismatch": "error",
@@ -201,6 +203,8 @@ export const DIAGNOSTIC_EVENTS: Readonly<
   "discovery failed": ["network.discovery_failed", "diagnostic.cleared"],
   "peer blocked": ["network.peer_blocked", "diagnostic.cleared"],
   "not bootstrapped": ["bootstrap.waiting", null],
+  "not confirmed": ["bootstrap.unconfirmed", null],
+  "cannot ask": ["bootstrap.cannot_ask", null],
   "initial members mismatch": ["bootstrap.members_mismatch", "diagnostic.cleared"],
   "timing mismatch": ["peer.timing_mismatch", "diagnostic.cleared"],
   "cluster name mismatch": ["peer.other_cluster", null],

@@ -24,7 +24,7 @@ import { whichIsSuccessor } from "../../formats/successor.ts";
 import { hasKeyTag, type ClusterKey } from "../../network/transport/key.ts";
 import { formatTimings, type LocalMember } from "../types.ts";
 import { type InitialMember, incarnationIn, isSameIds, isSameRecord } from "./bootstrap-record.ts";
-import { type BootstrapState, hasLog } from "./bootstrap-state.ts";
+import { type BootstrapState, hasLog, isHeldPeer } from "./bootstrap-state.ts";
 import { awaitedSuccessorOf } from "../recovery/successors.ts";
 
 /**
@@ -183,6 +183,28 @@ function diagnoseDeclining(state: BootstrapState, hellos: readonly NodeHello[]):
   );
   const peers = declining.map(nameOf).toSorted((a, b) => a.id - b.id);
   return peers.length === 0 ? [] : [{ type: "bootstrap declined", peers }];
+}
+
+/**
+ * Reports the nodes whose users have yet to confirm the initial members, once all are connected.
+ *
+ * @param canAsk - False if this node has no terminal in which to ask its own user.
+ */
+export function diagnoseConsent(
+  state: BootstrapState,
+  self: PeerName,
+  canAsk: boolean,
+): readonly Diagnostic[] {
+  const { phase, peersToConfirm, effectiveVoters } = state;
+  const mustConfirm = peersToConfirm.length > 0;
+  if (mustConfirm && !canAsk)
+    return [{ type: "cannot ask", id: state.id, peers: peersToConfirm.map(nameOf) }];
+  const isNext = phase === "accepted" || (phase === "waiting" && state.waitingFor.length === 0);
+  if (!mustConfirm && (!isNext || state.isDeclining || state.hellos.some(hasLog))) return [];
+  const held = state.hellos.filter((each) => effectiveVoters.includes(each.id) && isHeldPeer(each));
+  const unconfirmed = [...(mustConfirm ? [self] : []), ...held.map(nameOf)];
+  if (unconfirmed.length === 0) return [];
+  return [{ type: "not confirmed", unconfirmed: unconfirmed.toSorted((a, b) => a.id - b.id) }];
 }
 
 /** Says at which addresses the host names in `--peers` have led to none of the missing nodes. */

@@ -17,9 +17,14 @@
  * stage while its machine has the data of a stopped member, which the user may have meant to start.
  * It also stays there once it has connected to a member of an existing cluster, whatever the ID of
  * that member. The node is then meant to join that cluster, or one that is recovered from it.
+ *
+ * Under the default name, nothing tells one group of users from the next. A node is then *held* in
+ * the first stage until its user has confirmed the nodes of other accounts.
  */
 
+import { type BootstrapGroup, needsConsent } from "../../base/access.ts";
 import { assert } from "../../base/assert.ts";
+import { splitUserHost } from "../../base/hosts.ts";
 import type { BootstrapRecord, Incarnation, NodeId } from "../../base/types.ts";
 import { isJoinOnly, type NodeHello } from "../../formats/hello.ts";
 import {
@@ -45,6 +50,8 @@ export interface BootstrapStateOptions {
    * Whether the data directory has ever belonged to a member. Such a node never bootstraps again.
    */
   readonly hasJoined: boolean;
+  /** The facts that decide whether the user must confirm the peers. By default, none is needed. */
+  readonly group?: BootstrapGroup | undefined;
 }
 
 /**
@@ -91,6 +98,14 @@ export class BootstrapState {
    */
   isDeclining = false;
   /**
+   * Whether this node neither creates nor accepts a record, because its user has not confirmed all
+   * nodes that the record would list. It may still join an existing cluster.
+   */
+  isHeld = false;
+  /** The data directories of the peers that the user has confirmed. `update` acts on additions. */
+  readonly confirmed = new Set<Incarnation>();
+  readonly #group: BootstrapGroup;
+  /**
    * The last hello of each member that this process has connected to, and whose ID is not that of
    * an initial voter. A member stays here when it disconnects, because `raft recover` or a reboot
    * stops it only for a moment. It is removed when its ID returns without data.
@@ -104,6 +119,7 @@ export class BootstrapState {
     this.initialVoters = [...options.initialVoters].sort((a, b) => a - b);
     this.record = options.record;
     this.hasJoined = options.hasJoined;
+    this.#group = options.group ?? { isIdentified: true, account: "" };
   }
 
   /**
@@ -115,8 +131,8 @@ export class BootstrapState {
    * @param localMembers - The members of any cluster with this name whose data is on this machine.
    *   Each counts as stopped until it is connected, because only its hello keeps the peers from
    *   bootstrapping.
-   * @param isListening - True while this node must create no record, because running members may
-   *   not have had the time to respond.
+   * @param isListening - True while running nodes may not have had the time to respond. This node
+   *   then creates no record. Nor does it accept one with a node that might need confirmation.
    */
   update(
     hellos: readonly NodeHello[],
@@ -130,7 +146,9 @@ export class BootstrapState {
     const hasStoppedMember = localMembers.some((each) => !this.isConnected(each));
     this.isDeclining =
       this.record === null && (isJoinOnly(this) || hasStoppedMember || this.isBesideLaterMember());
+    this.isHeld = this.record === null && !this.isDeclining && this.#lacksConsent(isListening);
     if (this.hasJoined || this.isDeclining) return;
+    if (this.isHeld) return;
     this.record ??= this.#findPeerRecord() ?? (isListening ? null : this.#maybeCreateRecord());
     if (this.record === null || this.phase === "copy") return;
     this.hasJoined = this.#isAcceptedByAll(this.record);
@@ -153,6 +171,7 @@ export class BootstrapState {
     this.record = record;
     this.hasJoined = true;
     this.isDeclining = false;
+    this.isHeld = false;
   }
 
   /** The stage of the bootstrap that this node has reached. */
@@ -191,10 +210,12 @@ export class BootstrapState {
 
   /**
    * Returns the connected initial members, sorted by ID, for this node's hello. A node that
-   * declines returns none, so that no peer accepts a record that could never be complete.
+   * declines returns none, so that no peer accepts a record that could never be complete. A held
+   * node returns only itself, which has the same effect and tells the peers why (`isHeldPeer`).
    */
   connectedMembers(): readonly { readonly id: NodeId; readonly incarnation: Incarnation }[] {
     if (this.isDeclining) return [];
+    if (this.isHeld) return [{ id: this.id, incarnation: this.incarnation }];
     return this.effectiveVoters.flatMap((id) =>
       this.hellosFrom(id).map(({ incarnation }) => ({ id, incarnation })),
     );
@@ -228,6 +249,50 @@ export class BootstrapState {
   get disconnectedMembers(): readonly NodeHello[] {
     if (!this.isDeclining || isJoinOnly(this)) return [];
     return [...this.#laterMembers.values()].filter(({ id }) => this.hellosFrom(id).length === 0);
+  }
+
+  /**
+   * The other initial members, sorted by ID, if the user must confirm them now. The list is empty
+   * while one of them is missing or ambiguous, so that the user only ever sees a whole cluster.
+   */
+  get peersToConfirm(): readonly NodeHello[] {
+    if (!this.isHeld) return [];
+    const ids = this.#findPeerRecord()?.initialMembers.map(({ id }) => id) ?? this.initialVoters;
+    const peers = this.#candidates().toSorted((a, b) => a.id - b.id);
+    const isWhole = isSameIds(
+      peers.map(({ id }) => id),
+      ids.filter((id) => id !== this.id),
+    );
+    return isWhole ? peers : [];
+  }
+
+  /** Returns the connected peers that would be in this node's bootstrap record. */
+  #candidates(): readonly NodeHello[] {
+    const record = this.#findPeerRecord();
+    return this.hellos.filter(({ id, incarnation, bootstrapRecord, initialVoters }) => {
+      if (id === this.id) return false;
+      if (record !== null) return incarnationIn(record, id) === incarnation;
+      const areVoters = [id, this.id].every((each) => this.initialVoters.includes(each));
+      return areVoters && bootstrapRecord === null && isSameIds(initialVoters, this.initialVoters);
+    });
+  }
+
+  /** Reports whether this node's record would list a node that the user may not want. */
+  #lacksConsent(isListening: boolean): boolean {
+    const hasOtherAccount = (peers: readonly NodeHello[]): boolean =>
+      needsConsent(
+        this.#group,
+        peers.map(({ userHost }) => splitUserHost(userHost).user),
+      );
+    const peers = this.#candidates();
+    const isNew = ({ incarnation }: { readonly incarnation: Incarnation }): boolean =>
+      incarnation !== this.incarnation && !this.confirmed.has(incarnation);
+    if (hasOtherAccount(peers.filter(isNew))) return true;
+    // A record does not name accounts. If one of its nodes stays out of reach, this node relies on
+    // the peers, provided that they all belong to its own user.
+    const listed = this.#findPeerRecord()?.initialMembers ?? [];
+    const hasUnknown = listed.some((each) => isNew(each) && !this.isConnected(each));
+    return hasUnknown && !this.#group.isIdentified && (isListening || hasOtherAccount(peers));
   }
 
   /**
@@ -300,4 +365,9 @@ export function hasLog({ id, incarnation, bootstrapRecord, hasJoined }: NodeHell
   return (
     hasJoined || (bootstrapRecord !== null && incarnationIn(bootstrapRecord, id) !== incarnation)
   );
+}
+
+/** Reports whether a peer waits for its user to confirm the initial members. */
+export function isHeldPeer({ incarnation, connectedMembers }: NodeHello): boolean {
+  return connectedMembers.length === 1 && connectedMembers[0]!.incarnation === incarnation;
 }

@@ -4,6 +4,7 @@
  * replaced.
  */
 
+import { needsConsent } from "../../base/access.ts";
 import { assert } from "../../base/assert.ts";
 import { familyOf, isLoopback, splitUserHost } from "../../base/hosts.ts";
 import type {
@@ -32,11 +33,13 @@ import type { Connection } from "../../network/transport/types.ts";
 import type { DataDirectory } from "../data-directory.ts";
 import type { Emit } from "../events.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "../peers.ts";
-import type { LocalMember, NodeOptions } from "../types.ts";
+import type { ConsentAnswer, LocalMember, NodeOptions } from "../types.ts";
 import {
   diagnoseBootstrap,
+  diagnoseConsent,
   diagnoseTimings,
   diagnoseWrongId,
+  nameOf,
   type ObservedCluster,
 } from "./bootstrap-diagnostics.ts";
 import type { InitialMember } from "./bootstrap-record.ts";
@@ -74,7 +77,10 @@ type MembershipNotice = Configuration & Pick<NodeHello, "clusterId" | "createdAt
 
 /** The dependencies of `Bootstrapper`. */
 export interface BootstrapperDependencies {
-  readonly options: Pick<NodeOptions, "key" | "timings" | "loopbackOnly" | "localMembers">;
+  readonly options: Pick<
+    NodeOptions,
+    "key" | "timings" | "loopbackOnly" | "localMembers" | "consent"
+  >;
   readonly self: NodeIdentity;
   readonly clock: Pick<Clock, "monotonicMs" | "wallMs">;
   readonly endpoint: Pick<Endpoint, "nodes" | "send" | "helloChanged">;
@@ -135,6 +141,10 @@ export class Bootstrapper {
    * the network, so a slow start does not count as listening.
    */
   #firstCheckMs: MonotonicMs | null = null;
+  /** The time since which a peer has offered a record that lists this node, or null. */
+  #offeredMs: MonotonicMs | null = null;
+  /** The latest state of the question to the user. */
+  #answer: ConsentAnswer = "pending";
 
   constructor(deps: BootstrapperDependencies) {
     this.#deps = deps;
@@ -398,7 +408,9 @@ export class Bootstrapper {
     const wrongId = diagnoseWrongId(bootstrapState, cluster, this.#localMembers(), problems);
     // The remedies for lost data would discard the data of a member, so they are omitted.
     if (wrongId !== null) return [wrongId];
-    const diagnostics = [...timings, ...problems];
+    const self = peers.nameOf(this.#deps.self.id);
+    const consent = diagnoseConsent(bootstrapState, self, this.#answer !== "cannot ask");
+    const diagnostics = [...timings, ...problems, ...consent];
     const removal = this.#removalDiagnostic;
     // Omit the advice to replace this member if another diagnostic already explains the situation,
     // because the notice may come from a cluster that has lost its quorum.
@@ -485,26 +497,51 @@ export class Bootstrapper {
   advance(): BootstrapRecord | null {
     const { bootstrapState, peers, endpoint, clock } = this.#deps;
     const before = bootstrapState.hellos.length;
+    const wasHeld = bootstrapState.isHeld;
     const nowMs = clock.monotonicMs();
     const isGone = ({ unansweredSinceMs }: Connection): boolean =>
       this.isBootstrapping && nowMs - unansweredSinceMs >= BOOTSTRAP_PEER_TIMEOUT_MS;
     const connections = endpoint.nodes().filter((connection) => !isGone(connection));
     // A peer announces all its addresses, and diagnostics show the first. Replace them with the
     // address at which the peer is known to be reachable.
-    bootstrapState.update(
-      connections.map(({ remote }) => ({ ...remote.hello, addresses: [peers.addressOf(remote)] })),
-      this.#localMembers(),
-      this.#isListening(nowMs),
-    );
+    const hellos = connections.map(({ remote }) => ({
+      ...remote.hello,
+      addresses: [peers.addressOf(remote)],
+    }));
+    const update = (): void =>
+      bootstrapState.update(hellos, this.#localMembers(), this.#isListening(nowMs, hellos));
+    update();
+    if (this.#pollConsent()) update();
     const record = this.#persist(null);
     if (record !== null) this.#reportBootstrapped(record);
-    if (bootstrapState.hellos.length < before) endpoint.helloChanged(clock.monotonicMs());
+    if (bootstrapState.hellos.length < before || bootstrapState.isHeld !== wasHeld)
+      endpoint.helloChanged(clock.monotonicMs());
     return record;
   }
 
-  /** Reports whether this node is a sole initial voter that still listens for running members. */
-  #isListening(nowMs: MonotonicMs): boolean {
+  /** Keeps the question to the user up to date. Returns true if the user has just said yes. */
+  #pollConsent(): boolean {
     const { options, bootstrapState } = this.#deps;
+    const peers = bootstrapState.peersToConfirm;
+    const names = peers.map((hello) => ({ ...nameOf(hello), incarnation: hello.incarnation }));
+    this.#answer = options.consent?.poll(names) ?? "pending";
+    if (this.#answer !== "yes") return false;
+    for (const { incarnation } of peers) bootstrapState.confirmed.add(incarnation);
+    return true;
+  }
+
+  /**
+   * Reports whether this node still gives running nodes time to respond. A sole initial voter does
+   * so at its start. Any node does so after a peer has offered it a record, to learn the accounts
+   * of the nodes in that record.
+   */
+  #isListening(nowMs: MonotonicMs, hellos: readonly NodeHello[]): boolean {
+    const { options, bootstrapState, self } = this.#deps;
+    const isOffered = hellos.some(({ bootstrapRecord }) =>
+      bootstrapRecord?.initialMembers.some((member) => isSameMember(member, self)),
+    );
+    this.#offeredMs = isOffered ? (this.#offeredMs ?? nowMs) : null;
+    if (this.#offeredMs !== null) return nowMs < this.#offeredMs + BOOTSTRAP_PEER_TIMEOUT_MS;
     if (options.loopbackOnly || bootstrapState.initialVoters.length !== 1) return false;
     return this.#firstCheckMs === null || nowMs < this.#firstCheckMs + SOLE_VOTER_LISTEN_MS;
   }
@@ -532,11 +569,12 @@ export class Bootstrapper {
   }
 
   #reportBootstrapped(record: BootstrapRecord): void {
-    const { peers, directory, emit } = this.#deps;
+    const { peers, directory, bootstrapState, emit } = this.#deps;
     const initialMembers = record.initialMembers.map(({ id }) => peers.nameOf(id));
-    const users = new Set(initialMembers.map(({ userHost }) => splitUserHost(userHost ?? "").user));
-    // A user without a name, as in many containers, may be the same user.
-    users.delete("");
+    const accounts = initialMembers.map(({ userHost }) => splitUserHost(userHost ?? "").user);
+    const areMixed = accounts.some((account) =>
+      needsConsent({ isIdentified: false, account }, accounts),
+    );
     assert(directory.clusterId !== null, "a bootstrapped cluster has an ID");
     emit({
       type: "bootstrapped",
@@ -544,7 +582,7 @@ export class Bootstrapper {
       clusterId: directory.clusterId,
       initialMembers,
       failureTolerance: initialMembers.length - majorityOf(initialMembers.length),
-      hasMixedUsers: users.size > 1,
+      hasMixedUsers: areMixed && bootstrapState.confirmed.size === 0,
     });
   }
 

@@ -4,9 +4,12 @@
  * A modeled node is immutable, and each transition returns the next node. Equal nodes and equal
  * hellos are interned (represented by one object), so they can be compared with `===`. Transitions
  * are cached, so the production `BootstrapState` runs only once for each pair of node and input.
+ *
+ * A node that *asks* runs under an account of its own, and needs its user's confirmation. Its hello
+ * has every peer that the process has ever listed as connected, which covers all outdated hellos.
  */
 
-import type { NodeId } from "../../../src/base/types.ts";
+import type { Incarnation, NodeId } from "../../../src/base/types.ts";
 import { diagnosePeers } from "../../../src/node/bootstrap/bootstrap-diagnostics.ts";
 import { createBootstrapRecord } from "../../../src/node/bootstrap/bootstrap-record.ts";
 import { BootstrapState } from "../../../src/node/bootstrap/bootstrap-state.ts";
@@ -37,6 +40,8 @@ interface NodeFields {
   readonly delayedHellos: readonly NodeHello[];
   /** Whether this process has no record, and has received `SURVIVOR_HELLO` at any time. */
   readonly knowsSurvivor: boolean;
+  /** The peers that the user has confirmed to this process, until it accepts a record. */
+  readonly confirmed: readonly Incarnation[];
 }
 
 /** A data directory, the process that runs on it, and the hellos in flight to that process. */
@@ -45,7 +50,8 @@ export interface ModelNode extends NodeFields {
   readonly text: string;
   /** A number that identifies the node's state, for each permutation in `ID_PERMUTATIONS`. */
   readonly stateNumbers: readonly number[];
-  /** The cached results of `afterHello` (by hello) and `afterDisconnect` (by boot ID). */
+  /** The cached results of `afterHello` (by hello) and `afterDisconnect` (by boot ID) and
+   *  `afterYes`. */
   readonly afterInput: Map<NodeHello | string, ModelNode>;
   /** The cached results of `withDelayedHello`. */
   readonly afterDelay: Map<NodeHello, ModelNode>;
@@ -55,7 +61,8 @@ export interface ModelNode extends NodeFields {
 type HelloFields = Pick<
   NodeHello,
   "id" | "incarnation" | "bootCount" | "bootstrapRecord" | "hasJoined"
->;
+> &
+  Partial<Pick<NodeHello, "userHost" | "connectedMembers">>;
 
 const nodesByText = new Map<string, ModelNode>();
 const stateNumbersByText = new Map<string, number>();
@@ -75,9 +82,30 @@ export const SURVIVOR_HELLO = internHello({
 });
 
 /** Returns a node whose process has just started and is not connected to any peer. */
-export function startedNode(fields: HelloFields): ModelNode {
+export function startedNode(fields: HelloFields, asks: boolean): ModelNode {
+  const userHost = asks ? `user${fields.id}@lab` : "";
   const unconnected = { peerHellos: [], acceptedBy: [], delayedHellos: [], knowsSurvivor: false };
-  return advance({ hello: internHello(fields), ...unconnected });
+  const hello = internHello({ ...fields, userHost, connectedMembers: [] });
+  return advance({ hello, ...unconnected, confirmed: [] });
+}
+
+/** Returns the state of `node` after its user has said yes, or `node` if no question is open. */
+export function afterYes(node: ModelNode): ModelNode {
+  return cached(node.afterInput, "yes", () => {
+    const { peersToConfirm } = createBootstrapState(node, node.peerHellos);
+    const added = peersToConfirm.map(({ incarnation }) => incarnation);
+    return advance({ ...node, confirmed: [...new Set([...node.confirmed, ...added])] });
+  });
+}
+
+/** Returns true if `node` waits for a confirmation. */
+export function isHeld(node: ModelNode): boolean {
+  return createBootstrapState(node, node.peerHellos).isHeld;
+}
+
+/** Returns true if the node with this hello needs its user's confirmation. */
+export function asksUser({ userHost }: NodeHello): boolean {
+  return userHost !== "";
 }
 
 /**
@@ -127,7 +155,11 @@ export function canDiagnose(node: ModelNode, running: readonly NodeHello[]): boo
 export function internHello(fields: HelloFields): NodeHello {
   const { id, incarnation, bootCount, bootstrapRecord, hasJoined } = fields;
   const bootId = `${incarnation}.${bootCount}`;
-  const hello = helloOf({ id, incarnation, bootCount, bootstrapRecord, hasJoined, bootId });
+  const { userHost = "", connectedMembers = [] } = fields;
+  const hello = helloOf({
+    ...{ id, incarnation, bootCount, bootstrapRecord, hasJoined, bootId, userHost },
+    connectedMembers: bootstrapRecord === null ? connectedMembers : [],
+  });
   return cached(hellosByText, formatHello(hello), () => hello);
 }
 
@@ -138,7 +170,9 @@ export function internHello(fields: HelloFields): NodeHello {
  */
 export function formatHello(hello: NodeHello, ids: string = ID_PERMUTATIONS[0]): string {
   const { bootId, hasJoined } = hello;
-  return `${permuteId(bootId, ids)} ${formatRecord(hello, ids)}${hasJoined ? " member" : ""}`;
+  const listed = hello.connectedMembers.map(({ incarnation }) => permuteId(incarnation, ids));
+  const consent = asksUser(hello) ? ` lists(${listed.sort().join("")})` : "";
+  return `${permuteId(bootId, ids)} ${formatRecord(hello, ids)}${hasJoined ? " member" : ""}${consent}`;
 }
 
 /**
@@ -159,8 +193,18 @@ function permuteId(text: string, ids: string): string {
 
 /** Runs the production state machine on a node's peer hellos, and returns the resulting node. */
 function advance(node: NodeFields): ModelNode {
-  const { record, hasJoined, acceptedBy } = createBootstrapState(node, node.peerHellos);
-  const hello = internHello({ ...node.hello, bootstrapRecord: record, hasJoined });
+  const state = createBootstrapState(node, node.peerHellos);
+  const { record, hasJoined, acceptedBy } = state;
+  const added = (asksUser(node.hello) ? state.connectedMembers() : []).filter(
+    (peer) => peer.id !== state.id && !lists(node.hello, peer),
+  );
+  const connectedMembers = [...node.hello.connectedMembers, ...added];
+  const hello = internHello({
+    ...node.hello,
+    bootstrapRecord: record,
+    hasJoined,
+    connectedMembers,
+  });
   return internNode({ ...node, hello, acceptedBy: [...acceptedBy] });
 }
 
@@ -168,14 +212,23 @@ function advance(node: NodeFields): ModelNode {
 function createBootstrapState(node: NodeFields, peerHellos: readonly NodeHello[]): BootstrapState {
   const { id, incarnation, bootstrapRecord: record, hasJoined } = node.hello;
   const identity = { cluster: CLUSTER, id, incarnation, initialVoters: NODE_IDS };
-  const state = new BootstrapState({ ...identity, record, hasJoined });
+  const group = { isIdentified: !asksUser(node.hello), account: `user${id}` };
+  const state = new BootstrapState({ ...identity, record, hasJoined, group });
+  for (const peer of node.confirmed) state.confirmed.add(peer);
   for (const peerId of node.acceptedBy) state.acceptedBy.add(peerId);
   if (node.knowsSurvivor) state.update([SURVIVOR_HELLO]);
   // Each peer claims to be connected only to the receiving node. A peer's other connections thus
   // never prevent a node from accepting a record, so the search covers more executions than are
   // really possible.
-  state.update(peerHellos.map((hello) => ({ ...hello, connectedMembers: [{ id, incarnation }] })));
+  const connectedTo = (peer: NodeHello): NodeHello["connectedMembers"] =>
+    !asksUser(peer) || lists(peer, node.hello) ? [{ id, incarnation }] : [peer];
+  state.update(peerHellos.map((hello) => ({ ...hello, connectedMembers: connectedTo(hello) })));
   return state;
+}
+
+/** Returns true if `hello` lists the data directory of `peer` as connected. */
+function lists(hello: NodeHello, peer: { readonly incarnation: Incarnation }): boolean {
+  return hello.connectedMembers.some(({ incarnation }) => incarnation === peer.incarnation);
 }
 
 /**
@@ -185,8 +238,8 @@ function createBootstrapState(node: NodeFields, peerHellos: readonly NodeHello[]
  * - A member ignores all hellos.
  * - A node that has accepted a bootstrap record reacts only to a different record, or to its own
  *   record from a member or from a peer that is not in `acceptedBy` yet.
- * - A node without a record immediately adopts any record that lists it. The order of its peers is
- *   therefore irrelevant, and so is a delayed hello that is not newer than the sender's last hello.
+ * - A node without a record adopts any record that lists it, unless it is held. The order of its
+ *   peers is irrelevant, and so is a delayed hello that is not newer than the sender's last hello.
  */
 function internNode({ hello, ...node }: NodeFields): ModelNode {
   const localRecord = formatRecord(hello);
@@ -203,17 +256,19 @@ function internNode({ hello, ...node }: NodeFields): ModelNode {
   const acceptedBy = hello.hasJoined ? [] : node.acceptedBy;
   const knowsSurvivor =
     hello.bootstrapRecord === null && (node.knowsSurvivor || peerHellos.includes(SURVIVOR_HELLO));
+  const confirmed = hello.bootstrapRecord === null ? node.confirmed : [];
   const texts = ID_PERMUTATIONS.map((ids) => {
     const helloLists = [peerHellos, delayedHellos].map((hellos) =>
       hellos.map((peer) => formatHello(peer, ids)).sort(),
     );
     const acceptedIds = acceptedBy.map((id) => `${ids[id - 1]}`).sort();
     const memory = knowsSurvivor ? ["knows 4"] : [];
-    return [formatHello(hello, ids), ...helloLists, acceptedIds, ...memory].join(" | ");
+    const answers = confirmed.map((peer) => `yes to ${permuteId(peer, ids)}`).sort();
+    return [formatHello(hello, ids), ...helloLists, acceptedIds, ...memory, ...answers].join(" | ");
   });
   const [text = ""] = texts;
   return cached(nodesByText, text, () => ({
-    ...{ hello, peerHellos, acceptedBy, delayedHellos, knowsSurvivor, text },
+    ...{ hello, peerHellos, acceptedBy, delayedHellos, knowsSurvivor, confirmed, text },
     stateNumbers: texts.map((key) =>
       cached(stateNumbersByText, key, () => stateNumbersByText.size),
     ),
@@ -227,7 +282,8 @@ function isCoveredBy(hello: NodeHello, latest: NodeHello): boolean {
   if (hello.bootId !== latest.bootId) return false;
   return (
     (hello.bootstrapRecord === null || latest.bootstrapRecord !== null) &&
-    (!hello.hasJoined || latest.hasJoined)
+    (!hello.hasJoined || latest.hasJoined) &&
+    (latest.bootstrapRecord !== null || hello.connectedMembers.every((peer) => lists(latest, peer)))
   );
 }
 

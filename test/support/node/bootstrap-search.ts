@@ -8,6 +8,9 @@
  * A search can include a *survivor*: a running member of an earlier cluster, whose ID is not that
  * of an initial voter. Each node may connect to it and disconnect from it at any time.
  *
+ * A search can also give each node an account of its own. Each node is then held until its user
+ * says yes, which may happen at any time while the question is open.
+ *
  * States that differ only by a permutation of the node IDs are explored once, because the protocol
  * uses the order of IDs only for sorting.
  */
@@ -16,12 +19,15 @@ import type { NodeHello } from "../../../src/formats/hello.ts";
 import {
   afterDisconnect,
   afterHello,
+  afterYes,
+  asksUser,
   canDiagnose,
   EMPTY_DIRECTORY,
   formatHello,
   formatRecord,
   ID_PERMUTATIONS,
   internHello,
+  isHeld,
   type ModelNode,
   NODE_IDS,
   startedNode,
@@ -54,6 +60,8 @@ export interface SearchOptions {
   readonly crashes: number;
   /** Whether node 4 of an earlier cluster is running. The default is false. */
   readonly hasSurvivor?: boolean;
+  /** Whether each node needs its user's confirmation. The default is false. */
+  readonly asks?: boolean;
   /** Called periodically with the number of states visited. Return true to end the search. */
   readonly shouldStop?: (states: number) => boolean;
 }
@@ -75,10 +83,13 @@ export function searchBootstrapStates({
   wipes,
   crashes,
   hasSurvivor = false,
+  asks = false,
   shouldStop = () => false,
 }: SearchOptions): SearchResult {
   const initial: ClusterState = {
-    nodes: NODE_IDS.map((id) => startedNode({ ...EMPTY_DIRECTORY, id, incarnation: `${id}` })),
+    nodes: NODE_IDS.map((id) =>
+      startedNode({ ...EMPTY_DIRECTORY, id, incarnation: `${id}` }, asks),
+    ),
     memberships: [],
     wipesLeft: wipes,
     crashesLeft: crashes,
@@ -91,7 +102,7 @@ export function searchBootstrapStates({
     if (visited.has(keyOf(state, 0))) return null;
     for (const permutation of ID_PERMUTATIONS.keys()) visited.add(keyOf(state, permutation));
     queue.push(state);
-    return findBootstrapBesideSurvivor(state) ?? findViolation(state);
+    return findBootstrapBesideSurvivor(state) ?? findMissingConsent(state) ?? findViolation(state);
   };
   visit(initial);
   // The array iterator also yields the states that `visit` appends during the loop.
@@ -107,12 +118,12 @@ export function searchBootstrapStates({
   return { states: visited.size, isComplete: true, failure: null, path: [] };
 }
 
-/** Yields each state that one hello, disconnection, restart or wipe produces from `state`. */
+/** Yields each state that one hello, disconnection, yes, restart or wipe produces from `state`. */
 function* nextStates(state: ClusterState): Generator<ClusterState> {
   const { nodes, wipesLeft, crashesLeft } = state;
   for (const [position, node] of nodes.entries()) {
     const { hello } = node;
-    const outcomes = outcomesOf(state, node);
+    const outcomes = [...outcomesOf(state, node), afterYes(node)];
     for (const next of outcomes) if (next !== node) yield replaceNode(state, position, next);
     // A node writes its bootstrap record before its membership, so it can also crash between the
     // two writes.
@@ -121,12 +132,15 @@ function* nextStates(state: ClusterState): Generator<ClusterState> {
     );
     const durable = [hello, ...interrupted.map((next) => ({ ...next.hello, hasJoined: false }))];
     for (const persisted of crashesLeft > 0 ? durable : []) {
-      const restarted = startedNode({ ...persisted, bootCount: hello.bootCount + 1 });
+      const restarted = startedNode(
+        { ...persisted, bootCount: hello.bootCount + 1 },
+        asksUser(hello),
+      );
       yield replaceNode({ ...state, crashesLeft: crashesLeft - 1 }, position, restarted);
     }
     if (wipesLeft === 0) continue;
     const incarnation = hello.incarnation + WIPED_SUFFIX;
-    const wiped = startedNode({ ...EMPTY_DIRECTORY, id: hello.id, incarnation });
+    const wiped = startedNode({ ...EMPTY_DIRECTORY, id: hello.id, incarnation }, asksUser(hello));
     yield replaceNode({ ...state, wipesLeft: wipesLeft - 1 }, position, wiped);
   }
 }
@@ -159,6 +173,29 @@ function findBootstrapBesideSurvivor(state: ClusterState): string | null {
 }
 
 /**
+ * Checks that no hello makes a node accept a record with a peer that its user has not confirmed.
+ * Also checks that no record lists a node whose user has never said yes, because its peers would
+ * have to be wiped if that user declined.
+ *
+ * @returns A description of the violation, or null.
+ */
+function findMissingConsent(state: ClusterState): string | null {
+  const membersOf = ({ hello }: ModelNode): readonly string[] =>
+    hello.bootstrapRecord?.initialMembers.map(({ incarnation }) => incarnation) ?? [];
+  for (const node of state.nodes) {
+    const { hello, confirmed, text } = node;
+    if (!asksUser(hello) || hello.bootstrapRecord !== null) continue;
+    const allowed = [hello.incarnation, ...confirmed];
+    if (outcomesOf(state, node).some((next) => membersOf(next).some((m) => !allowed.includes(m))))
+      return `a node accepts a record with a peer that its user has not confirmed: ${text}`;
+    const isListed = state.nodes.some((other) => membersOf(other).includes(hello.incarnation));
+    if (isListed && hello.bootCount === 1 && confirmed.length === 0)
+      return `a record lists a node whose user has never said yes: ${text}`;
+  }
+  return null;
+}
+
+/**
  * Returns the cluster state in which `node` replaces the node at `position`. If the node's hello
  * has changed, its previous hello remains in flight to the other nodes.
  */
@@ -182,7 +219,8 @@ function replaceNode(state: ClusterState, position: number, node: ModelNode): Cl
  * 2. If no node was wiped, all nodes become members.
  * 3. If two data directories have been members, the cluster may have acknowledged an entry. To keep
  *    that entry reachable, all nodes that have the record become members if they form a quorum.
- * 4. Every node that remains a non-member reports a diagnostic.
+ * 4. Every node that remains a non-member reports a diagnostic. A held node need not, if the peer
+ *    whose record it cannot confirm does.
  *
  * Only the first applies if a node knows of the survivor, because the others then wait for it.
  *
@@ -203,13 +241,15 @@ function findViolation(state: ClusterState): string | null {
   if (mayHaveAcknowledged && withRecord.some((node) => nonMembers.includes(node)))
     return `an intact quorum has record ${record}, but not all of its nodes become members: ${formatNodes()}`;
   const hellos = nodes.map(({ hello }) => hello);
-  const lacksDiagnostic = nonMembers.some((node) => !canDiagnose(node, hellos));
+  const silent = nonMembers.filter((node) => !canDiagnose(node, hellos));
+  const lacksDiagnostic = silent.length === nonMembers.length || !silent.every(isHeld);
   return lacksDiagnostic ? `a node waits without reporting a diagnostic: ${formatNodes()}` : null;
 }
 
 /**
  * Runs the cluster without faults until its state stops changing. Each node disconnects from dead
  * processes and receives the current hello of every other node. Delayed hellos never arrive.
+ * Every user says yes.
  */
 function runUntilStable(state: ClusterState): ClusterState {
   let current = state;
@@ -222,6 +262,7 @@ function runUntilStable(state: ClusterState): ClusterState {
       if (hello.id === id) continue;
       current = replaceNode(current, position, afterHello(current.nodes[position]!, hello));
     }
+    current = replaceNode(current, position, afterYes(current.nodes[position]!));
   }
   return current === state ? current : runUntilStable(current);
 }

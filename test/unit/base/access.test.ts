@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import {
   type AccessPolicy,
   findRefusal,
+  needsConsent,
   type Operation,
   type Refusal,
   type Sender,
@@ -65,5 +66,21 @@ describe("findRefusal", () => {
     expect(actual).toEqual(
       OPERATIONS.map((_, i) => (i > OPERATIONS.indexOf(last) ? refusal : null)),
     );
+  });
+});
+
+describe("needsConsent", () => {
+  it.each([
+    ["one account on all machines", false, "ana", ["ana", "ana"], false],
+    ["one account in different letter case", false, "Ana", ["ana", "ANA"], false],
+    ["a node without peers", false, "ana", [], false],
+    ["another account", false, "ana", ["ana", "dan"], true],
+    ["a peer under sudo", false, "ana", ["ana", "root"], true],
+    ["a peer whose account has no name", false, "ana", ["ana", ""], false],
+    ["another account beside one without a name", false, "ana", ["", "dan"], true],
+    ["a node whose account has no name", false, "", ["ana", "dan"], false],
+    ["a name, a key or peers", true, "ana", ["ben", "dan"], false],
+  ])("decides on %s", (_, isIdentified, account, peerAccounts, expected) => {
+    expect(needsConsent({ isIdentified, account }, peerAccounts)).toBe(expected);
   });
 });

@@ -44,6 +44,7 @@ function openLibc() {
     signal: { args: [int, "usize"], returns: "usize" },
     sigprocmask: { args: [int, pointer, pointer], returns: int },
     strerror: { args: [int], returns: "cstring" },
+    tcflush: { args: [int, int], returns: int },
     waitpid: { args: [int, pointer, int], returns: int },
   }).symbols;
 }

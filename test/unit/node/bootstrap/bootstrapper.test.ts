@@ -34,7 +34,7 @@ function setUp(
   id: number,
   localConfiguration: Configuration | null = null,
   incarnation = `${id}a`,
-  { initialVoters = [1, 2, 3], loopbackOnly = false } = {},
+  { initialVoters = [1, 2, 3], loopbackOnly = false, isIdentified = true } = {},
 ) {
   /** The types of the emitted events, with "hello" for each change of the node's own hello. */
   const events: string[] = [];
@@ -46,6 +46,7 @@ function setUp(
     ...self,
     record: hasJoined ? RECORD : null,
     hasJoined,
+    group: { isIdentified, account: "ana" },
   });
   const identity = { bootstrapRecord: null, createdAtMs: 0, member: hasJoined, successors: [] };
   const core = {
@@ -233,5 +234,21 @@ describe("Bootstrapper", () => {
     expect(diagnose()).toEqual([]);
     receiveNotice("A", configuration(7, [1, 2, 3]));
     expect(diagnose()).toEqual([removed]);
+  });
+});
+
+describe("a node that needs consent for other accounts", () => {
+  it("waits for the unseen node of an offered record before it relies on its own user's peer", () => {
+    const { bootstrapper, bootstrapState, time, receiveHello } = setUp(1, null, "1a", {
+      isIdentified: false,
+    });
+    time.nowMs = 60_000;
+    receiveHello(helloOf({ id: 2, bootstrapRecord: RECORD }));
+    time.nowMs += 2_999;
+    bootstrapper.advance();
+    expect(bootstrapState.record).toBeNull();
+    time.nowMs += 1;
+    bootstrapper.advance();
+    expect(bootstrapState.record).toEqual(RECORD);
   });
 });

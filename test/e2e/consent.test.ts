@@ -1,0 +1,136 @@
+/** Tests that nodes under the default name ask before they bootstrap with another account. */
+import { describe, expect, it, onTestFinished } from "vitest";
+import { freePorts } from "../bench/free-ports.ts";
+import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import type { ProcessFixture } from "../support/e2e/process-fixture.ts";
+import { Screen } from "../support/e2e/screen.ts";
+
+const CTRL_Z = "\u001a";
+const QUESTION = /Form a cluster with [^?]*\? \[y\/N\]/g;
+
+const createUnnamed = (): ProcessFixture => createFixture({ env: { RAFT_CLUSTER: "" } });
+
+/** Runs a command line as `user` in a terminal. `$RAFT` is the executable. */
+function openTerminal(fixture: ProcessFixture, user: string, line: string) {
+  const screen = new Screen(fixture, line, { env: { USER: user, RAFT: fixture.executable } });
+  onTestFinished(() => screen.kill());
+  const waitFor = (pattern: RegExp) =>
+    until(
+      () => `${pattern} in: ${screen.text}`,
+      () => screen.text.search(pattern) >= 0,
+    );
+  const type = (keys: string): void => void screen.child.terminal!.write(keys);
+  return { screen, waitFor, type };
+}
+
+/** Waits until `raft status`, without its line breaks, matches a pattern. */
+async function waitForStatus(fixture: ProcessFixture, pattern: RegExp): Promise<void> {
+  let text = "";
+  await until(
+    () => `${pattern} in: ${text}`,
+    async () => pattern.test((text = (await fixture.run(["status"])).stdout.replace(/\s+/g, " "))),
+  );
+}
+
+describe.skipIf(process.platform === "win32")("a node without a name, a key or peers", () => {
+  it("bootstraps with other accounts only when every user has said yes to the list", async () => {
+    const fixture = createUnnamed();
+    const ana = openTerminal(fixture, "ana", 'exec "$RAFT" up --id 1');
+    await ana.waitFor(/waiting for nodes 2 and 3/);
+    // Neither a whole line nor a part of one may count as the answer to a later question.
+    ana.type("y\ny\ny");
+    const ben = openTerminal(fixture, "ben", 'exec "$RAFT" up --id 2');
+    const cy = openTerminal(fixture, "cy", 'exec "$RAFT" up --id 3');
+    await ana.waitFor(/Form a cluster with node 2 \(ben@\S+\) and node 3 \(cy@\S+\)\?/);
+    await ana.waitFor(/to confirm the initial members.*\[y\/N\] $/);
+    await waitForStatus(fixture, /users of node 1 \(ana@\S+\), node 2 \S+ and node 3 \S+ to conf/);
+    for (const { waitFor, type } of [ben, cy]) {
+      await waitFor(QUESTION);
+      type("y\n");
+    }
+    await waitForStatus(fixture, /the user of node 1 \(ana@\S+\) to confirm/);
+    for (const answer of ["\n", "n\n", "yesterday\n"]) {
+      ana.screen.clear();
+      ana.type(answer);
+      await ana.waitFor(/If those nodes are not your group's.*--cluster NAME.*\[y\/N\] $/);
+    }
+    for (const { screen } of [ben, cy]) expect(screen.text).not.toMatch(/earlier run|bootstrapped/);
+    ana.type("Y\n");
+    for (const { waitFor } of [ana, ben, cy]) await waitFor(/it tolerates the failure.*ready:/);
+  });
+
+  it("waits without a terminal, and leaves its peer free to bootstrap with another node", async () => {
+    const fixture = createUnnamed();
+    const ana = openTerminal(fixture, "ana", 'exec "$RAFT" up --id 1 --size 2');
+    const dan = fixture.start(["up", "--id", "2", "--size", "2", "--data-dir", "dan"], {
+      env: { USER: "dan", XDG_STATE_HOME: `${fixture.directory}/dan` },
+      stdin: "y\n",
+    });
+    await ana.waitFor(QUESTION);
+    ana.type("y\n");
+    await dan.waitForLine(/WARN +\[bootstrap\.cannot_ask\] node 2 cannot ask .* node 1 \(ana@/);
+    await dan.waitForLine(/--cluster NAME/);
+    await ana.waitFor(/waiting for the user of node 2 \(dan@\S+\) to confirm/);
+    await waitForStatus(fixture, /node 2 cannot ask its user/);
+    await dan.stop();
+    await fixture.start(["up", "--id", "2", "--size", "2"], { env: { USER: "ANA" } }).ready();
+  });
+
+  it("reports in the output of -d that it cannot ask", async () => {
+    const fixture = createUnnamed();
+    await fixture.up(1, "--size", "2").waitForLine(/waiting for node 2/);
+    const dan = openTerminal(fixture, "dan", '"$RAFT" up --id 2 --size 2 -d');
+    try {
+      await dan.screen.closed;
+      expect(dan.screen.text).toMatch(/node 2 cannot ask.*--cluster NAME/);
+    } finally {
+      await fixture.mustRun(["stop", "2"]);
+    }
+  });
+
+  it("keeps running as a background job, and asks whenever it is in the foreground", async () => {
+    const fixture = createUnnamed();
+    fixture.start(["up", "--id", "1", "--size", "2", "--cluster", "raft"]);
+    const dan = openTerminal(fixture, "dan", "exec bash --norc -i");
+    dan.type('"$RAFT" up --id 2 --size 2 & echo "job $!."\n');
+    await dan.waitFor(/job \d+\./);
+    const pid = Number(/job (\d+)\./.exec(dan.screen.text)![1]);
+    onTestFinished(() => void process.kill(pid, "SIGKILL"));
+    const expectRunningInBackground = async (): Promise<void> => {
+      await waitForStatus(fixture, /node 2 cannot ask/);
+      dan.type("jobs\n");
+      await dan.waitFor(/Running/);
+      expect(dan.screen.text).not.toMatch(QUESTION);
+    };
+    await dan.waitFor(/node 2 cannot ask/);
+    await expectRunningInBackground();
+    dan.type("fg\n");
+    await dan.waitFor(/user of node 2 \S+ to confirm.*\[y\/N\] $/);
+    dan.type(CTRL_Z);
+    await dan.waitFor(/Stopped/);
+    dan.screen.clear();
+    dan.type("bg\n");
+    await expectRunningInBackground();
+    dan.type("fg\n");
+    await dan.waitFor(QUESTION);
+    dan.type("yes\n");
+    await dan.waitFor(/ready:/);
+  });
+});
+
+describe("a node beside another account's node", () => {
+  it.each(["a name", "a key", "peers"])("does not ask if it has %s", async (kind) => {
+    const fixture = createUnnamed();
+    const [port] = await freePorts(1);
+    const flags = {
+      "a name": ["--cluster", "raft"],
+      "a key": ["--key-file", "raft.key"],
+      peers: ["--peers", `127.0.0.1:${port}`],
+    }[kind]!;
+    if (kind === "a key") await fixture.mustRun(["key", "new", ...flags]);
+    fixture.up(1, "--size", "2", "--port", `${port}`, ...flags);
+    fixture.start(["up", "--id", "2", "--size", "2", ...flags], { env: { USER: "dan" } });
+    await fixture.ready();
+    expect(fixture.formatNodeOutput()).not.toContain("cannot ask");
+  });
+});
