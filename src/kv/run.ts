@@ -35,7 +35,7 @@ export type StoreEvent = PortEvent | RunnerEvent;
 /** The settings of a {@link StoreService}. */
 export interface StoreServiceOptions {
   /** The port for etcd's clients, or null for none. */
-  readonly port: Pick<PortOptions, "endpoint" | "tls" | "sharing"> | null;
+  readonly port: Pick<PortOptions, "endpoint" | "tls" | "users" | "sharing"> | null;
   /** The entry of this server in the member list. */
   readonly identity: Omit<ServerIdentity, "clientUrls">;
   readonly pipe: StorePipe;

@@ -5,7 +5,8 @@
  * travels in the other direction, through the callbacks of the endpoint and the scheduler.
  */
 
-import { familyOf } from "../base/hosts.ts";
+import type { LocalUser } from "../base/access.ts";
+import { type Address, familyOf } from "../base/hosts.ts";
 import type { BootstrapRecord, MonotonicMs, NodeIdentity } from "../base/types.ts";
 import type { Diagnostic } from "../diagnostics/diagnostics.ts";
 import type { Discovery } from "../network/discovery/discovery.ts";
@@ -26,7 +27,7 @@ import { Dispatcher } from "./dispatcher.ts";
 import type { NodeEnvironment } from "./environment.ts";
 import { EventLoop } from "./event-loop.ts";
 import type { Emit } from "./events.ts";
-import { Gatekeeper } from "./gatekeeper.ts";
+import { acceptsNode, Gatekeeper } from "./gatekeeper.ts";
 import { MemberMachines } from "./member-machines.ts";
 import { Maintenance } from "./maintenance.ts";
 import { OutgoingRequests } from "./outgoing-requests.ts";
@@ -118,6 +119,7 @@ function createFoundation(
     hello: () => receivers().description.hello(),
     pendingRequestBytes: () =>
       receivers().requests.queuedBytes + (replica()?.appends.pendingRequestBytes ?? 0),
+    acceptsNode: (address) => acceptsNode(options, () => findUser({ env, socket }, address)),
     transmit: (datagram, address, plaintext) => socket.send(datagram, address, plaintext),
     transmitBatch: socket.sendBatch,
     onHello: (connection, hello, isNew) =>
@@ -169,7 +171,22 @@ function createGatekeeper(
   const machineHosts = () => env.localHosts(familyOf(socket.address.host));
   const network = { machineHosts, containerNetworks, forgetLocalHosts };
   const machines = new MemberMachines({ clock, ...network, peers, endpoint, directory, core });
-  return new Gatekeeper({ options, userHost, machines, peers, directory });
+  return new Gatekeeper({
+    options,
+    userHost,
+    machines,
+    peers,
+    directory,
+    findUser: (address) => findUser({ env, socket }, address),
+  });
+}
+
+/** Returns the account that sends from `address` to the node's socket. */
+function findUser(
+  { env, socket }: Pick<NodeResources, "env" | "socket">,
+  address: Address,
+): LocalUser {
+  return env.findLocalUser?.(address, socket.address) ?? "unknown";
 }
 
 /** Creates the components that bootstrap the node, describe it, serve requests and shut it down. */

@@ -3,6 +3,7 @@
  * implements it for this machine. The simulator runs the same node code in its own environment.
  */
 
+import type { LocalUser } from "../base/access.ts";
 import type { Address, IpFamily, Network } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { DiscoveryEnvironment } from "../network/discovery/discovery.ts";
@@ -37,6 +38,8 @@ export interface NodeEnvironment {
    * option.
    */
   readonly datagramSizeLimits: (mtuBytes: number | null) => (address: Address) => number;
+  /** Returns the account of the UDP socket at `peer` on this machine, if the system can tell. */
+  readonly findLocalUser?: (peer: Address, own: Address) => LocalUser;
   /** Returns the CPU time that this process has used so far. */
   readonly cpuTimeMs: () => number;
   readonly openUdpSocket: (options: UdpSocketOptions) => Promise<OpenUdpResult>;

@@ -46,6 +46,8 @@ export type NodeEvent =
       readonly auth: "none" | "key";
       /** True if the node serves its data to every machine, provided that it has no key. */
       readonly isInsecure?: boolean;
+      /** True if the node is part of a demo that refuses other users. */
+      readonly isPrivate?: boolean;
       readonly dataDir: string;
       /** A summary of the data from earlier runs, or null if the data directory is new. */
       readonly existingState: ExistingState | null;

@@ -4,8 +4,15 @@
  * member has forwarded.
  */
 
-import { type AccessPolicy, findRefusal, type Refusal, type Sender } from "../base/access.ts";
-import { splitUserHost } from "../base/hosts.ts";
+import {
+  type AccessPolicy,
+  dependsOnUser,
+  findRefusal,
+  type LocalUser,
+  type Refusal,
+  type Sender,
+} from "../base/access.ts";
+import { type Address, isSameAddress, splitUserHost } from "../base/hosts.ts";
 import { isAdminRequest, leastOperationOf, permissionOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
 import { FOREIGN_MACHINE_DETAIL, type Response } from "../formats/responses.ts";
@@ -25,11 +32,35 @@ export interface GatekeeperDependencies {
   readonly machines: Pick<MemberMachines, "includes">;
   readonly peers: Pick<Peers, "localAddress">;
   readonly directory: Pick<DataDirectory, "identity">;
+  /** Returns the account that sends from an address of this machine. */
+  readonly findUser: (address: Address) => LocalUser;
+}
+
+/**
+ * Reports whether another node may connect. A connected node could join the cluster, or stop this
+ * node by claiming its ID, so a demo accepts only the nodes of users who may administer it.
+ */
+export function acceptsNode(
+  options: GatekeeperDependencies["options"],
+  findUser: () => LocalUser,
+): boolean {
+  const policy = policyOf(options);
+  if (policy.hasKey || !dependsOnUser(policy)) return true;
+  const sender: Sender = { credential: "none", isOnMemberMachine: true, user: findUser() };
+  return findRefusal(policy, sender, "admin") === null;
+}
+
+/** Returns the current policy. It changes when a cluster gets its first key. */
+function policyOf(options: GatekeeperDependencies["options"]): AccessPolicy {
+  const { key, isInsecure, isInLocalCluster = false } = options;
+  return { hasKey: key.auth === "key", isInsecure, isDemo: isInLocalCluster };
 }
 
 /** Decides which requests of a connection this node accepts. */
 export class Gatekeeper {
   readonly #deps: GatekeeperDependencies;
+  /** The account of each connection, with the address for which it was looked up. */
+  readonly #users = new WeakMap<Connection, { address: Address; user: LocalUser }>();
 
   constructor(deps: GatekeeperDependencies) {
     this.#deps = deps;
@@ -62,10 +93,8 @@ export class Gatekeeper {
     }
   }
 
-  /** The current policy. It changes when a cluster gets its first key. */
   get #policy(): AccessPolicy {
-    const { key, isInsecure, isInLocalCluster = false } = this.#deps.options;
-    return { hasKey: key.auth === "key", isInsecure, isDemo: isInLocalCluster };
+    return policyOf(this.#deps.options);
   }
 
   #senderOf(from: Connection): Sender {
@@ -73,10 +102,20 @@ export class Gatekeeper {
     // Without a cluster key, anyone can derive the keys of both roles from the cluster's name.
     if (this.#deps.options.key.auth === "none") {
       const isOnMemberMachine = this.#deps.machines.includes(from);
-      return { credential: "none", isOnMemberMachine, user: "unknown" };
+      return { credential: "none", isOnMemberMachine, user: this.#userOf(from) };
     }
     const credential = remote.kind === "node" || remote.hasNodeKey ? "cluster key" : "client key";
     return { credential, isOnMemberMachine: false, user: "unknown" };
+  }
+
+  #userOf(from: Connection): LocalUser {
+    if (!dependsOnUser(this.#policy)) return "unknown";
+    const { address } = from.remote;
+    const known = this.#users.get(from);
+    if (known !== undefined && isSameAddress(known.address, address)) return known.user;
+    const user = this.#deps.findUser(address);
+    this.#users.set(from, { address, user });
+    return user;
   }
 
   /**
@@ -105,7 +144,7 @@ export class Gatekeeper {
       case "foreign demo":
         return rejection(
           "forbidden",
-          `this demo belongs to ${this.#deps.userHost}; give yours a name of its own with --cluster NAME`,
+          `this demo belongs to ${this.#deps.userHost}; to start your own, choose a name for it: raft up --local 3 --cluster NAME`,
         );
       case "foreign machine":
         return rejection(

@@ -75,7 +75,7 @@ export async function startNodeIn(
     const { address } = node;
     const otherHosts = nodeHostsOf(env, options).filter((host) => host !== address.host);
     directory.recordAddressInLock(address, otherHosts, bootId);
-    emit(startedEvent(options, directory, dataSocket, node));
+    emit(startedEvent(env, options, directory, dataSocket, node));
     if (uncleanShutdown !== null) emit({ type: "unclean shutdown", ...uncleanShutdown });
     uncleanShutdown = null;
     warnIfInitialVotersDiffer(options, directory, emit);
@@ -114,7 +114,8 @@ export async function startNodeIn(
 
 /** Builds the event that describes the node and its data directory at startup. */
 function startedEvent(
-  { id, version, key, dataDir, isInsecure }: NodeOptions,
+  env: NodeEnvironment,
+  { id, version, key, dataDir, isInsecure, isInLocalCluster = false }: NodeOptions,
   directory: DataDirectory,
   { socket, unavailablePort }: DataSocket,
   { address, otherHosts }: RaftNode,
@@ -124,11 +125,13 @@ function startedEvent(
   // If the machine has no network link, a node that listens on all interfaces reports 0.0.0.0
   // or ::, because the node is not restricted to loopback.
   const reportedAddress = isLoopback(address.host) ? socket.address : address;
+  const knowsUsers = (): boolean => env.findLocalUser?.(socket.address, socket.address) === "owner";
   return {
     type: "started",
     cluster: key.cluster,
     auth: key.auth,
     isInsecure,
+    ...(isInLocalCluster && !isInsecure && { isPrivate: knowsUsers() }),
     clusterId,
     predecessor,
     version,

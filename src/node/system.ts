@@ -16,6 +16,7 @@ import {
   userAtHost,
   machineBootId,
 } from "../base/os/host.ts";
+import { findSocketOwner, toLocalUser } from "../base/os/posix/socket-owner.ts";
 import { hasFullSync, openRealDisk } from "../base/os/real-disk.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { unsupportedReasonOf } from "../storage/offline/real-directory.ts";
@@ -69,6 +70,7 @@ export function systemEnvironment(enter: CallbackRunner): NodeEnvironment {
     describeMissingNetwork,
     forgetLocalHosts,
     datagramSizeLimits,
+    findLocalUser: (peer, own) => toLocalUser(findSocketOwner("udp", peer, own), { hasKey: false }),
     cpuTimeMs,
     openUdpSocket: (options) =>
       openUdpSocket({

@@ -1,6 +1,7 @@
 /** Runs a service in this process, by itself or as a child of `raft up`. */
 
 import { once } from "node:events";
+import type { AccessPolicy } from "../base/access.ts";
 import { assert } from "../base/assert.ts";
 import type { ClusterId, Incarnation, NodeId } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
@@ -24,6 +25,8 @@ export interface ParentInfo {
   readonly incarnation: Incarnation | null;
   /** The cluster that the child must serve. Null if the parent has no bootstrapped node. */
   readonly clusterId: ClusterId | null;
+  /** The settings with which the parent decides whom it serves, apart from the key. */
+  readonly policy: Omit<AccessPolicy, "hasKey">;
 }
 
 /**
@@ -51,6 +54,7 @@ export class ParentLink implements ParentInfo {
   readonly nodeId: NodeId | null;
   readonly incarnation: Incarnation | null;
   readonly clusterId: ClusterId | null;
+  readonly policy: ParentInfo["policy"];
   /** A promise that resolves when the parent tells the service to stop, or exits. */
   readonly closed: Promise<void>;
   readonly #clock: Clock;
@@ -63,12 +67,13 @@ export class ParentLink implements ParentInfo {
   #lastProgressMs = -Infinity;
   #keyText: string | null = null;
 
-  constructor({ nodeId, incarnation, clusterId }: ParentInfo, clock: Clock) {
+  constructor({ nodeId, incarnation, clusterId, policy }: ParentInfo, clock: Clock) {
     // A suspended process would not notice that its pipe was closed.
     dieWithParent();
     this.nodeId = nodeId;
     this.incarnation = incarnation;
     this.clusterId = clusterId;
+    this.policy = policy;
     this.#clock = clock;
     const stop = Promise.withResolvers<void>();
     this.#pipe = new Pipe<ServiceMethods, ParentMethods>(

@@ -80,12 +80,11 @@ describe("the etcd port of a node", () => {
     await server.post("kv/put", BLUE);
   });
 
-  it("warns of a cluster key, and follows a key rotation and a recovery", async () => {
+  it("follows a key rotation and a recovery", async () => {
     const keyFile = join(temporaryDirectory("key"), "raft.key");
     const fixture = createFixture({ env: { RAFT_KEY_FILE: keyFile } });
     await fixture.mustRun(["key", "new"]);
     const server = (await startEtcdCluster(fixture, 1)).server(1);
-    await server.owner.waitForLine(/kv\.insecure.*every user of this machine/);
     await server.ready();
     await server.post("kv/put", BLUE);
     const watch = fixture.start(["kv", "watch", "color", "--from", "1"]);

@@ -163,12 +163,6 @@ describe("--http-token-file", () => {
     const keyed = createFixture();
     const keyFile = ["--key-file", "raft.key"];
     await keyed.mustRun(["key", "new", ...keyFile]);
-    const { node: unprotected } = await startWithGateway(keyed, ...keyFile);
-    await unprotected.waitForLine(
-      /WARN {2}\[http\.insecure\] every user .* without the cluster key/,
-    );
-    await unprotected.stop();
-
     const flags = [...keyFile, "--http-token-file", writeToken(keyed)];
     const { api: guarded, node } = await startWithGateway(keyed, ...flags);
     expect(await guarded.post("forged")).toMatchObject({ status: 401 });

@@ -126,7 +126,7 @@ const ADVICE: Guesses = {
     "ui --host, ui --hostname, ui --bind, ui --ip, ui --address, ui --addr, ui --listen",
   "To override an environment variable or raft.env, give its option the value off, as in '--http off' or '--etcd off'.":
     "up --no-http, up --no-etcd, up --no-ui, up --no-peers",
-  "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also lets every user of this machine read and write the log, unless you add --http-token-file.":
+  "To serve Prometheus metrics at /metrics, use '--http 0.0.0.0:PORT'. This also serves the log to programs on this machine; see 'help http access-control'.":
     "up --metrics, up --metrics-addr, up --metrics-port, up --listen-metrics-urls, up --prometheus",
   "A node logs to standard error. To write to a file, redirect it with '2>> FILE'. Alternatively, use '-d' to run the node in the background, with a log file next to its data directory.":
     "up --log-file, up --logfile, up --log-output, up --log-outputs",

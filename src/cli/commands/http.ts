@@ -14,6 +14,9 @@ import { MAX_MEMORY_BYTES, openGateway } from "../../tools/http/gateway.ts";
 import type { ParentNode, ParentStatus } from "../../tools/http/parent-node.ts";
 import { Problem } from "../../tools/http/problem.ts";
 import { localHosts } from "../../base/os/host.ts";
+import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
+import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { endpointUrls, listeningHosts } from "../../service/endpoint.ts";
 import { type ServiceStatus, servingAt, withFindings } from "../../service/service.ts";
@@ -22,10 +25,12 @@ import { parseHttpAddress } from "../args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { readOwnNodes } from "../host/local-nodes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
 import { readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
 import { prepareService } from "../up/service-command.ts";
 import { startTls } from "../up/service-tls.ts";
+import { createLocalUsers } from "../up/service-users.ts";
 
 /** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {
@@ -33,7 +38,7 @@ export const httpCommand: RaftCommand = {
   overview: [
     "Runs an HTTP gateway until you press Ctrl-C. This machine needs no node. To start a gateway together with a node, use `raft up --http`.",
     "HOST is the IP address to listen on, in brackets if it is IPv6, as in '[::]:8080'. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
-    "With neither of those options, every user of this machine can read and write the log through the gateway, even if there is a cluster key.",
+    "With neither of those options, the gateway serves the log to programs on this machine. With a cluster key, their user must be root, the gateway's user, or allowed to read the key file. This check needs Linux.",
   ],
   positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
   args: {
@@ -71,7 +76,17 @@ export const httpCommand: RaftCommand = {
       const tls = await startTls(address, target, log, context, (known) =>
         client.pollRevocations(known),
       );
-      const gateway = await openGateway(address, { client, node, token, tls, version, clock });
+      const demo = parent === null ? watchForDemo(cluster, client, machine) : () => parent.policy;
+      const users = createLocalUsers(target, demo, context);
+      const gateway = await openGateway(address, {
+        client,
+        node,
+        token,
+        users,
+        tls,
+        version,
+        clock,
+      });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
       const tlsUrls = () => endpointUrls(address, true, localHosts("both"));
       const messages =
@@ -115,6 +130,28 @@ export const httpCommand: RaftCommand = {
     });
   },
 };
+
+/**
+ * Returns a function that gives the policy of a gateway without a node. The gateway's own user may
+ * use a demo, so the demo's nodes cannot refuse the gateway's clients. The function looks at the
+ * user's nodes until the gateway has reached its cluster, because the demo may start later.
+ */
+function watchForDemo(
+  cluster: string,
+  client: CommandClient["client"],
+  machine: HostEnvironment,
+): () => ParentLink["policy"] {
+  let isDemo = cluster === LOCAL_CLUSTER;
+  let isKnown = false;
+  return () => {
+    if (!isKnown)
+      isDemo ||= readOwnNodes(machine).some(
+        (node) => node.cluster === cluster && node.identity?.isLocal === true,
+      );
+    isKnown = isDemo || client.clusterId !== null;
+    return { isDemo, isInsecure: false };
+  };
+}
 
 /** Returns the gateway's access to the node in the parent process, or null if there is no node. */
 function toParentNode(parent: ParentLink): ParentNode | null {
@@ -162,8 +199,8 @@ function formatBypassWarning(credential: "certificate" | "token"): string {
 
 /** Returns a warning if other users of this machine can access the log, and otherwise null. */
 function formatAccessWarning(hasClusterKey: boolean, tokenFile: TokenFile | null): string | null {
-  if (tokenFile === null && hasClusterKey)
-    return "every user of this machine can read and write the log over HTTP without the cluster key\nTo require a bearer token, restart with --http-token-file FILE. See 'raft help http access-control'.";
+  if (tokenFile === null && hasClusterKey && !tellsSocketOwners())
+    return "every user of this machine can read and write the log over HTTP without the cluster key, because this system does not tell who owns a connection\nTo require a bearer token, restart with --http-token-file FILE. See 'raft help http access-control'.";
   if (tokenFile?.isWorldReadable !== true) return null;
   const fix = advice(
     "To make it readable only by its owner:",

@@ -10,6 +10,7 @@ import type { StoreEvent } from "../../kv/run.ts";
 import type { ParentStatus } from "../../tools/http/parent-node.ts";
 import { FileLock } from "../../base/os/file-lock.ts";
 import { loopbackId } from "../../base/os/loopback-id.ts";
+import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { pickFlags } from "../args/options.ts";
 import { parseEtcdAddress } from "../args/values.ts";
@@ -20,6 +21,7 @@ import type { Logger } from "../output/logger.ts";
 import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
 import { prepareService } from "../up/service-command.ts";
 import { startTls } from "../up/service-tls.ts";
+import { createLocalUsers } from "../up/service-users.ts";
 
 const RELEASE_MESSAGES: Readonly<Record<ReleaseCause, string>> = {
   "non-member": "leaving the etcd port to the other nodes, because this node is not a member",
@@ -63,6 +65,9 @@ export const serveCommand: ListedCommand = {
       port: port && {
         endpoint: port,
         tls: await startTls(port, target, log, context, (known) => parent.revocations(known)),
+        // The other ports need a certificate, or are open to everyone with --etcd-insecure.
+        users:
+          port.security === "plain" ? createLocalUsers(target, () => parent.policy, context) : null,
         sharing: lockPath === null ? null : sharePort(lockPath, parent),
       },
       identity: {
@@ -181,11 +186,11 @@ class EventReporter {
         event: "kv.insecure",
         message: `anyone who can reach port ${port} can read and write the key-value store, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd security'.`,
       });
-    else if (security === "plain" && key.auth === "key")
+    else if (security === "plain" && key.auth === "key" && !tellsSocketOwners())
       this.#log({
         event: "kv.insecure",
         message:
-          "every user of this machine can read and write the key-value store without the cluster key\nA loopback port has no authentication. The cluster key protects only the traffic between machines.",
+          "every user of this machine can read and write the key-value store without the cluster key, because this system does not tell who owns a connection\nTo require client certificates, see 'raft help etcd security'.",
       });
   }
 }

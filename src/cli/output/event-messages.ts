@@ -410,7 +410,11 @@ function describeStart(event: EventOf<"started">, isLocal: boolean): readonly Lo
     `Data directory: ${directory} (${formatExistingData(event, isLocal)})`,
     event.auth === "key"
       ? "Nodes and clients authenticate with a cluster key."
-      : formatMissingKeyRisk(event.address.host, event.isInsecure === true),
+      : formatMissingKeyRisk(
+          event.address.host,
+          event.isInsecure === true,
+          event.isPrivate === true,
+        ),
   );
   const records = [
     record("node.started", banner, {
@@ -465,8 +469,17 @@ function formatExistingData({ existingState }: EventOf<"started">, isLocal: bool
   return `${formatEntryCount(existingState.entries)}, ${created}, last used ${formatDayAndTime(existingState.lastUsedMs)}`;
 }
 
-/** Says who can access a node that has no cluster key and listens on the IP address `host`. */
-export function formatMissingKeyRisk(host: string, isInsecure: boolean): string {
+/**
+ * Says who can access a node that has no cluster key and listens on the IP address `host`.
+ *
+ * @param isPrivate - True for a demo that refuses other users.
+ */
+export function formatMissingKeyRisk(
+  host: string,
+  isInsecure: boolean,
+  isPrivate: boolean,
+): string {
+  if (isPrivate) return "No cluster key: only your user and root can use the data.";
   const network = familyOf(host) === "IPv6" ? "network, and perhaps on the internet," : "network";
   if (!isInsecure && !isLoopback(host))
     return `No cluster key: anyone on this ${network} can append entries, but not read.`;

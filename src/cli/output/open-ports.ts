@@ -40,18 +40,12 @@ export function diagnoseOpenPorts(reports: readonly NodeReport[]): readonly Diag
     (ports) =>
       `anyone who can reach ${ports} can read and write all keys, because of --etcd-insecure\nTo require client certificates, see 'raft help etcd security'.`,
   );
-  if (isKeyless) {
+  if (isKeyless)
     add(
       ({ access }) => access === "certificate" || access === "token",
       (ports) =>
         `clients without a cluster key can bypass the authentication of ${ports} with raft's own commands\nTo require a key, follow 'raft help operations rotate-the-cluster-key' to its end.`,
     );
-    return diagnoses;
-  }
-  add(
-    ({ access }) => access === "local",
-    (ports) => `every user of the same machine can use ${ports} without the cluster key`,
-  );
   return diagnoses;
 }
 

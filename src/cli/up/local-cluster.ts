@@ -73,7 +73,7 @@ export async function runLocalCluster(
     maySkipSteps: true,
     isSpecified: settings.isKeySpecified,
   });
-  const inherited = { keys, peers: [], loopbackOnly: true, logLevel };
+  const inherited = { keys, peers: [], loopbackOnly: true, logLevel, access: nodes[0] };
   const services = new Services(context, log);
   const watching = new AbortController();
   // Each node watches the file too, and logs what it finds.

@@ -70,7 +70,7 @@ export async function runProgramNode(context: CommandContext): Promise<ExitCode>
   const { cluster, loopbackOnly } = settings;
   void services.start(
     [{ kind: "store", address: null, args: [`--cluster=${cluster}`] }],
-    { keys: { key }, peers: [], loopbackOnly, logLevel: "warn" },
+    { keys: { key }, peers: [], loopbackOnly, logLevel: "warn", access: settings },
     node,
   );
   // A graceful shutdown would keep the data directory locked while the program restarts.

@@ -9,7 +9,7 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../tools/http/parent-node.ts";
 import { ENV_FILE_VARIABLE, LOOPBACK_VARIABLE, OFF } from "../../client/lookup/variables.ts";
-import type { NodeServices, NodeHandle } from "../../node/types.ts";
+import type { NodeServices, NodeHandle, NodeOptions } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
 import type { ServiceReport } from "../../formats/status-report.ts";
@@ -64,6 +64,8 @@ interface InheritedSettings {
   readonly peers: readonly string[];
   readonly loopbackOnly: boolean;
   readonly logLevel: LogLevel;
+  /** The options that decide which accounts the ports serve without a key. */
+  readonly access: Pick<NodeOptions, "isInsecure" | "isInLocalCluster">;
 }
 
 /** The services of one `raft up`. There are none until `start` is called. */
@@ -176,7 +178,7 @@ function isOnDemand({ kind, address }: ServiceSettings): boolean {
 
 function spawnService(
   { kind, args }: ServiceSettings,
-  { peers, loopbackOnly, logLevel }: InheritedSettings,
+  { peers, loopbackOnly, logLevel, access }: InheritedSettings,
   node: NodeHandle | null,
   context: CommandContext,
 ): ChildProcessWithoutNullStreams {
@@ -187,6 +189,7 @@ function spawnService(
     nodeId: report?.id ?? null,
     incarnation: report?.incarnation ?? null,
     clusterId: report?.clusterId ?? null,
+    policy: { isDemo: access.isInLocalCluster === true, isInsecure: access.isInsecure },
   };
   return spawnSameBuild(context, [...SERVICES[kind].command, ...args, ...peerArgs], {
     env: {

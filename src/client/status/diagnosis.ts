@@ -132,14 +132,18 @@ export function diagnoseUnreachable(
   // would take that name, and tie this machine's node to loopback.
   const mayMeanDemo =
     cluster === DEFAULT_CLUSTER && !suggestions.isClusterNamed && details.auth !== "key";
+  // A command finds the user's own demo by itself, so this one probably belongs to another user.
+  const isDemoNameTaken = details.discovered.some((each) => each.cluster === "local");
   const message = lines(
     "the cluster is not running, or this machine cannot discover it",
     formatOtherClusters(details, option("--cluster NAME", "cluster")),
     `If it runs on other machines, ${option("--peers HOST", "peers")} to name one of them.`,
     mayMeanDemo
       ? advice(
-          "If you have no cluster yet, start one in another terminal:",
-          `${suggestions.executable} up --local 3 --cluster local`,
+          isDemoNameTaken
+            ? "If you have no cluster yet, choose a name for one, and start it in another terminal:"
+            : "If you have no cluster yet, start one in another terminal:",
+          `${suggestions.executable} up --local 3 --cluster ${isDemoNameTaken ? "NAME" : "local"}`,
         )
       : `If you have no cluster yet, see '${suggestions.executable} help getting-started'.`,
   );

@@ -17,6 +17,7 @@ import { localHosts } from "../../base/os/host.ts";
 import { type ServiceEndpoint, endpointUrls, findAddressProblems } from "../../service/endpoint.ts";
 import { PROBE_INTERVAL_MS, UNRESPONSIVE_PROBES } from "../../service/hang-detector.ts";
 import { ListenError } from "../../service/listen.ts";
+import type { LocalUsers } from "../../service/local-users.ts";
 import type { Finding, ServiceStatus } from "../../service/service.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { RequestMeter } from "../request-meter.ts";
@@ -67,6 +68,8 @@ export interface PortOptions {
   readonly endpoint: ServiceEndpoint;
   /** The TLS layer, or null if the port is plain. The port closes it. */
   readonly tls: TlsTerminator | null;
+  /** The check of each client's account, or null if the account does not matter. */
+  readonly users: LocalUsers | null;
   /** Null if the port belongs to this service alone. */
   readonly sharing: PortSharing | null;
   readonly api: EtcdApi;
@@ -246,12 +249,13 @@ export class EtcdPort {
   }
 
   async #listen(listenEtcd: (options: ListenOptions) => Promise<EtcdListener>): Promise<void> {
-    const { tls, api, meter, clock, onEvent } = this.#options;
+    const { tls, users, api, meter, clock, onEvent } = this.#options;
     try {
       this.#listener = await listenEtcd({
         host: this.#endpoint.host,
         port: this.#endpoint.port,
         tls,
+        users,
         api,
         meter,
         onInternalError: (error) => onEvent({ type: "internal error", error }),

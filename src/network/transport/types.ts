@@ -62,6 +62,8 @@ export interface EndpointOptions {
    * processing. While it is high, flow control makes clients delay their large requests.
    */
   readonly pendingRequestBytes?: () => number;
+  /** Reports whether the node at `address` may connect. If it is absent, every node may. */
+  readonly acceptsNode?: (address: Address) => boolean;
   readonly transmit: UdpSocket["send"];
   /** Sends several datagrams at once. If it is absent or declines, `transmit` gets each of them. */
   readonly transmitBatch?: UdpSocket["sendBatch"];

@@ -1,22 +1,30 @@
 /**
  * Decides which requests the gateway accepts. The monitoring paths are public. All other paths need
  * the bearer token if there is one, and otherwise are limited to programs that run on this machine
- * or have a client certificate. A limited certificate allows only the monitoring paths.
+ * or have a client certificate. With a key, and in a demo, the program's user matters too. A
+ * limited certificate allows only the monitoring paths.
  */
 
+import type { SocketOwner } from "../../base/os/posix/socket-owner.ts";
 import { isSameSecret } from "../../base/os/secrets.ts";
 import { bearerToken, checkLocalRequest, checkTlsRequest } from "../../service/access.ts";
+import type { LocalUsers } from "../../service/local-users.ts";
 import type { CertifiedClient } from "../../service/tls/clients.ts";
 import { Problem } from "./problem.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
 export const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
 
+/** The paths that show only the status and the leader, which every local user may ask for. */
+const STATUS_PATHS: readonly string[] = [...PUBLIC_PATHS, "/leader", "/cluster"];
+
+const USER_ADVICE =
+  "To serve another user, start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http access-control').";
 const TOKEN_ADVICE =
   "To connect from another machine, start the HTTP gateway with --http-token-file and send the bearer token (see 'raft help http access-control').";
 
 /** The settings that determine which requests the gateway accepts. */
-export interface AccessPolicy {
+export interface GatewayPolicy {
   /** The bearer token, or null if there is none. */
   readonly token: string | null;
   /** The host name of this machine. */
@@ -33,7 +41,7 @@ export function checkAccess(
   path: string,
   headers: Headers,
   remoteHost: string,
-  { token, hostname, hasTls = false }: AccessPolicy,
+  { token, hostname, hasTls = false }: GatewayPolicy,
 ): Problem | null {
   if (PUBLIC_PATHS.includes(path)) return null;
   // A malicious web page cannot know the token, so the Host and Origin headers need no check.
@@ -44,6 +52,24 @@ export function checkAccess(
   }
   const denial = checkLocalRequest(headers, hostname, remoteHost);
   return denial === null ? null : new Problem(403, `${denial} ${TOKEN_ADVICE}`);
+}
+
+/**
+ * Checks the account of a local client that has shown no credential.
+ *
+ * @param findOwners - Looks up the accounts that may have sent the request.
+ * @throws {Problem} 403 if one of them may not use the path.
+ */
+export async function checkUser(
+  path: string,
+  users: LocalUsers,
+  findOwners: () => Promise<readonly SocketOwner[]>,
+): Promise<void> {
+  if (STATUS_PATHS.includes(path) || !users.isRestricted) return;
+  for (const owner of await findOwners()) {
+    const denial = users.findDenial(owner, USER_ADVICE);
+    if (denial !== null) throw new Problem(403, denial);
+  }
 }
 
 /** Returns the error for a request that a client's certificate does not allow, or else null. */

@@ -34,7 +34,7 @@ export function createFollowStream(
   exchange: HttpExchange,
 ): ReadableStream<Uint8Array> {
   const canceled = new AbortController();
-  const chunks = generateChunks(firstPage, feed, canceled.signal);
+  const chunks = generateChunks(firstPage, feed, exchange, canceled.signal);
   return new ReadableStream(
     {
       async pull(controller) {
@@ -74,12 +74,14 @@ export function createFollowStream(
 async function* generateChunks(
   firstPage: EncodedPage,
   feed: LogFeed,
+  { checkUser }: HttpExchange,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
   yield* slicePage(firstPage);
   let { next } = firstPage;
   try {
     for await (const page of feed.subscribe(next, signal)) {
+      await checkUser?.();
       yield* slicePage(page);
       ({ next } = page);
     }

@@ -9,12 +9,21 @@ import type { RaftClient } from "../../client/client.ts";
 import { sleep } from "../../base/os/clock.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { localHosts } from "../../base/os/host.ts";
+import type { SocketOwner } from "../../base/os/posix/socket-owner.ts";
 import { DescriptorGuard } from "../../service/descriptors.ts";
 import { findAddressProblems } from "../../service/endpoint.ts";
 import { listen } from "../../service/listen.ts";
+import type { LocalUsers } from "../../service/local-users.ts";
 import type { Finding } from "../../service/service.ts";
 import { openRelay, type Relay } from "../../service/tls/relay.ts";
-import { type AccessPolicy, checkAccess, checkCertificate, PUBLIC_PATHS } from "./access.ts";
+import {
+  type GatewayPolicy,
+  checkAccess,
+  checkCertificate,
+  checkUser,
+  PUBLIC_PATHS,
+} from "./access.ts";
+import { ClientOwners } from "./client-owners.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
 import type { RouteDependencies } from "./route-context.ts";
@@ -49,6 +58,8 @@ export interface GatewayOptions extends RouteDependencies {
    * log only to programs on this machine or with a client certificate.
    */
   readonly token: string | null;
+  /** The check of the clients that need neither a token nor a certificate. */
+  readonly users: LocalUsers;
 }
 
 /** A running HTTP gateway, as returned by `openGateway`. */
@@ -70,7 +81,7 @@ export interface Gateway {
  * @throws {ListenError} If the gateway cannot listen on that address.
  */
 export async function openGateway(address: Address, options: GatewayOptions): Promise<Gateway> {
-  const { client, clock, tls } = options;
+  const { client, clock, tls, token, users } = options;
   const { host, port } = tls ? { host: "127.0.0.1", port: 0 } : address;
   let relay: Relay | null = null;
   const budget = new TransferBudget();
@@ -101,15 +112,22 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
           throw new Problem(503, TOO_MANY_CONNECTIONS, {}, { connection: "close" });
         // Skip the address lookup on a loopback socket, because all its clients are local.
         const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
+        let owners: Promise<readonly SocketOwner[]> | undefined;
+        const findOwners = () => (owners ??= clientOwners.find(request));
+        const hasCredential = Boolean(tls) || token !== null;
         return handle(request, unmapIpv4(remoteHost), {
           isActive: () => server.requestIP(request) !== null,
           setIdleTimeout: (seconds) => server.timeout(request, seconds),
+          checkUser: hasCredential
+            ? undefined
+            : () => checkUser(pathOf(request), users, findOwners),
         });
       },
       // Without this handler, Bun prints a stack trace.
       error: (error) => toProblem(error).response(),
     }),
   );
+  const clientOwners: ClientOwners = new ClientOwners(server, { host, port: server.port! }, clock);
   const guard: DescriptorGuard = new DescriptorGuard(server, clock);
   try {
     const target = { host, port: server.port! };
@@ -168,13 +186,13 @@ type RequestHandler = (
  * request. When `stopping` is aborted, requests that wait for new entries get an error.
  */
 export function createHandler(
-  options: GatewayOptions,
+  options: Omit<GatewayOptions, "users">,
   budget: TransferBudget,
   stopping: AbortSignal,
 ): RequestHandler {
   const { client, token, clock } = options;
   const router = createRouter(options, budget, stopping);
-  const policy: AccessPolicy = { token, hostname: hostname(), hasTls: Boolean(options.tls) };
+  const policy: GatewayPolicy = { token, hostname: hostname(), hasTls: Boolean(options.tls) };
   const contactCluster = coalesce(clock, () => client.leader());
   const checkClusterId = async (expected: string): Promise<void> => {
     if (client.clusterId === null) await contactCluster();
@@ -191,6 +209,7 @@ export function createHandler(
     try {
       const rejection = checkAccess(pathOf(request), request.headers, remoteHost, policy);
       if (rejection !== null) throw rejection;
+      await exchange.checkUser?.();
       const expected = request.headers.get(CLUSTER_ID_HEADER);
       if (expected !== null) await checkClusterId(expected);
       response = await router.fetch(request, exchange);

@@ -66,6 +66,7 @@ export const DROP_LABELS: Readonly<Record<string, readonly string[]>> = {
   unexpected_sender: [
     "connection to self",
     "other IP family",
+    "node of another user",
     "duplicate node ID",
     "handshake sent to a client",
     "frame not allowed from a client",

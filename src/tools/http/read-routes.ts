@@ -65,6 +65,7 @@ export async function handleReadLog(
     }
     if (mustWait) {
       page = await waitForEntries(feed, page, clock, wait, signal);
+      await env.checkUser?.();
       budget.track(env, page.lines.length);
     }
     return bytesResponse(page.lines, NDJSON_CONTENT_TYPE, { "raft-next": String(page.next) });

@@ -23,6 +23,11 @@ export interface HttpExchange {
   readonly isActive: () => boolean;
   /** Closes the connection after this many seconds without traffic; 0 disables the timeout. */
   readonly setIdleTimeout: (seconds: number) => void;
+  /**
+   * Rejects with a 403 if the client's user may not use the data. It is absent if the client has a
+   * credential. A request that waits must call it again, because the cluster may have got a key.
+   */
+  readonly checkUser?: (() => Promise<void>) | undefined;
 }
 
 /**

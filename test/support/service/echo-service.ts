@@ -5,7 +5,10 @@ import { systemClock } from "../../../src/base/os/clock.ts";
 import { ParentLink, runService } from "../../../src/service/child.ts";
 import { servingAt } from "../../../src/service/service.ts";
 
-const parent = new ParentLink({ nodeId: 1, incarnation: null, clusterId: null }, systemClock);
+const parent = new ParentLink(
+  { nodeId: 1, incarnation: null, clusterId: null, policy: { isDemo: false, isInsecure: false } },
+  systemClock,
+);
 let status = servingAt("echo");
 
 /** Writes a message to the pipe, without the checks of the type system. */

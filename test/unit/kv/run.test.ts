@@ -41,7 +41,12 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
   const send = (bytes: Uint8Array): void =>
     void sent.push(decode(serviceMessages, bytes) as ServiceMessage);
   const service = await StoreService.start({
-    port: { endpoint: { host: "127.0.0.1", port: 0, advertised: [] }, tls: null, sharing: null },
+    port: {
+      endpoint: { host: "127.0.0.1", port: 0, advertised: [] },
+      tls: null,
+      users: null,
+      sharing: null,
+    },
     ...{ clock: systemClock, onProgress: () => {} },
     pipe: { send, isCongested: () => false },
     identity: { name: "host", version: "2.0.0", loopbackId: "host", incarnation: "1" },
@@ -230,7 +235,7 @@ describe("StoreService on a node that lags on a full disk", () => {
     const setStale = vi.spyOn(EtcdPort.prototype, "setStaleOnFullDisk");
     onTestFinished(() => setStale.mockRestore());
     const { service, events, receive } = await start({
-      port: { endpoint, tls: null, sharing: null },
+      port: { endpoint, tls: null, users: null, sharing: null },
     });
     receive(FULL);
     await until("the store is stale", () => setStale.mock.calls.length > 0);
@@ -248,7 +253,7 @@ describe("StoreService on a node that lags on a full disk", () => {
     const lock = { tryAcquire: () => (isHeld = true), release: () => void (isHeld = false) };
     const sharing = { lock, isNonMember: () => Promise.resolve(false) };
     const endpoint = { host: "127.0.0.1", port: 0, advertised: [] };
-    const { receive } = await start({ port: { endpoint, tls: null, sharing } });
+    const { receive } = await start({ port: { endpoint, tls: null, users: null, sharing } });
     expect(isHeld).toBe(true);
     receive(FULL);
     await until("the lock is free", () => !isHeld);

@@ -4,8 +4,10 @@ import type { Server as HttpServer } from "node:http";
 import type { Http2Server, ServerHttp2Session, ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import type { Clock } from "../../../base/os/clock.ts";
+import { findSocketOwner } from "../../../base/os/posix/socket-owner.ts";
 import type { AccessCheck } from "../../../service/access.ts";
 import { ConnectionCounts } from "../../../service/connection-counts.ts";
+import type { LocalUsers } from "../../../service/local-users.ts";
 import { Pool, type PoolUser, poolUserOf } from "../../../service/pool.ts";
 import type { CertifiedClient } from "../../../service/tls/clients.ts";
 import { type CallRegistry, REQUEST_TIMEOUT_MS } from "./call.ts";
@@ -24,6 +26,9 @@ const HTTP2_PREFIX = "PRI ";
 const EVICTED_SHARE = 1 / 128;
 /** The share of the connection limit from which the port counts as crowded. */
 const CROWDED_SHARE = 0.8;
+
+const USER_ADVICE =
+  "To serve another user, start the node with --etcd 0.0.0.0:PORT, and give that user the files from 'raft key cert NAME' (see 'raft help etcd security').";
 
 /** The state of a port that is close to its connection limit. */
 export interface Crowding {
@@ -54,6 +59,7 @@ export class Connections {
   readonly #maxConnections: number;
   readonly #resets: ResetGuard;
   readonly #report: ReportOverload;
+  readonly #users: LocalUsers | null;
   readonly #grpc: Http2Server;
   readonly #json: HttpServer;
   /** The connections, oldest first. */
@@ -67,7 +73,9 @@ export class Connections {
     maxConnections: number,
     resets: ResetGuard,
     checkAccess: AccessCheck,
+    users: LocalUsers | null,
   ) {
+    this.#users = users;
     this.#clock = registry.clock;
     this.#clients = registry.clients;
     this.#turns = registry.turns;
@@ -95,7 +103,11 @@ export class Connections {
     socket.on("error", () => {});
     const client = socket.remoteAddress ?? "an unknown address";
     const user = poolUserOf(certified, client, (shortage) => this.#report(shortage, client));
-    this.#clients.set(socket, { certified, user });
+    this.#clients.set(socket, {
+      certified,
+      user,
+      findDenial: createUserCheck(socket, this.#users),
+    });
     if (!this.#places.hasRoom(user, 1) && !this.#makeRoom(user, client))
       return void socket.destroy();
     const cancelTimer = this.#clock.after(REQUEST_TIMEOUT_MS, () => {
@@ -230,6 +242,19 @@ export class Connections {
     cancelTimer();
     socket.destroy();
   }
+}
+
+/**
+ * Looks up the account behind a new connection, and returns its `PortClient.findDenial`. It does so
+ * without a key too, because the cluster may get one while the connection is open.
+ */
+function createUserCheck(socket: Socket, users: LocalUsers | null): () => string | null {
+  if (users === null) return () => null;
+  // A connection that is already closed has no addresses, and then matches no socket.
+  const peer = { host: socket.remoteAddress ?? "0.0.0.0", port: socket.remotePort ?? 0 };
+  const own = { host: socket.localAddress ?? "0.0.0.0", port: socket.localPort ?? 0 };
+  const owner = findSocketOwner("tcp", peer, own);
+  return () => users.findDenial(owner, USER_ADVICE);
 }
 
 /**

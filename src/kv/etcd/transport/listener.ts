@@ -13,6 +13,7 @@ import {
   RAISE_LIMIT_ADVICE,
 } from "../../../service/descriptors.ts";
 import { type ListenError, listenTcp } from "../../../service/listen.ts";
+import type { LocalUsers } from "../../../service/local-users.ts";
 import { ReportLimiter } from "../../../service/report-limiter.ts";
 import type { Finding } from "../../../service/service.ts";
 import type { TlsTerminator } from "../../../service/tls/terminator.ts";
@@ -52,6 +53,8 @@ export interface ListenOptions {
   readonly host?: string;
   /** The terminator that each connection must pass first. Without one, the port is plain. */
   readonly tls?: TlsTerminator | null;
+  /** The check of each client's account. Without one, the account does not matter. */
+  readonly users?: LocalUsers | null;
   readonly api: EtcdApi;
   /** Counts the unary calls. */
   readonly meter?: RequestMeter;
@@ -107,6 +110,7 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
     limits.maxConnections,
     resets,
     allowOnlyPrograms(host),
+    options.users ?? null,
   );
   let isClosed = false;
   // A TLS handshake can end after the listener has closed. Its client would then keep a connection
@@ -120,6 +124,7 @@ export async function listenEtcd(options: ListenOptions): Promise<EtcdListener> 
       : [await listen(host, port, accept)];
   const expire = (): void => {
     registry.expireCalls();
+    registry.endDeniedCalls();
     registry.turns.expire();
     resets.expire();
     limiter.flush();

@@ -96,6 +96,8 @@ describe('"cluster unreachable" message', () => {
     expect(format({}, null)).toMatch(
       /start one in another terminal:\n +\.\/raft up --local 3 --cluster local$/,
     );
+    const demo = { ...other, cluster: "local" };
+    expect(format({ discovered: [demo] }, null)).toMatch(/choose a name[^]* --cluster NAME$/);
     expect(format({ cluster: "g4" }, null)).not.toContain("raft up");
     expect(format({ auth: "key" })).not.toContain("raft up");
   });

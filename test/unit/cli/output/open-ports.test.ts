@@ -23,9 +23,9 @@ describe("diagnoseOpenPorts", () => {
   it.each<[NodeReport["auth"][], Port, RegExp]>([
     [["key", "key"], ["store", "insecure"], /etcd port of nodes 1, 2 .* --etcd-insecure/],
     [["none"], ["store", "insecure"], /etcd port of node 1 .* --etcd-insecure/],
-    [["key"], ["store", "local"], /^every user .* etcd port .* without the cluster key$/],
-    [["key"], ["http", "local"], /^every user .* HTTP port .* without the cluster key$/],
-    [["key"], ["http", "local", "0.0.0.0"], /^every user .* HTTP port .* without the cluster key$/],
+    [["key"], ["store", "local"], /^$/],
+    [["key"], ["http", "local"], /^$/],
+    [["key"], ["http", "local", "0.0.0.0"], /^$/],
     [["key"], ["http", "token", "0.0.0.0"], /^$/],
     [["none"], ["http", "token"], /bypass the authentication of the HTTP port/],
     [["key", "none"], ["store", "certificate"], /bypass .* etcd port of nodes 1, 2 /],

@@ -6,6 +6,8 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { MAX_MEMORY_BYTES, openGateway } from "../../../../src/tools/http/gateway.ts";
 import { systemClock } from "../../../../src/base/os/clock.ts";
+import type { LocalUsers } from "../../../../src/service/local-users.ts";
+import { stub } from "../../../support/stub.ts";
 import { FakeLogClient } from "../../../support/http/fake-log-client.ts";
 
 describe("openGateway", () => {
@@ -21,6 +23,7 @@ describe("openGateway", () => {
       client: new FakeLogClient(),
       node: null,
       token: null,
+      users: stub<LocalUsers>({}),
       version: "1.0.0",
       clock,
     };

@@ -1,0 +1,72 @@
+/**
+ * Applies the rules of base/access.ts to the clients of a plain TCP port, which show no credential.
+ * The service itself has the cluster's trust, so it must not lend that to every account.
+ */
+
+import { type AccessPolicy, dependsOnUser, findRefusal } from "../base/access.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { type SocketOwner, toLocalUser } from "../base/os/posix/socket-owner.ts";
+
+/** The time after which a change to the key file's permissions, or to a group, takes effect. */
+const READER_CACHE_MS = 1_000;
+
+/** The dependencies of {@link LocalUsers}. */
+export interface LocalUsersOptions {
+  /** Returns the current policy, which changes when a cluster gets its first key. */
+  readonly policy: () => AccessPolicy;
+  /** Reports whether an account may read the key file. It may access the disk. */
+  readonly mayReadKey: (uid: number) => boolean;
+  /** The user and host name of this process, such as "ana@lab-07". */
+  readonly userHost: string;
+  readonly clock: Pick<Clock, "monotonicMs">;
+}
+
+/** Decides which accounts of this machine may use the data through a port. */
+export class LocalUsers {
+  readonly #options: LocalUsersOptions;
+  readonly #readers = new Map<number, boolean>();
+  #readersUntilMs = -Infinity;
+
+  constructor(options: LocalUsersOptions) {
+    this.#options = options;
+  }
+
+  /** Whether some accounts are refused now. If not, a port need not look up its clients. */
+  get isRestricted(): boolean {
+    return dependsOnUser(this.#options.policy());
+  }
+
+  /**
+   * Returns the text with which to reject a request for data, or null if the request is allowed.
+   *
+   * @param remedy - The sentence that says how another account can use this port despite a key.
+   */
+  findDenial(owner: SocketOwner, remedy: string): string | null {
+    const policy = this.#options.policy();
+    let user = toLocalUser(owner, policy);
+    if (user === "other" && policy.hasKey && typeof owner === "number" && this.#isReader(owner))
+      user = "key reader";
+    const sender = { credential: "none", isOnMemberMachine: true, user } as const;
+    const refusal = findRefusal(policy, sender, "data");
+    if (refusal === null) return null;
+    const { userHost } = this.#options;
+    if (refusal === "foreign demo")
+      return `Access is denied, because this demo belongs to ${userHost}. Start your own with another port and a name of its own: raft up --local 3 --cluster NAME. Its owner can share it with --insecure.`;
+    const reason =
+      typeof owner === "number"
+        ? `the client's user (ID ${owner}) may not read the cluster's key file`
+        : "the cluster has a key, and the server cannot identify the client's user";
+    return `Access is denied, because ${reason}. This port serves only root, ${userHost} and the readers of that file. ${remedy}`;
+  }
+
+  #isReader(uid: number): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs >= this.#readersUntilMs) {
+      this.#readers.clear();
+      this.#readersUntilMs = nowMs + READER_CACHE_MS;
+    }
+    const isReader = this.#readers.get(uid) ?? this.#options.mayReadKey(uid);
+    this.#readers.set(uid, isReader);
+    return isReader;
+  }
+}

@@ -1,0 +1,292 @@
+/** Tests which accounts of a node's machine its ports serve, with a cluster key and in a demo. */
+import { spawnSync } from "node:child_process";
+import { chmodSync, chownSync, existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, it } from "vitest";
+import { freePorts } from "../bench/free-ports.ts";
+import { type Account, createAccount, hasAccounts, UIDS } from "../support/e2e/accounts.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
+import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { nginxArguments, nginxConfiguration } from "../support/e2e/nginx.ts";
+
+const COLOR = `{"key":"${btoa("color")}"}`;
+const NO_KEY = /may not read the cluster's key file/;
+const FOREIGN_DEMO = /this demo belongs to \S+@[^]*--cluster NAME/;
+/** The system's Python, because other accounts may be unable to run the one on the PATH. */
+const PYTHON = "/usr/bin/python3";
+const hasIpv6 = spawnSync("ip", ["-6", "route", "get", "::1"]).status === 0;
+
+/** Creates a machine with four accounts, and chooses the ports of ana's cluster. */
+async function createMachine() {
+  const fixture = createFixture({ env: { RAFT_TIMEOUT: "20s" } });
+  const root = createAccount(fixture, "root");
+  const ana = createAccount(fixture, "ana");
+  const ben = createAccount(fixture, "ben");
+  const eve = createAccount(fixture, "eve");
+  const [http = 0, etcd = 0, spare = 0] = await freePorts(3);
+  const curl = async (account: Account, ...args: string[]): Promise<string> =>
+    (await fixture.run(["-sg", ...args], { ...account, program: "curl" })).stdout;
+  return {
+    ...{ fixture, root, ana, ben, eve, http, etcd, spare, curl },
+    keyFile: join(ana.cwd, "raft", "raft.key"),
+    readLog: (account: Account, host = "127.0.0.1", port = http) =>
+      curl(account, `http://${host}:${port}/log`),
+    readKey: (account: Account, host = "127.0.0.1") =>
+      curl(account, "-d", COLOR, `http://${host}:${etcd}/v3/kv/range`),
+    /** Starts ana's cluster with both ports, and stores an entry and a key. */
+    start: async (flags: readonly string[], owner = ana, httpHost = "127.0.0.1") => {
+      const ports = ["--http", `${httpHost}:${http}`];
+      if (!flags.includes("--etcd")) ports.push("--etcd", String(etcd));
+      const node = fixture.start(["up", ...flags, ...ports], owner);
+      await node.ready();
+      await fixture.mustRun(["send", "secret"], owner);
+      await fixture.mustRun(["kv", "put", "color", "blue"], owner);
+      return node;
+    },
+  };
+}
+
+const ONE_NODE = ["--id", "1", "--size", "1"];
+
+async function createMachineWithKey() {
+  const machine = await createMachine();
+  await machine.fixture.mustRun(["key", "new", "--key-file", machine.keyFile], machine.ana);
+  return machine;
+}
+
+describe.skipIf(!hasAccounts)("the plain ports of a cluster with a key", () => {
+  it("serve the data only to the node's user and root, and the status to everyone", async () => {
+    const { fixture, root, ana, ben, http, etcd, curl, readLog, readKey, start } =
+      await createMachineWithKey();
+    const node = await start([...ONE_NODE, "--insecure"]);
+    expect(await readLog(ben)).toMatch(/"status":403.*key file.*--http-token-file/);
+    expect(await curl(ben, "-d", "forged", `http://127.0.0.1:${http}/log`)).toMatch(NO_KEY);
+    expect(await readKey(ben)).toMatch(/key file.*raft key cert.*"code":7/);
+    const deletion = ["-d", COLOR, `http://127.0.0.1:${etcd}/v3/kv/deleterange`];
+    expect(await curl(ben, ...deletion)).toMatch(NO_KEY);
+    const grpc = [
+      "-i",
+      "--http2-prior-knowledge",
+      "-H",
+      "content-type: application/grpc",
+      "-d",
+      "",
+    ];
+    const range = `http://127.0.0.1:${etcd}/etcdserverpb.KV/Range`;
+    expect(await curl(ben, ...grpc, range)).toMatch(/grpc-status: 7/);
+    for (const account of [ana, root]) {
+      expect(await readLog(account)).toMatch(/^[^\n]*secret[^\n]*\n$/);
+      expect(await readKey(account)).toContain(btoa("blue"));
+    }
+    const open = [
+      ...["status", "livez", "metrics", "leader"].map((path) => [`127.0.0.1:${http}/${path}`]),
+      ...["health", "version", "metrics"].map((path) => [`127.0.0.1:${etcd}/${path}`]),
+      ["-d", "{}", `127.0.0.1:${etcd}/v3/maintenance/status`],
+    ];
+    for (const args of open)
+      expect(await curl(ben, "-i", ...args), args.join()).toMatch(/^HTTP\/1.1 200/);
+    const status = await fixture.mustRun(["status", "-v"], ana);
+    expect(status + node.lines.join()).not.toContain("every user");
+  });
+
+  it.skipIf(!hasIpv6)(
+    "tell the users apart at each address of a port on all addresses",
+    async () => {
+      const { ana, ben, readLog, readKey, start } = await createMachineWithKey();
+      await start(ONE_NODE, ana, "[::]");
+      for (const host of ["127.0.0.1", "127.0.1.1", "[::1]", "[::ffff:127.0.0.1]"]) {
+        expect(await readLog(ana, host), host).toContain("secret");
+        expect(await readLog(ben, host), host).toMatch(NO_KEY);
+      }
+      for (const host of ["[::1]", "[::ffff:127.0.0.1]"]) {
+        expect(await readKey(ana, host), host).toContain(btoa("blue"));
+        expect(await readKey(ben, host), host).toMatch(NO_KEY);
+      }
+    },
+  );
+
+  it.skipIf(!existsSync(PYTHON))(
+    "refuse a user whose client has the same address and port as one of the owner's",
+    async () => {
+      const { fixture, ana, ben, http, spare, start } = await createMachineWithKey();
+      await start(ONE_NODE, ana, "0.0.0.0");
+      const script = `
+import socket, sys
+s = socket.socket()
+s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+s.bind(("127.0.0.1", ${spare}))
+s.connect((sys.argv[1], ${http}))
+s.sendall(b"GET /log HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n")
+print(s.recv(12).decode(), flush=True)
+sys.stdin.read()`;
+      const connect = (account: Account, host: string) =>
+        fixture
+          .start(["-c", script, host], { ...account, program: PYTHON })
+          .waitForLine(/HTTP\/1.1 (\d+)/);
+      expect((await connect(ana, "127.0.0.1"))[1]).toBe("200");
+      expect((await connect(ben, "127.0.0.2"))[1]).toBe("403");
+    },
+  );
+
+  it("serve the members of the key file's group for as long as they may read it", async () => {
+    const { fixture, ana, ben, eve, keyFile, readLog, readKey, start } =
+      await createMachineWithKey();
+    const [passwd, group] = [join(fixture.directory, "passwd"), join(fixture.directory, "group")];
+    writeFileSync(
+      passwd,
+      Object.entries(UIDS)
+        .map(([name, id]) => `${name}:x:${id}:${id}::/:\n`)
+        .join(""),
+    );
+    writeFileSync(group, "team:x:61100:eve\n");
+    const mount = `mount --bind ${passwd} /etc/passwd && mount --bind ${group} /etc/group && exec "$@"`;
+    await start(ONE_NODE, {
+      ...ana,
+      wrapper: ["unshare", "-m", "sh", "-c", mount, "sh", ...ana.wrapper],
+    });
+    chownSync(keyFile, UIDS.ana, 61_100);
+    chmodSync(keyFile, 0o640);
+    expect(await readLog(eve)).toContain("secret");
+    expect(await readKey(eve)).toContain(btoa("blue"));
+    expect(await readLog(ben)).toMatch(NO_KEY);
+    chmodSync(keyFile, 0o600);
+    await until("eve is refused", async () => NO_KEY.test(await readKey(eve)));
+
+    // A file that ben may read, but that no longer holds the key, proves nothing.
+    writeFileSync(keyFile, "");
+    chownSync(keyFile, UIDS.ben, UIDS.ben);
+    expect(await readKey(ben)).toMatch(NO_KEY);
+  });
+
+  it("refuse other users, and end their streams, when the cluster gets its first key", async () => {
+    const { fixture, ana, ben, http, etcd, spare, readLog, readKey, start } = await createMachine();
+    await start(ONE_NODE);
+    await fixture.start(["http", String(spare)], ana).waitForLine(/http\.listening/);
+    const stream = (account: Account, ...args: string[]) =>
+      fixture.start(["-sN", ...args], { ...account, program: "curl" });
+    const follow = `127.0.0.1:${http}/log?follow=1`;
+    const [ownFollower, follower] = [stream(ana, follow), stream(ben, follow)];
+    const poll = stream(ben, `127.0.0.1:${http}/log?from=1000&wait=8s`);
+    const watch = stream(ben, "-d", `{"create_request":${COLOR}}`, `127.0.0.1:${etcd}/v3/watch`);
+    await Promise.all([ownFollower, follower].map((each) => each.waitForLine(/secret/)));
+    await watch.waitForLine(/"created":true/);
+    expect(await readLog(ben, "127.0.0.1", spare)).toContain("secret");
+
+    await fixture.mustRun(["key", "rotate", "--key-file", join(ana.cwd, "raft", "raft.key")], ana);
+    await fixture.mustRun(["key", "rotate", "--finish"], ana);
+    await watch.waitForLine(NO_KEY);
+    for (const port of [http, spare]) {
+      await until("ben is refused", async () => NO_KEY.test(await readLog(ben, "127.0.0.1", port)));
+      expect(await readLog(ana, "127.0.0.1", port)).toContain("secret");
+    }
+    expect(await readKey(ben)).toMatch(NO_KEY);
+    await fixture.mustRun(["send", "later"], ana);
+    await ownFollower.waitForLine(/later/);
+    await Promise.all([follower, poll].map((each) => each.waitForLine(NO_KEY)));
+    expect(follower.lines.join()).not.toContain("later");
+  });
+
+  it("serve everyone with --etcd-insecure", async () => {
+    const { ben, etcd, keyFile, readKey, start } = await createMachineWithKey();
+    await start([
+      ...ONE_NODE,
+      "--key-file",
+      keyFile,
+      "--etcd",
+      `0.0.0.0:${etcd}`,
+      "--etcd-insecure",
+    ]);
+    expect(await readKey(ben)).toContain(btoa("blue"));
+  });
+
+  it.skipIf(Bun.which("nginx") === null)(
+    "serve another user's reverse proxy only with a token",
+    async () => {
+      const { fixture, ana, ben, eve, http, spare, curl, start } = await createMachineWithKey();
+      await start(ONE_NODE);
+      const token = join(ana.cwd, "token");
+      writeFileSync(token, "s3cret\n", { mode: 0o600 });
+      chownSync(token, UIDS.ana, UIDS.ana);
+      await fixture
+        .start(["http", String(spare), "--http-token-file", token], ana)
+        .waitForLine(/http\.listening/);
+      const [proxy = 0] = await freePorts(1);
+      const locations = Object.entries({ plain: http, token: spare }).map(
+        ([name, port]) => `location /${name}/ { proxy_pass http://127.0.0.1:${port}/; }`,
+      );
+      const file = join(eve.cwd, "nginx.conf");
+      writeFileSync(file, nginxConfiguration(proxy, locations.join(" ")), { mode: 0o644 });
+      fixture.start(nginxArguments(eve.cwd, file), { ...eve, program: "nginx" });
+      expect(
+        await until(
+          "nginx responds",
+          async () => (await curl(ana, `127.0.0.1:${proxy}/plain/log`)) || false,
+        ),
+      ).toMatch(NO_KEY);
+      const bearer = ["-H", "Authorization: Bearer s3cret"];
+      expect(await curl(ben, ...bearer, `127.0.0.1:${proxy}/token/log`)).toContain("secret");
+    },
+  );
+
+  it.each([0, 65_534])(
+    "refuse the users outside a user namespace in which the node has ID %i",
+    async (id) => {
+      const { ana, ben, readLog, readKey, start } = await createMachineWithKey();
+      const wrapper = [...ana.wrapper, "unshare", `--map-user=${id}`, `--map-group=${id}`];
+      await start(ONE_NODE, { ...ana, wrapper });
+      expect(await readLog(ben)).toMatch(/cannot identify the client's user/);
+      expect(await readKey(ben)).toMatch(/cannot identify the client's user/);
+      // With the ID of all unmapped users, the node cannot tell its own user from them.
+      expect((await readLog(ana)).includes("secret")).toBe(id === 0);
+    },
+  );
+});
+
+describe.skipIf(!hasAccounts)("a demo without a key", () => {
+  it("serves only its own user and root on every port, and tells others to choose a name", async () => {
+    const { fixture, root, ana, ben, spare, readLog, readKey, start } = await createMachine();
+    const demo = await start(["--local", "3"]);
+    await demo.waitForLine(/No cluster key: only your user and root/);
+    await fixture.start(["http", String(spare)], ana).waitForLine(/http\.listening/);
+    for (const command of ["send forged", "log", "kv get color", "stop leader --kill"])
+      await expectFailure(fixture, command.split(" "), 8, FOREIGN_DEMO, ben);
+    expect(await readLog(ben)).toMatch(FOREIGN_DEMO);
+    expect(await readLog(ben, "127.0.0.1", spare)).toMatch(FOREIGN_DEMO);
+    expect(await readKey(ben)).toMatch(FOREIGN_DEMO);
+    await fixture.mustRun(["status"], ben);
+    for (const account of [ana, root]) {
+      expect(await fixture.mustRun(["log", "--raw"], account)).toBe("secret\n");
+      expect(await readLog(account)).toContain("secret");
+      expect(await readKey(account)).toContain(btoa("blue"));
+    }
+
+    const up = ["up", "--local", "3", "--cluster", fixture.cluster];
+    await expectFailure(fixture, up, 8, /another user [^]* up --local 3 --cluster NAME\n/, ben);
+    const name = ["--cluster", `${fixture.cluster}-b`];
+    await fixture.start(["up", "--local", "1", ...name], ben).ready();
+    await fixture.mustRun(["send", "own", ...name], ben);
+  });
+
+  it("refuses the handshake of another user's node, also after a restart with --id", async () => {
+    const { fixture, ana, ben, http, curl, readLog, start } = await createMachine();
+    await (await start(["--local", "1"])).stop();
+    const node = await start(ONE_NODE);
+    await expectFailure(fixture, ["up", "--id", "2"], 8, /another user [^]* --cluster NAME/, ben);
+    // This option skips that check.
+    fixture.start(["up", "--id", "2", "--insecure"], ben);
+    const dropped = /reason="unexpected_sender"\} [1-9]/;
+    await until("the node drops the handshake", async () =>
+      dropped.test(await curl(ana, `127.0.0.1:${http}/metrics`)),
+    );
+    expect(node.lines.join()).not.toMatch(/node 2\b/i);
+    expect(await readLog(ben)).toMatch(FOREIGN_DEMO);
+  });
+
+  it("serves every user with --insecure", async () => {
+    const { fixture, ben, readLog, readKey, start } = await createMachine();
+    await start(["--local", "3", "--insecure"]);
+    expect(await fixture.mustRun(["log", "--raw"], ben)).toBe("secret\n");
+    expect(await readLog(ben)).toContain("secret");
+    expect(await readKey(ben)).toContain(btoa("blue"));
+  });
+});
