@@ -107,17 +107,17 @@ export function maybeResumeAfterLoss(
  * never truncated in its term, so a healthy node still has them.
  *
  * In two cases, the node need not be replaced. A snapshot that is still being written replaces the
- * missing entries. Known corruption already keeps the node from voting, so the node asks the leader
- * for the entries.
+ * missing entries. Known corruption already keeps the node from voting, and if that lasts until it
+ * has all lost entries again, the node asks the leader for them.
  */
 export function handleLostData(state: CoreState, from: NodeIdentity, message: LostData): void {
   if (!acceptLeader(state, from, message) || state.lostRange !== null) return;
   const { matchIndex } = message;
   const durableIndex = Math.max(state.durability.durableIndex, state.log.baseIndex);
   if (durableIndex >= matchIndex) return;
-  const isKnownCorruption = !state.isLogStateKnown || state.minCommitIndexToVote > durableIndex;
-  // A late copy of the notice can arrive when the repair has just ended.
-  if (isKnownCorruption || matchIndex <= state.explainedLossIndex) {
+  // The bar on voting must cover every lost entry, or the node could vote in the middle of the
+  // repair. A late copy of the notice can arrive when the repair has just ended.
+  if (matchIndex <= Math.max(state.minCommitIndexToVote, state.explainedLossIndex)) {
     state.explainedLossIndex = Math.max(state.explainedLossIndex, matchIndex);
     return reply(state, from, {
       type: "appendReply",
@@ -132,6 +132,7 @@ export function handleLostData(state: CoreState, from: NodeIdentity, message: Lo
       durableIndex: state.durability.durableIndex,
     });
   }
+  if (!state.isLogStateKnown) return;
   state.lostRange = { firstIndex: durableIndex + 1, lastIndex: matchIndex };
   state.outbox.addEvent({ type: "lostData", peer: state.self.id, matchIndex, durableIndex });
 }
