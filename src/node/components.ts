@@ -156,6 +156,7 @@ function createFoundation(
     outgoing,
     peers,
     addressHints,
+    machineHosts,
     diagnostics,
   };
 }
@@ -164,11 +165,10 @@ function createFoundation(
 function createGatekeeper(
   options: NodeOptions,
   { env, directory, socket }: Pick<NodeResources, "env" | "directory" | "socket">,
-  { peers, endpoint }: Foundation,
+  { peers, endpoint, machineHosts }: Foundation,
   core: NodeHooks["core"],
 ): Gatekeeper {
   const { clock, userHost, containerNetworks = () => [], forgetLocalHosts = () => {} } = env;
-  const machineHosts = () => env.localHosts(familyOf(socket.address.host));
   const network = { machineHosts, containerNetworks, forgetLocalHosts };
   const machines = new MemberMachines({ clock, ...network, peers, endpoint, directory, core });
   return new Gatekeeper({

@@ -120,7 +120,7 @@ export class Gatekeeper {
 
   /**
    * Reports whether a connection leads to a node of the cluster from which this one was restored or
-   * recovered. That node reads one record, to tell its user whether only it has some entries.
+   * recovered. That node must read a record, to tell its user whether only it has some entries.
    */
   #isReplacedMember({ remote }: Connection): boolean {
     const own = this.#deps.directory.identity.bootstrapRecord;

@@ -36,7 +36,7 @@ import { createLocalUsers } from "../up/service-users.ts";
 export const httpCommand: RaftCommand = {
   name: "http",
   overview: [
-    "Runs an HTTP gateway until you press Ctrl-C. This machine needs no node. To start a gateway together with a node, use `raft up --http`.",
+    "Runs an HTTP gateway until you press Ctrl-C. On a machine without a member, everything but appends and the status needs a key file. To start a gateway together with a node, use `raft up --http`.",
     "HOST is the IP address to listen on, in brackets if it is IPv6, as in '[::]:8080'. The default is 127.0.0.1, which only this machine can reach. To let other machines access the log, specify both a HOST, such as 0.0.0.0, and --http-tls or --http-token-file.",
     "With neither of those options, the gateway serves the log to programs on this machine. With a cluster key, their user must be root, the gateway's user, or allowed to read the key file. This check needs Linux.",
   ],

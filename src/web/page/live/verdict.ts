@@ -103,7 +103,7 @@ function verdictOnCluster({ health, cluster, nodes }: LiveUpdate): HealthVerdict
   // The header has the name already, and a long name would not fit here.
   const detail = rest.replace(`cluster "${cluster}"`, "the cluster").replace(/\.?$/, ".");
   const [footnote = "", ...caveats] = health.details;
-  // If the nodes refuse this machine, their reasons differ only in the remedy after the semicolon.
+  // The refusals of node/gatekeeper.ts differ only in the remedy after the semicolon.
   const reasons = nodes.flatMap(({ noEventsReason }) => noEventsReason ?? []);
   const noEvents = new Map(reasons.map((reason) => [reason.split(";")[0], reason])).values();
   return {
