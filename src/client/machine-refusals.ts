@@ -61,11 +61,14 @@ export class MachineRefusals {
     listCandidates: () => readonly NodeConnection[],
     nowMs: MonotonicMs,
   ): Rejection {
+    // A removed node serves no machine, so it must not count as a node that is left to try.
+    if (rejection.code === "not member") this.#refusedMs.set(from, nowMs);
     if (rejection.code !== "forbidden" || rejection.number !== FOREIGN_MACHINE_DETAIL)
       return rejection;
     this.#refusedMs.set(from, nowMs);
     const ids = this.#localNodeIds(nowMs);
-    const text = ids.length > 0 ? formatLocalNodeAdvice(ids) : rejection.text;
+    const text =
+      ids.length > 0 ? `${rejection.text}\n${formatLocalNodeAdvice(ids)}` : rejection.text;
     const isUnanimous = listCandidates().every((node) => this.isRefusing(node, nowMs));
     if (isUnanimous) this.#unanimous = { text, atMs: nowMs };
     // A new client may still be connecting to the other nodes. One that was served before is on a
@@ -91,5 +94,5 @@ export class MachineRefusals {
 
 function formatLocalNodeAdvice(ids: readonly NodeId[]): string {
   const id = ids[0]!;
-  return `a cluster without a key serves its data only to the machines of its members, and it knows of no member at this machine's address\nThis machine has the data of ${formatNodes(ids)}. Start node ${id} if it is stopped. If it is running, 'raft status' says how to add it to the cluster.`;
+  return `This machine has the data of ${formatNodes(ids)}. If that is meant to be a member, start node ${id}, and add it if 'raft status' says so.`;
 }

@@ -123,8 +123,21 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
     await member.mustRun(["send", "hello"]);
     await newcomer.up(2, "--join-only").waitForLine(/not a member/);
     const follower = newcomer.start(["log", "--follow"]);
-    await expectFailure(newcomer, ["kv", "get", "a"], 4, /has the data of node 2\. Start node 2/);
+    await expectFailure(newcomer, ["kv", "get", "a"], 4, /has the data of node 2\..* start node 2/);
     await member.mustRun(["members", "add", "2"]);
     await follower.waitForLine(/hello/);
+
+    await member.mustRun(["members", "remove", "2"]);
+    await until("the machine of the removed node is told the reason", async () =>
+      REFUSAL.test((await newcomer.run(["log"])).stderr),
+    );
+  });
+
+  it("does not wait for a stopped node that has never been part of a cluster", async () => {
+    const [member, outsider] = createLan(2) as [LanHost, LanHost];
+    await outsider.up(2).waitForLine(/waiting for/);
+    await outsider.node(2).stop();
+    await member.up(1, "--size", "1").ready();
+    await expectFailure(outsider, ["log"], 8, REFUSAL);
   });
 });

@@ -67,9 +67,10 @@ export function isDemoOrUnused({ cluster, identity }: OwnNode): boolean {
   return cluster === LOCAL_CLUSTER || identity?.bootstrapRecord === null;
 }
 
-/** Returns the IDs of the nodes of `cluster`, whether or not they run and are members. */
+/** Returns the IDs of the nodes of `cluster` that are running, or have been part of a cluster. */
 export function ownNodeIds(nodes: readonly OwnNode[], cluster: string): readonly NodeId[] {
-  return [...new Set(nodes.flatMap((node) => (node.cluster === cluster ? node.id : [])))];
+  const used = nodes.filter((node) => node.isRunning || node.identity?.bootstrapRecord !== null);
+  return [...new Set(used.flatMap((node) => (node.cluster === cluster ? node.id : [])))];
 }
 
 /**

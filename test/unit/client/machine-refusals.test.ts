@@ -34,7 +34,7 @@ describe("MachineRefusals", () => {
   it("keeps trying on a machine with a node, and names that node", () => {
     const refusals = new MachineRefusals(() => [3]);
     expect(refuseAll(refusals)).toEqual(["busy", "busy"]);
-    expect(refusals.reasonSince(0)).toContain("Start node 3");
+    expect(refusals.reasonSince(0)).toMatch(/only for members\n.*start node 3/);
     expect(refusals.reasonSince(1_001)).toBeNull();
   });
 
