@@ -123,7 +123,11 @@ describe("a command that uses a key file", () => {
     await fixture.bootstrap(3, ...keyFlag);
     await fixture.mustRun(["send", "-", ...clientKeyFlag], { stdin: "one\ntwo\n" });
     expect(await fixture.mustRun(["log", "--raw", ...clientKeyFlag])).toBe("one\ntwo\n");
-    for (const command of [["status", "--check"], ["leader"], ["bench", "--seconds", "0.1"]])
+    for (const command of [
+      ["status", "--check"],
+      ["leader"],
+      ["bench", "--seconds", "0.1", "--yes"],
+    ])
       await fixture.mustRun([...command, ...clientKeyFlag]);
     const needsClusterKey = /a client key[^]* (requires|needs) the cluster key/;
     for (const commandLine of ["stop 1", "transfer-leader", "members remove 1", "up --id 4"])

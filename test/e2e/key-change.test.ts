@@ -193,7 +193,7 @@ describe("raft key rotate", () => {
     // The check must fail at once, although a node takes a moment to load its key file.
     expect((await fixture.run(["status", "--check"], on(1))).code).toBe(6);
     await expectRefusal(["--finish"], /contains no previous key/);
-    await expectStatus(6, /^(?![^]*previous key)[^]*on node 2, where anyone without a key can/);
+    await expectStatus(6, /^(?![^]*previous key)[^]*on node 2, where clients without a key are/);
     copyTo(2);
     await expectStatus(0, /^(?![^]*rotation)[^]*Authentication: cluster key/);
     expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).toBe(3);

@@ -53,12 +53,11 @@ describe.skipIf(noSystemdReason !== null)("a node installed as a systemd service
     await host.mustRun("sudo systemctl restart raft-lab-1; sudo raft status --timeout 30s");
     for (const command of ["status", "wipe 1 --yes", "verify", "recover", "key show"]) {
       const { code, output } = await host.run(`raft ${command}`);
-      const option = ["status", "verify"].includes(command) ? "" : " --cluster lab";
-      expect([code, output]).toEqual([
-        2,
-        expect.stringContaining(`\n      sudo raft ${command}${option}\n`),
-      ]);
+      const option = ["status", "verify", "key show"].includes(command) ? "" : " --cluster lab";
+      expect(output).toContain(`\n      sudo raft ${command}${option}\n`);
+      expect(code).toBe(2);
     }
+    expect(await host.mustRun("sudo raft key show")).toContain("/etc/raft/lab/raft.key");
 
     await host.mustRun("sudo raft send --timeout 30s second; sudo raft backup /srv/backup");
     await host.mustRun("sudo raft stop; sudo raft verify");
