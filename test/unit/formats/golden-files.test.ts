@@ -16,6 +16,8 @@ import { encodeRecords, IMPORT_STEP } from "../../../src/formats/kv/import.ts";
 import { Authority } from "../../../src/service/tls/authority.ts";
 import { formatLimitsUri, parseLimits } from "../../../src/service/tls/limits.ts";
 import { createSerial, summarizeCertificate } from "../../../src/service/tls/serials.ts";
+import { STORED_COMMIT_FILE } from "../../../src/storage/directory/files.ts";
+import { StoredCommit } from "../../../src/storage/directory/stored-commit.ts";
 import { BackupWriter } from "../../../src/storage/recovery/backup.ts";
 import { writeManifest } from "../../../src/storage/recovery/manifest.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
@@ -195,6 +197,19 @@ const samples: readonly Sample[] = [
       expect(fixture.snapshot()).toEqual(createFullStore().snapshot());
     },
   },
+  {
+    name: "stored commit index",
+    write() {
+      const { disk } = createMemberLogFixture();
+      new StoredCommit(disk).update({ index: 70_000, term: 3 }, { lastIndex: 70_000, lastTerm: 3 });
+      return toText(contentsOf(disk, STORED_COMMIT_FILE));
+    },
+    check(recorded) {
+      const { disk } = createMemberLogFixture();
+      disk.open(STORED_COMMIT_FILE, true).writeSync(0, fromText(recorded));
+      expect(new StoredCommit(disk).lostUpTo({ lastIndex: 1, lastTerm: 3 })).toBe(70_000);
+    },
+  },
 ];
 
 describe("files and derived values", () => {
@@ -209,8 +224,9 @@ describe("files and derived values", () => {
     const lasting = table.split("\n").filter((row) => !/\| (Temporary|An empty)/.test(row));
     const specified = lasting.flatMap((row) => /^\| `(.+?)`/.exec(row)?.[1] ?? []);
     const recorded = (await createDirectories())["data directory"].list();
-    // The bytes of these two are in ../transport/golden.txt and json-formats.test.ts.
-    const others = ["corruption", "lock.holder"];
+    // The bytes of these are in a sample of their own, in ../transport/golden.txt and in
+    // json-formats.test.ts.
+    const others = [STORED_COMMIT_FILE, "corruption", "lock.holder"];
     const kindsOf = (names: readonly string[]) =>
       new Set(names.map((name) => name.replace(/\d+/, "N")));
     expect(kindsOf([...recorded, ...others])).toEqual(kindsOf(specified));
