@@ -1,6 +1,6 @@
 /** Tests `raft lock` with processes that are hard to stop: orphans on macOS, and other users'. */
 
-import { chownSync, copyFileSync, writeFileSync } from "node:fs";
+import { chownSync, copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { processStat } from "../../src/base/os/process.ts";
@@ -40,11 +40,14 @@ function revoke(fixture: ProcessFixture, name: string): Promise<string> {
 
 describe.skipIf(!isLinux)("raft lock on a system that cannot adopt orphans, such as macOS", () => {
   it("ends all processes of its command, and no others, before it gives up the lock", async () => {
-    const patched = buildWithPatches([
-      "src/base/os/posix/libc.ts",
-      /IS_LINUX = .*;/,
-      "IS_LINUX = false;",
-    ]);
+    // This ps(1) also records the state that each process has when a listing begins.
+    const ps = join(temporaryDirectory("ps"), "ps");
+    const script = `#!/bin/sh\n/bin/ps ax -o pid,state >>"$0.log"\nexec /bin/ps "$@"\n`;
+    writeFileSync(ps, script, { mode: 0o755 });
+    const patched = buildWithPatches(
+      ["src/base/os/posix/libc.ts", /IS_LINUX = .*;/, "IS_LINUX = false;"],
+      ["src/base/os/posix/process-tracker.ts", /"\/bin\/ps"/, JSON.stringify(ps)],
+    );
     const fixture = createFixture({ executable: patched });
     await fixture.bootstrap(1);
     const start = async (name: string, script: string, ttl = "600s") => {
@@ -71,6 +74,9 @@ describe.skipIf(!isLinux)("raft lock on a system that cannot adopt orphans, such
     expired.holder.signal("SIGSTOP");
     await fixture.mustRun(["lock", "expired", "--", "true"]);
     expect(isRunning(expired.worker)).toBe(false);
+    // It was suspended before the last listing, so a slow one would not have let it run too long.
+    const suspended = new RegExp(`^ *${expired.worker} T`, "m");
+    expect(suspended.test(readFileSync(`${ps}.log`, "utf8"))).toBe(true);
     await expired.holder.kill();
 
     const unwatched = await start("unwatched", scripts.daemon);

@@ -97,6 +97,12 @@ export class LeaseDeadlines {
     return null;
   }
 
+  /** Returns the time until the `kill` action is due, or Infinity if that is not pending. */
+  timeUntilKillMs(nowMs: number): number {
+    const hasDeadline = this.#state === "running" || this.#state === "stopping";
+    return hasDeadline ? this.#renewalSentMs + this.#ttlMs * KILL_FRACTION - nowMs : Infinity;
+  }
+
   /**
    * Returns the number of milliseconds after which the caller must call {@link takeAction} again.
    * Returns null if no deadline is pending: before the start, and after the kill.

@@ -223,6 +223,7 @@ class WatchdogProcess {
       });
     // Kill the watchdog's orphans, because nothing supervises them.
     const { clock, onEvent } = this.#dependencies;
+    processes.suspendKnown();
     const pids = await killProcesses(() => this.#listOrphans(processes), clock);
     if (pids === null) onEvent({ type: "watchdog died", reason: failure });
     else onEvent({ type: "kill failed", pids, isLost: true });

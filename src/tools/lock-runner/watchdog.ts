@@ -138,7 +138,10 @@ class SupervisedRun {
     this.#clock = clock;
     this.#receivedSignals = receivedSignals;
     this.#deadlines = new LeaseDeadlines(request.ttlMs);
-    this.#processes = new ProcessTracker(request.marker);
+    this.#processes = new ProcessTracker(request.marker, () =>
+      // A listing that is in progress must not delay the kill.
+      this.#isKilling ? Infinity : this.#deadlines.timeUntilKillMs(sinceBootMs()),
+    );
   }
 
   handleMessage(message: Exclude<MessageToWatchdog, RunMessage>): void {
@@ -313,6 +316,7 @@ class SupervisedRun {
     if (this.#isKilling) return;
     this.#isKilling = true;
     this.#killCause = cause;
+    this.#processes.suspendKnown();
     for (let isFirst = true; ; isFirst = false) {
       const pids = await killProcesses(() => this.#listRemaining(), this.#clock);
       if (pids === null) return;

@@ -13,10 +13,12 @@
  */
 
 import { spawnSync } from "node:child_process";
+import { constants } from "node:os";
 import { IS_LINUX } from "./libc.ts";
 import { listChildren, listDescendants, type ProcessTree } from "./process-tree.ts";
+import { sendSignal } from "./signals.ts";
 
-/** The longest wait for ps(1). It is the time from SIGKILL to the end of the shortest lease. */
+/** The longest wait for ps(1). */
 const PS_TIMEOUT_MS = 1_000;
 const MAX_PS_OUTPUT_BYTES = 256 << 20;
 /** The options for all processes, with their environments and without a limit on the width. */
@@ -37,10 +39,28 @@ export class ProcessTracker {
   /** The processes of the latest listing. Linux does not need them. */
   known: readonly TrackedProcess[] = [];
   readonly #marker: string;
+  readonly #timeLeftMs: () => number;
+  /** The processes that {@link suspendKnown} has suspended since the latest listing. */
+  #suspendedPids: readonly number[] = [];
 
-  /** @param marker - An entry of the command's environment that no other process has. */
-  constructor(marker: string) {
+  /**
+   * @param marker - An entry of the command's environment that no other process has.
+   * @param timeLeftMs - Returns the time for which a listing may block the caller.
+   */
+  constructor(marker: string, timeLeftMs = (): number => Infinity) {
     this.#marker = marker;
+    this.#timeLeftMs = timeLeftMs;
+  }
+
+  /**
+   * Suspends the known processes, so that they do no work during the listing before a kill. SIGKILL
+   * would hide their new children from that listing, and could hit a process that has reused an ID.
+   * The next listing resumes such a process. Does nothing on Linux, which needs no ps(1).
+   */
+  suspendKnown(): void {
+    if (IS_LINUX) return;
+    this.#suspendedPids = this.known.map(({ pid }) => pid);
+    for (const pid of this.#suspendedPids) sendSignal(pid, constants.signals.SIGSTOP);
   }
 
   /** Records the command's own process, which this process has just started. */
@@ -60,7 +80,8 @@ export class ProcessTracker {
 
   /** Returns the tree that Linux would have. If ps(1) fails, the previous listing stands. */
   #readTree(): ProcessTree {
-    const rows = runPs();
+    const timeoutMs = Math.floor(Math.min(PS_TIMEOUT_MS, this.#timeLeftMs()));
+    const rows = timeoutMs > 0 ? runPs(timeoutMs) : null;
     if (rows !== null) {
       const wasKnown = ({ pid, startTime }: TrackedProcess): boolean =>
         this.known.some((old) => old.pid === pid && (old.startTime ?? startTime) === startTime);
@@ -76,6 +97,10 @@ export class ProcessTracker {
         parentPid,
         startTime,
       }));
+      for (const pid of this.#suspendedPids)
+        if (!this.known.some((member) => member.pid === pid))
+          sendSignal(pid, constants.signals.SIGCONT);
+      this.#suspendedPids = [];
     }
     const parents = new Map(this.known.map(({ pid, parentPid }) => [pid, parentPid]));
     return Map.groupBy(parents.keys(), (pid) => {
@@ -86,12 +111,12 @@ export class ProcessTracker {
 }
 
 /** Returns each live process with its arguments and environment, or null if ps(1) fails. */
-function runPs(): readonly (TrackedProcess & { readonly text: string })[] | null {
+function runPs(timeoutMs: number): readonly (TrackedProcess & { readonly text: string })[] | null {
   const { status, stdout } = spawnSync("/bin/ps", PS_ARGUMENTS, {
     env: { LC_ALL: "C", TZ: "UTC" },
     stdio: ["ignore", "pipe", "ignore"],
     encoding: "latin1",
-    timeout: PS_TIMEOUT_MS,
+    timeout: timeoutMs,
     killSignal: "SIGKILL",
     maxBuffer: MAX_PS_OUTPUT_BYTES,
   });
