@@ -95,6 +95,8 @@ export interface RaftCommand {
   readonly hasSideEffects?: boolean;
   /** The subcommands to which `hasSideEffects` does not apply. "" stands for no argument. */
   readonly readOnlySubcommands?: readonly string[];
+  /** The subcommands that are read-only unless an argument follows, as in `kv quota [SIZE]`. */
+  readonly readOnlyWithoutArgument?: readonly string[];
   /**
    * True if the command needs no `--cluster` beside a demo in spite of `hasSideEffects`, because it
    * changes no cluster or makes that check itself. See `checkNotMeantForDemo`.

@@ -244,7 +244,10 @@ async function runUntilAborted(
   args: ArgumentReader,
   commandContext: CommandContext,
 ): Promise<number> {
-  const isReadOnly = command.readOnlySubcommands?.includes(args.positionals[0] ?? "") === true;
+  const [subcommand = "", argument] = args.positionals;
+  const isReadOnly =
+    command.readOnlySubcommands?.includes(subcommand) === true ||
+    (argument === undefined && command.readOnlyWithoutArgument?.includes(subcommand) === true);
   hasSideEffects = command.hasSideEffects === true && !isReadOnly;
   specifiedCluster = args.text("cluster");
   ignoresHangUp = command.isServer === true && !hasControllingTerminal();

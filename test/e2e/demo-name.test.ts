@@ -47,12 +47,15 @@ describe.each(["the key file", "the environment variable"])("if %s names a clust
     for (const line of [
       ...["stop leader --kill", "send x", "kv put a b", "wipe all --yes", "retention 1GB --yes"],
       ...["members remove 1", "key rotate", "up --id 2", "ui"],
+      ...["kv quota 1GB", "key revoke 0a0b"],
     ])
       await expectFailure(fixture, line.split(" "), 8, refusal);
     await expectFailure(fixture, ["lock", "job", "--", "true"], 125, refusal);
     await fixture.mustRun(["kv", "put", "color", "blue", ...real]);
     for (const line of ["log", "kv get color", "members", "retention", "lock", "backup saved"])
       await fixture.mustRun(line.split(" "));
+    for (const line of ["kv quota", "key revoke"])
+      expect.soft((await fixture.run(line.split(" "))).stderr, line).not.toMatch(refusal);
     await fixture.mustRun(["lock", "job", ...real, "--", fixture.executable, "send", "nested"]);
     // The real node has its data, so a supervisor may restart it.
     await fixture.node(1).stop();

@@ -154,6 +154,7 @@ export const keyCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 6, 8, 130],
   hasSideEffects: true,
   readOnlySubcommands: ["show"],
+  readOnlyWithoutArgument: ["revoke"],
   async run(args, context) {
     const { machine, terminal, executable } = context;
     const specifiedCluster = args.read("cluster", parseClusterName, null);

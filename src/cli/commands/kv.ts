@@ -172,6 +172,7 @@ export const kvCommand: RaftCommand = {
   exitCodes: [3, 4, 5, 7, 8, 9, 10, 130],
   hasSideEffects: true,
   readOnlySubcommands: ["get", "list", "watch"],
+  readOnlyWithoutArgument: ["quota"],
   async run(args, context) {
     const request = readKvRequest(args, context);
     const { action } = request;
