@@ -1,6 +1,7 @@
 /**
- * Decides who gets in. Every port of a node asks this file, and words the refusal itself. The table
- * in its test is the specification, and guarantees.md says the same for users. Performs no I/O.
+ * Decides who gets in. Each port of a node asks this file, unless it requires a token or a
+ * certificate, and words the refusal itself. The table in this file's test is the specification,
+ * and guarantees.md says the same for users. Performs no I/O.
  *
  * Without a cluster key, addresses and accounts stand in for a credential. They keep honest
  * neighbors apart, but prove nothing against a forged datagram.
@@ -38,8 +39,8 @@ export type LocalUser = "owner" | "key reader" | "other" | "unknown";
 
 /** What a port knows about the sender of a request. */
 export interface Sender {
-  /** The strongest proof that the sender has shown. "port" is a bearer token or a certificate. */
-  readonly credential: "cluster key" | "client key" | "port" | "none";
+  /** The strongest proof that the sender has shown. */
+  readonly credential: "cluster key" | "client key" | "none";
   /** True if the request comes from the machine of a member, or from a container on it. */
   readonly isOnMemberMachine: boolean;
   /** The sender's account. It matters only if {@link dependsOnUser} is true. */
