@@ -41,6 +41,7 @@ export const GATE_FILES = [
   "test/e2e/json.test.ts",
   "test/e2e/kv.test.ts",
   "test/e2e/limited-certificates{,-model}.test.ts",
+  "test/e2e/local-users.test.ts",
   "test/e2e/lock{,-processes}.test.ts",
   "test/e2e/member-machines.test.ts",
   "test/e2e/members.test.ts",

@@ -100,7 +100,7 @@ export function statusJson(status: ClusterStatus): Record<string, unknown> {
       scrubbedMs: node.disk?.scrubbedMs ?? null,
     })),
     services: listServices(status.reports).map(
-      ({ store: _store, stoppedAt: _stoppedAt, tls, ...service }) => ({
+      ({ store: _store, stoppedAt: _stoppedAt, checksUsers: _checksUsers, tls, ...service }) => ({
         ...service,
         certificates: tls?.certificates ?? [],
       }),

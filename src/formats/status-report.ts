@@ -213,10 +213,15 @@ export const serviceStatusFields = {
   warnings: list(multilineText, MAX_WARNINGS),
   /**
    * The clients that can reach the data through the etcd or HTTP port: those with a "certificate"
-   * or the bearer "token", all "local" users, or with `--etcd-insecure` everyone ("insecure"). Null
-   * if the service has no such port, or is not running.
+   * or the bearer "token", "local" users (see `checksUsers`), or with `--etcd-insecure` everyone
+   * ("insecure"). Null if the service has no such port, or is not running.
    */
   access: nullable(choice("certificate", "token", "local", "insecure")),
+  /**
+   * True if a "local" port looks up the user of each client, and applies base/access.ts. Otherwise,
+   * it serves every user of its machine, even if the cluster has a key.
+   */
+  checksUsers: optional(bool),
   /** Null unless the service has a port with TLS. */
   tls: nullable(tlsReport),
   /** Null unless the service has loaded the key-value store. */
@@ -361,6 +366,8 @@ export const nodeReport = struct({
   dataPath: messageText,
   /** True if the node belongs to a cluster of `raft up --local`, and otherwise undefined. */
   isInLocalCluster: optional(bool),
+  /** True if the node runs with `--insecure`, and otherwise undefined. */
+  isInsecure: optional(bool),
   /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
   awaitedSuccessor: optional(id16),
   /** One line that says why the node serves no client, if it knows that it is not a member. */

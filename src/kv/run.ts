@@ -7,6 +7,7 @@
  *     (optional)     (one)                          (replaced if the store is loaded again)
  */
 
+import { tellsSocketOwners } from "../base/os/posix/socket-owner.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { systemEntropy } from "../base/os/entropy.ts";
 import { memoryLimitBytes } from "../base/os/memory.ts";
@@ -105,6 +106,7 @@ export class StoreService implements Service {
         ...servingAt(this.#port?.address ?? null),
         ...this.#runner!.status(),
         access: this.#port?.access ?? null,
+        checksUsers: this.#port?.access === "local" && tellsSocketOwners(),
         tls: this.#options.port?.tls?.report() ?? null,
         store: server && { ...server.usage(), memoryLimitBytes: memoryLimitBytes() },
         requests: this.#meter.stats(),

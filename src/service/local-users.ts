@@ -18,6 +18,8 @@ export interface LocalUsersOptions {
   readonly mayReadKey: (uid: number) => boolean;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
+  /** True for a `raft http` that no node has started, to which `--insecure` does not apply. */
+  readonly isStandalone?: boolean;
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
@@ -49,7 +51,9 @@ export class LocalUsers {
     const sender = { credential: "none", isOnMemberMachine: true, user } as const;
     const refusal = findRefusal(policy, sender, "data");
     if (refusal === null) return null;
-    const { userHost } = this.#options;
+    const { userHost, isStandalone = false } = this.#options;
+    if (refusal === "foreign demo" && isStandalone)
+      return `Access is denied, because this demo belongs to ${userHost}, whose separate 'raft http' serves other users only with --http-token-file. If the demo runs with --insecure, start your own 'raft http' on another port. Otherwise, start your own demo: raft up --local 3 --cluster NAME.`;
     if (refusal === "foreign demo")
       return `Access is denied, because this demo belongs to ${userHost}. Start your own with another port and a name of its own: raft up --local 3 --cluster NAME. Its owner can share it with --insecure.`;
     const reason =

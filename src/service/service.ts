@@ -67,6 +67,7 @@ export function servingAt(address: string | null): ServiceStatus {
     problem: null,
     warnings: [],
     access: null,
+    checksUsers: false,
     tls: null,
     store: null,
     stoppedAt: null,

@@ -3,56 +3,21 @@ import { spawnSync } from "node:child_process";
 import { chmodSync, chownSync, existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { freePorts } from "../bench/free-ports.ts";
-import { type Account, createAccount, hasAccounts, UIDS } from "../support/e2e/accounts.ts";
+import { type Account, hasAccounts, UIDS } from "../support/e2e/accounts.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture, until } from "../support/e2e/cluster-fixture.ts";
-import { nginxArguments, nginxConfiguration } from "../support/e2e/nginx.ts";
+import { until } from "../support/e2e/cluster-fixture.ts";
+import {
+  COLOR,
+  createMachine,
+  createMachineWithKey,
+  NO_KEY,
+  ONE_NODE,
+} from "../support/e2e/shared-machine.ts";
 
-const COLOR = `{"key":"${btoa("color")}"}`;
-const NO_KEY = /may not read the cluster's key file/;
 const FOREIGN_DEMO = /this demo belongs to \S+@[^]*--cluster NAME/;
 /** The system's Python, because other accounts may be unable to run the one on the PATH. */
 const PYTHON = "/usr/bin/python3";
 const hasIpv6 = spawnSync("ip", ["-6", "route", "get", "::1"]).status === 0;
-
-/** Creates a machine with four accounts, and chooses the ports of ana's cluster. */
-async function createMachine() {
-  const fixture = createFixture({ env: { RAFT_TIMEOUT: "20s" } });
-  const root = createAccount(fixture, "root");
-  const ana = createAccount(fixture, "ana");
-  const ben = createAccount(fixture, "ben");
-  const eve = createAccount(fixture, "eve");
-  const [http = 0, etcd = 0, spare = 0] = await freePorts(3);
-  const curl = async (account: Account, ...args: string[]): Promise<string> =>
-    (await fixture.run(["-sg", ...args], { ...account, program: "curl" })).stdout;
-  return {
-    ...{ fixture, root, ana, ben, eve, http, etcd, spare, curl },
-    keyFile: join(ana.cwd, "raft", "raft.key"),
-    readLog: (account: Account, host = "127.0.0.1", port = http) =>
-      curl(account, `http://${host}:${port}/log`),
-    readKey: (account: Account, host = "127.0.0.1") =>
-      curl(account, "-d", COLOR, `http://${host}:${etcd}/v3/kv/range`),
-    /** Starts ana's cluster with both ports, and stores an entry and a key. */
-    start: async (flags: readonly string[], owner = ana, httpHost = "127.0.0.1") => {
-      const ports = ["--http", `${httpHost}:${http}`];
-      if (!flags.includes("--etcd")) ports.push("--etcd", String(etcd));
-      const node = fixture.start(["up", ...flags, ...ports], owner);
-      await node.ready();
-      await fixture.mustRun(["send", "secret"], owner);
-      await fixture.mustRun(["kv", "put", "color", "blue"], owner);
-      return node;
-    },
-  };
-}
-
-const ONE_NODE = ["--id", "1", "--size", "1"];
-
-async function createMachineWithKey() {
-  const machine = await createMachine();
-  await machine.fixture.mustRun(["key", "new", "--key-file", machine.keyFile], machine.ana);
-  return machine;
-}
 
 describe.skipIf(!hasAccounts)("the plain ports of a cluster with a key", () => {
   it("serve the data only to the node's user and root, and the status to everyone", async () => {
@@ -86,7 +51,7 @@ describe.skipIf(!hasAccounts)("the plain ports of a cluster with a key", () => {
     for (const args of open)
       expect(await curl(ben, "-i", ...args), args.join()).toMatch(/^HTTP\/1.1 200/);
     const status = await fixture.mustRun(["status", "-v"], ana);
-    expect(status + node.lines.join()).not.toContain("every user");
+    expect(status + node.lines.join()).not.toMatch(/every user/i);
   });
 
   it.skipIf(!hasIpv6)(
@@ -199,35 +164,6 @@ sys.stdin.read()`;
     expect(await readKey(ben)).toContain(btoa("blue"));
   });
 
-  it.skipIf(Bun.which("nginx") === null)(
-    "serve another user's reverse proxy only with a token",
-    async () => {
-      const { fixture, ana, ben, eve, http, spare, curl, start } = await createMachineWithKey();
-      await start(ONE_NODE);
-      const token = join(ana.cwd, "token");
-      writeFileSync(token, "s3cret\n", { mode: 0o600 });
-      chownSync(token, UIDS.ana, UIDS.ana);
-      await fixture
-        .start(["http", String(spare), "--http-token-file", token], ana)
-        .waitForLine(/http\.listening/);
-      const [proxy = 0] = await freePorts(1);
-      const locations = Object.entries({ plain: http, token: spare }).map(
-        ([name, port]) => `location /${name}/ { proxy_pass http://127.0.0.1:${port}/; }`,
-      );
-      const file = join(eve.cwd, "nginx.conf");
-      writeFileSync(file, nginxConfiguration(proxy, locations.join(" ")), { mode: 0o644 });
-      fixture.start(nginxArguments(eve.cwd, file), { ...eve, program: "nginx" });
-      expect(
-        await until(
-          "nginx responds",
-          async () => (await curl(ana, `127.0.0.1:${proxy}/plain/log`)) || false,
-        ),
-      ).toMatch(NO_KEY);
-      const bearer = ["-H", "Authorization: Bearer s3cret"];
-      expect(await curl(ben, ...bearer, `127.0.0.1:${proxy}/token/log`)).toContain("secret");
-    },
-  );
-
   it.each([0, 65_534])(
     "refuse the users outside a user namespace in which the node has ID %i",
     async (id) => {
@@ -285,8 +221,22 @@ describe.skipIf(!hasAccounts)("a demo without a key", () => {
   it("serves every user with --insecure", async () => {
     const { fixture, ben, readLog, readKey, start } = await createMachine();
     await start(["--local", "3", "--insecure"]);
+    expect(await fixture.mustRun(["status", "-v"], ben)).toMatch(/--insecure is on for nodes 1/);
     expect(await fixture.mustRun(["log", "--raw"], ben)).toBe("secret\n");
     expect(await readLog(ben)).toContain("secret");
     expect(await readKey(ben)).toContain(btoa("blue"));
+  });
+
+  it("tells another user how to get past a separate gateway, which --insecure does not open", async () => {
+    const { fixture, ana, ben, spare, readLog, start } = await createMachine();
+    await start(["--local", "1", "--insecure"]);
+    const gateway = fixture.start(["http", String(spare)], ana);
+    await gateway.waitForLine(/http\.listening/);
+    expect(await readLog(ben, "127.0.0.1", spare)).toMatch(
+      /--http-token-file.*your own 'raft http'/,
+    );
+    await gateway.stop();
+    await fixture.start(["http", String(spare)], ben).waitForLine(/http\.listening/);
+    expect(await readLog(ben, "127.0.0.1", spare)).toContain("secret");
   });
 });

@@ -77,7 +77,7 @@ export const httpCommand: RaftCommand = {
         client.pollRevocations(known),
       );
       const demo = parent === null ? watchForDemo(cluster, client, machine) : () => parent.policy;
-      const users = createLocalUsers(target, demo, context);
+      const users = createLocalUsers(target, demo, context, parent === null);
       const gateway = await openGateway(address, {
         client,
         node,
@@ -117,7 +117,12 @@ export const httpCommand: RaftCommand = {
       });
       const status = (): ServiceStatus => {
         const url = tls === null ? `http://${formatAddress(address)}` : tlsUrls()[0]!;
-        const serving = { ...servingAt(url), access, tls: tls?.report() ?? null } as const;
+        const serving: ServiceStatus = {
+          ...servingAt(url),
+          access,
+          checksUsers: access === "local" && tellsSocketOwners(),
+          tls: tls?.report() ?? null,
+        };
         return withFindings(serving, gateway.findings());
       };
       await runService({ ended, status, close: () => gateway.close() }, parent, signal);
@@ -135,6 +140,7 @@ export const httpCommand: RaftCommand = {
  * Returns a function that gives the policy of a gateway without a node. The gateway's own user may
  * use a demo, so the demo's nodes cannot refuse the gateway's clients. The function looks at the
  * user's nodes until the gateway has reached its cluster, because the demo may start later.
+ * It ignores the demo's `--insecure`, because the demo can restart without that option.
  */
 function watchForDemo(
   cluster: string,

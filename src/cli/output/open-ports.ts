@@ -46,7 +46,24 @@ export function diagnoseOpenPorts(reports: readonly NodeReport[]): readonly Diag
       (ports) =>
         `clients without a cluster key can bypass the authentication of ${ports} with raft's own commands\nTo require a key, follow 'raft help operations rotate-the-cluster-key' to its end.`,
     );
+  else
+    add(
+      ({ access, checksUsers }) => access === "local" && checksUsers !== true,
+      (ports) => `every user of the same machine can use ${ports} without the cluster key`,
+    );
   return diagnoses;
+}
+
+/**
+ * Notes the nodes that run with `--insecure`, each of which opens the whole cluster. The option has
+ * no effect on a node that requires a key.
+ */
+export function noteInsecureNodes(reports: readonly NodeReport[]): readonly Diagnosis[] {
+  const open = reports.filter(({ isInsecure, auth }) => isInsecure === true && auth === "none");
+  if (open.length === 0) return [];
+  const nodes = formatNodes(open.map(({ id }) => id).toSorted((a, b) => a - b));
+  const message = `--insecure is on for ${nodes}, so anyone who can reach ${open.length === 1 ? "it" : "one of them"} can read and write all data of the cluster`;
+  return [{ type: "open port", message }];
 }
 
 /**

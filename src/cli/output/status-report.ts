@@ -25,7 +25,12 @@ import {
   findLocalNodes,
   describeSuspendedNodes,
 } from "../host/local-nodes.ts";
-import { diagnoseOpenPorts, diagnoseUnevenPorts, notePublicMetrics } from "./open-ports.ts";
+import {
+  diagnoseOpenPorts,
+  diagnoseUnevenPorts,
+  noteInsecureNodes,
+  notePublicMetrics,
+} from "./open-ports.ts";
 import { formatStatus, isElecting } from "./status-table.ts";
 import { terminalColumns } from "./terminal.ts";
 
@@ -56,6 +61,7 @@ export function formatStatusReport(
 ): string {
   const problems = [
     ...diagnoseFromThisMachine(status, commandClient, machine, removed),
+    ...(format === "verbose" ? noteInsecureNodes(status.reports) : []),
     ...(format === "brief" ? [] : notePublicMetrics(status.reports)),
   ];
   if (format === "json") return JSON.stringify({ ...statusJson(status), problems });

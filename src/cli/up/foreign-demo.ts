@@ -26,8 +26,9 @@ export async function checkNoForeignDemo(
 ): Promise<void> {
   const { key, multicastPort, isInLocalCluster: isDemo = false, isInsecure } = node;
   if (isChild || key.auth === "key" || (isInsecure && !isParent)) return;
-  // A survey takes a second, so skip it unless another user has one of the ports of nodes. The
-  // nodes of a demo listen only on one address.
+  // A survey takes a second, so skip it unless another user has one of the ports of nodes. A
+  // single node conflicts only with a demo, whose nodes listen on 127.0.0.1 alone. A socket that
+  // the kernel also finds for 127.0.0.2 listens on all addresses, so it belongs to no demo.
   const isSuspect = (port: number): boolean =>
     isForeign({ host: LOOPBACK_HOST, port }) &&
     (isDemo || !isForeign({ host: OTHER_LOOPBACK_HOST, port }));

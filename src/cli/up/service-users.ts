@@ -4,6 +4,7 @@ import type { AccessPolicy } from "../../base/access.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { userAtHost } from "../../base/os/host.ts";
 import { mayRead } from "../../base/os/posix/file-readers.ts";
+import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
 import { defaultKeyPaths, findKey, serviceKeyPath } from "../../client/lookup/key-file.ts";
 import { acceptedKeys, type ClusterKey, hasSameSecret } from "../../network/transport/key.ts";
 import { LocalUsers } from "../../service/local-users.ts";
@@ -17,12 +18,16 @@ const KEY_RELOAD_INTERVAL_MS = 500;
  * Creates the check of local accounts for a service of `target`.
  *
  * @param demo - Returns the parts of the policy that do not depend on the key.
+ * @param isStandalone - True for a `raft http` that no node has started.
  */
 export function createLocalUsers(
   target: ClusterTarget,
   demo: () => Omit<AccessPolicy, "hasKey">,
   { machine, clock }: CommandContext,
+  isStandalone = false,
 ): LocalUsers {
+  // The first call needs descriptors, so make it before the port has any clients.
+  tellsSocketOwners();
   let { key } = target;
   let reloadAtMs = -Infinity;
   const currentKey = (): ClusterKey => {
@@ -46,6 +51,7 @@ export function createLocalUsers(
     policy: () => (hasKey() ? KEY_POLICY : { ...demo(), hasKey: false }),
     mayReadKey: (uid) => keyPaths().some((path) => mayRead(uid, path) && holdsKey(path)),
     userHost: userAtHost(),
+    isStandalone,
     clock,
   });
 }

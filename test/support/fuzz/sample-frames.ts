@@ -420,6 +420,7 @@ export const REPORT: NodeReport = {
   lastBackup: undefined,
   services: undefined,
   isInLocalCluster: undefined,
+  isInsecure: undefined,
   warnings: [{ type: "key mismatch", text: "10.0.0.9 is heard" }],
   peers: [
     {

@@ -27,6 +27,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
     },
   },
   isInLocalCluster: true,
+  isInsecure: true,
   awaitedSuccessor: hex16(0xdd),
   exclusion: "removed",
   peers: REPORT.peers.map((peer) => ({
@@ -53,6 +54,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
       ...{ kind: "store", address: "https://h:2379", state: "serving", problem: "p", restarts: 1 },
       warnings: ["w"],
       access: "certificate",
+      checksUsers: true,
       tls: {
         certificates: [
           { file: "ca", subject: "CN=root", validFromMs: 1, validToMs: 2, isRequired: true },

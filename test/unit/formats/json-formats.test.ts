@@ -184,6 +184,7 @@ const REPORT: NodeReport = {
   lastBackup: undefined,
   services: undefined,
   isInLocalCluster: undefined,
+  isInsecure: undefined,
 };
 
 const REPORT_TEXT = [

@@ -5,7 +5,7 @@
  * of sockets. Where a sandbox or the runtime rules that out, it searches the tables in `/proc/net`.
  */
 
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import type { AccessPolicy, LocalUser } from "../../access.ts";
 import { type Address, familyOf, ipBytes, WILDCARD_HOST } from "../../hosts.ts";
 import { descriptorLimit } from "../descriptors.ts";
@@ -29,6 +29,7 @@ interface SocketEntry {
   readonly uid: number;
   /** The inode, which is 0 once the process has closed the socket. `uid` may then be 0 too. */
   readonly inode: number;
+  readonly isListening: boolean;
 }
 
 const ADDRESS_FAMILY = { IPv4: 2, IPv6: 10, netlink: 16 } as const;
@@ -66,10 +67,9 @@ const MAPPED_PREFIX = Buffer.from("00000000000000000000ffff", "hex");
  */
 export function findSocketOwner(protocol: Protocol, peer: Address, own: Address): SocketOwner {
   if (!tellsSocketOwners()) return "unknown";
-  const entry = canQueryKernel(protocol)
-    ? queryKernel(protocol, peer, own)
-    : searchTables(protocol, peer, own);
-  if (entry === null || entry.inode === 0) return "none";
+  const entry = findEntry(protocol, peer, own);
+  // If the connection is gone, the kernel answers with any server that listens on the peer's port.
+  if (entry === null || entry.inode === 0 || entry.isListening) return "none";
   return entry.uid === unmappedUid() ? "unmapped" : entry.uid;
 }
 
@@ -87,9 +87,31 @@ export function toLocalUser(
 
 let isTelling: boolean | undefined;
 
-/** Reports whether this system tells who owns a socket. */
+/**
+ * Reports whether this system tells who owns a socket. The first call decides for all UDP and TCP
+ * ports. Make it before a port opens, because its clients can use up the descriptors that it needs.
+ */
 export function tellsSocketOwners(): boolean {
-  return (isTelling ??= IS_LINUX && (canQueryKernel("tcp") || existsSync("/proc/net/tcp")));
+  return (isTelling ??= IS_LINUX && findsOwnSocket());
+}
+
+/** Looks up a socket of this process, because an emulation of Linux may have only empty tables. */
+function findsOwnSocket(): boolean {
+  const host = "127.0.0.1";
+  const server = orNull(() => Bun.listen({ hostname: host, port: 0, socket: { data() {} } }));
+  // A test that cannot run must not open the ports to every user.
+  if (server === null) return true;
+  try {
+    const unconnected = { host: WILDCARD_HOST.IPv4, port: 0 };
+    const entry = findEntry("tcp", { host, port: server.port }, unconnected);
+    return entry !== null && entry.inode !== 0 && entry.uid === process.geteuid?.();
+  } finally {
+    server.stop(true);
+  }
+}
+
+function findEntry(protocol: Protocol, peer: Address, own: Address): SocketEntry | null {
+  return (canQueryKernel(protocol) ? queryKernel : searchTables)(protocol, peer, own);
 }
 
 /** Returns the IP addresses to which clients at `peer` are connected. There is usually one. */
@@ -180,9 +202,12 @@ function queryKernel(protocol: Protocol, peer: Address, own: Address): SocketEnt
   request.writeUInt32LE(LOOPBACK_INTERFACE, REQUEST.device);
   // The remaining bytes are the socket's cookie. This value matches any.
   request.fill(0xff, REQUEST.device + 4);
-  // If the connection is gone, the kernel answers with any server that listens on the peer's port.
-  if (exchange() !== SOCK_DIAG_BY_FAMILY || reply[REPLY.state] === TCP_LISTEN) return null;
-  return { uid: reply.readUInt32LE(REPLY.uid), inode: reply.readUInt32LE(REPLY.inode) };
+  if (exchange() !== SOCK_DIAG_BY_FAMILY) return null;
+  return {
+    uid: reply.readUInt32LE(REPLY.uid),
+    inode: reply.readUInt32LE(REPLY.inode),
+    isListening: reply[REPLY.state] === TCP_LISTEN,
+  };
 }
 
 function startRequest(protocol: Protocol, family: number, flags: number): void {
@@ -224,12 +249,13 @@ function readTables(protocol: Protocol) {
   return [protocol, `${protocol}6`]
     .flatMap((name) => orNull(() => readFileSync(`/proc/net/${name}`, "latin1"))?.split("\n") ?? [])
     .map((line) => {
-      const [, local = "", remote = "", , , , , uid, , inode] = line.trim().split(/ +/);
+      const [, local = "", remote = "", state = "", , , , uid, , inode] = line.trim().split(/ +/);
       return {
         local: local.replace(mappedPrefix, ""),
         remote: remote.replace(mappedPrefix, ""),
         uid: Number(uid),
         inode: Number(inode),
+        isListening: Number.parseInt(state, 16) === TCP_LISTEN,
       };
     });
 }

@@ -21,6 +21,7 @@ const asLeader: Partial<NodeStatus> = { role: "leader", lag: null };
 
 const FAILED_SERVICE: ServiceReport = {
   ...{ kind: "store", state: "down", restarts: 0, warnings: [] },
+  checksUsers: undefined,
   ...{ address: null, problem: null, access: null, tls: null, stoppedAt: null, store: null },
 };
 

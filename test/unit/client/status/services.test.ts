@@ -38,6 +38,7 @@ const running = (service: Partial<ServiceReport> = {}): Fields => ({
       warnings: [],
       access: null,
       tls: null,
+      checksUsers: undefined,
       stoppedAt: null,
       store: USAGE,
       ...service,

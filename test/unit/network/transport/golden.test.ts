@@ -395,15 +395,24 @@ const samples: readonly Sample[] = [
         lastIndex,
       })),
   },
-  {
-    name: "full report",
-    value: { type: "status", report: FULL_REPORT },
-    written: encodeResponse({ type: "status", report: FULL_REPORT }).subarray(REPORT_OFFSET),
-    read: (text) => decodeResponse(pack([3, text])),
-    isText: true,
-  },
+  fullReportSample("full report", {
+    ...FULL_REPORT,
+    isInsecure: undefined,
+    services: FULL_REPORT.services.map((service) => ({ ...service, checksUsers: undefined })),
+  }),
+  fullReportSample("full report with isInsecure and checksUsers", FULL_REPORT),
   ...choiceSamples(),
 ];
+
+function fullReportSample(name: string, report: Variant<Response, "status">["report"]): Sample {
+  return {
+    name,
+    value: { type: "status", report },
+    written: encodeResponse({ type: "status", report }).subarray(REPORT_OFFSET),
+    read: (text) => decodeResponse(pack([3, text])),
+    isText: true,
+  };
+}
 
 /** Returns the names in `table`. The type of the table makes a missing name a type error. */
 function allOf<Name extends string>(table: Record<Name, 1>): Name[] {
