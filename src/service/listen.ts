@@ -9,6 +9,8 @@ import {
   unmapIpv4,
   WILDCARD_HOST,
 } from "../base/hosts.ts";
+import { orNull } from "../base/os/disk.ts";
+import { tellsSocketOwners, testOwnerLookup } from "../base/os/posix/socket-owner.ts";
 
 /**
  * The number of connections that may wait in the kernel until the service accepts them. Bun 1.5.0
@@ -101,4 +103,18 @@ export function listen<Result>(title: string, address: Address, open: () => Resu
     if (!(error instanceof Error && "code" in error)) throw error;
     throw new ListenError(title, address, String(error.code));
   }
+}
+
+/**
+ * Runs {@link testOwnerLookup} on a temporary loopback port. Call it before a port that checks
+ * users opens, because its clients can use up the descriptors that the test needs. If the test
+ * cannot run, the ports keep checking their users.
+ */
+export function testSocketOwners(): void {
+  if (!tellsSocketOwners()) return;
+  const host = "127.0.0.1";
+  const server = orNull(() => Bun.listen({ hostname: host, port: 0, socket: { data() {} } }));
+  if (server === null) return;
+  testOwnerLookup({ host, port: server.port });
+  server.stop(true);
 }

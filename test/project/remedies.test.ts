@@ -77,7 +77,7 @@ const changing = commands
   .filter(({ hasSideEffects, args }) => hasSideEffects === true && "cluster" in args)
   .filter(({ name }) => !SERVERS.includes(name))
   .map(({ name, readOnlySubcommands = [] }) =>
-    [name, ...readOnlySubcommands.map((subcommand) => `(?! ${subcommand}\\b)`)].join(""),
+    [name, ...readOnlySubcommands.filter(Boolean).map((each) => `(?! ${each}\\b)`)].join(""),
   );
 
 const EXECUTABLE = String.raw`(\braft|\$\{[^}]*[eE]xecutable\})`;

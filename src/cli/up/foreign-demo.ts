@@ -4,7 +4,6 @@ import { type Address, fallbackPorts } from "../../base/hosts.ts";
 import { findSocketOwner, toLocalUser } from "../../base/os/posix/socket-owner.ts";
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { printable } from "../../base/text.ts";
-import { RaftClient } from "../../client/client.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
@@ -33,6 +32,7 @@ export async function checkNoForeignDemo(
     isForeign({ host: LOOPBACK_HOST, port }) &&
     (isDemo || !isForeign({ host: OTHER_LOOPBACK_HOST, port }));
   if (!fallbackPorts(0).some(isSuspect)) return;
+  const { RaftClient } = await import("../../client/client.ts");
   const client = await RaftClient.connect({ key, multicastPort, loopbackOnly: true });
   const nodes = await client.survey((survey) => survey.nodes()).finally(() => client.close());
   const foreign = nodes.find(

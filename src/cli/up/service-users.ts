@@ -4,9 +4,9 @@ import type { AccessPolicy } from "../../base/access.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { userAtHost } from "../../base/os/host.ts";
 import { mayRead } from "../../base/os/posix/file-readers.ts";
-import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
 import { defaultKeyPaths, findKey, serviceKeyPath } from "../../client/lookup/key-file.ts";
 import { acceptedKeys, type ClusterKey, hasSameSecret } from "../../network/transport/key.ts";
+import { testSocketOwners } from "../../service/listen.ts";
 import { LocalUsers } from "../../service/local-users.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
@@ -26,8 +26,7 @@ export function createLocalUsers(
   { machine, clock }: CommandContext,
   isStandalone = false,
 ): LocalUsers {
-  // The first call needs descriptors, so make it before the port has any clients.
-  tellsSocketOwners();
+  testSocketOwners();
   let { key } = target;
   let reloadAtMs = -Infinity;
   const currentKey = (): ClusterKey => {

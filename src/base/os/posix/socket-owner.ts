@@ -85,29 +85,22 @@ export function toLocalUser(
   return owner === "unknown" || isIndistinct ? "unknown" : "other";
 }
 
-let isTelling: boolean | undefined;
+let isTelling = IS_LINUX;
 
-/**
- * Reports whether this system tells who owns a socket. The first call decides for all UDP and TCP
- * ports. Make it before a port opens, because its clients can use up the descriptors that it needs.
- */
+/** Reports whether this system tells who owns a socket. Linux does, unless it fails the test. */
 export function tellsSocketOwners(): boolean {
-  return (isTelling ??= IS_LINUX && findsOwnSocket());
+  return isTelling;
 }
 
-/** Looks up a socket of this process, because an emulation of Linux may have only empty tables. */
-function findsOwnSocket(): boolean {
-  const host = "127.0.0.1";
-  const server = orNull(() => Bun.listen({ hostname: host, port: 0, socket: { data() {} } }));
-  // A test that cannot run must not open the ports to every user.
-  if (server === null) return true;
-  try {
-    const unconnected = { host: WILDCARD_HOST.IPv4, port: 0 };
-    const entry = findEntry("tcp", { host, port: server.port }, unconnected);
-    return entry !== null && entry.inode !== 0 && entry.uid === process.geteuid?.();
-  } finally {
-    server.stop(true);
-  }
+/**
+ * Decides for all UDP and TCP ports of this process whether the system tells who owns a socket. An
+ * emulation of Linux may have only empty tables, in which every client would be another user.
+ *
+ * @param server - The IPv4 address of a TCP port on which this process listens.
+ */
+export function testOwnerLookup(server: Address): void {
+  const entry = findEntry("tcp", server, { host: WILDCARD_HOST.IPv4, port: 0 });
+  isTelling = entry !== null && entry.inode !== 0 && entry.uid === process.geteuid?.();
 }
 
 function findEntry(protocol: Protocol, peer: Address, own: Address): SocketEntry | null {
