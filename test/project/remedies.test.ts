@@ -42,10 +42,13 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
   "the name of a command, without the arguments that it needs to run": [
     "cli/cluster/client-failure.ts: raft lock",
     "cli/cluster/revocation-target.ts: raft key cert",
+    "cli/cluster/user-switch.ts: raft lock",
     "cli/kv/failures.ts: raft lock",
     "cli/kv/serve.ts: raft kv",
     'cli/main.ts: ${context.executable} lock" and cannot be run directly',
+    "cli/output/supervisor-messages.ts: raft lock",
     "cli/up/service-command.ts: raft up",
+    "kv/etcd/transport/connections.ts: raft key cert",
     "kv/etcd/transport/json.ts: raft kv",
     "kv/run.ts: raft kv",
     "web/actions.ts: raft up --local can start a node",

@@ -28,7 +28,7 @@ const EVICTED_SHARE = 1 / 128;
 const CROWDED_SHARE = 0.8;
 
 const USER_ADVICE =
-  "To serve another user, start the node with --etcd 0.0.0.0:PORT, and give that user the files from 'raft key cert NAME' (see 'raft help etcd security').";
+  "To serve another user, start the node with --etcd 0.0.0.0:PORT, and give that user a certificate from 'raft key cert' (see 'raft help etcd security').";
 
 /** The state of a port that is close to its connection limit. */
 export interface Crowding {
