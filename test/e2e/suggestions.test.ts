@@ -79,7 +79,7 @@ describe("the command line", () => {
   it.each([
     [
       "up --id 1 --metrics :9100",
-      /unknown option --metrics\n.*'--http 0\.0\.0\.0:PORT'.*token-file/,
+      /unknown option --metrics\n.*'--http 0\.0\.0\.0:PORT'.*help http access-control/,
     ],
     ["up --id 1 --log-file=node.log", /unknown option --log-file\n.*'2>> FILE'.*'-d'/],
     ["up --id 1 --http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
