@@ -6,18 +6,40 @@
 import { isError } from "./realm.ts";
 
 /** Matches control characters, Unicode line separators and text-direction overrides. */
-const UNSAFE_CHARACTERS = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
+const CONTROL_CHARACTER = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/u;
+/**
+ * Matches the characters that are never printed: the control characters, and the invisible
+ * byte-order mark. Other invisible characters, such as joiners, belong to ordinary text.
+ */
+const UNSAFE_CHARACTERS = new RegExp(`${CONTROL_CHARACTER.source}|\\ufeff`, "gu");
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\t": "\\t", "\r": "\\r" };
 
 /**
- * Replaces the characters that could control a terminal with escapes such as "\x1b". Decoders apply
- * this function to received text, so that code that formats messages does not have to.
+ * Replaces the characters that could control a terminal, and the byte-order mark, with escapes such
+ * as "\x1b". Decoders apply this function to received text, so that it cannot forge a line.
  */
 export function printable(text: string): string {
   return text.replace(UNSAFE_CHARACTERS, (character) => {
     const code = codeOf(character);
     return ESCAPES[character] ?? (code < 0x80 ? `\\x${hex(code, 2)}` : `\\u${hex(code, 4)}`);
   });
+}
+
+/**
+ * Escapes as `printable` does, but keeps line feeds and tabs. If the text is JSON, the result is
+ * JSON with the same value.
+ */
+export function printableLines(text: string): string {
+  return text.replace(UNSAFE_CHARACTERS, (character) => {
+    if (character === "\n" || character === "\t") return character;
+    // `JSON.stringify` does not escape DEL, and JSON has no escapes of the form \x7f.
+    return character === "\x7f" ? "\\u007f" : printable(character);
+  });
+}
+
+/** Reports whether `text` has a character that could control a terminal or break a line. */
+export function hasControlCharacter(text: string): boolean {
+  return CONTROL_CHARACTER.test(text);
 }
 
 /** The printable form of each byte value: the ASCII character, or an escape such as \x00. */

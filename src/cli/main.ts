@@ -54,7 +54,7 @@ import {
 import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
 import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "./host/paths.ts";
-import { openTerminal, type OutputFailure } from "./output/terminal.ts";
+import { openTerminal, type OutputFailure, VERBATIM } from "./output/terminal.ts";
 import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
@@ -412,6 +412,6 @@ function formatOverview(): string {
 }
 
 function print(text: string): ExitCode {
-  void terminal.writeOutput(`${text}\n`);
+  void terminal.writeOutput(`${text}\n`, VERBATIM);
   return 0;
 }

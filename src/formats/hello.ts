@@ -31,7 +31,7 @@ import {
   bootstrapRecord,
   memberFields,
 } from "./schemas.ts";
-import { printable } from "../base/text.ts";
+import { hasControlCharacter } from "../base/text.ts";
 import type { BootId } from "../base/types.ts";
 
 const MAX_HELLO_ADDRESSES = 4;
@@ -73,7 +73,7 @@ const directory = transform(
 
 function isShareablePath(path: string | null): boolean {
   return (
-    path !== null && Buffer.byteLength(path) <= MAX_DIRECTORY_BYTES && printable(path) === path
+    path !== null && Buffer.byteLength(path) <= MAX_DIRECTORY_BYTES && !hasControlCharacter(path)
   );
 }
 

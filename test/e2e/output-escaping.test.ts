@@ -1,13 +1,19 @@
 /**
- * Tests that a malicious node or client cannot inject control characters into the output of the
- * executable. The malicious node and client run in the test's own process.
+ * Tests that neither a path nor a malicious node or client can inject control characters into the
+ * output of the executable. The malicious node and client run in the test's own process.
  */
+import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { unauthenticatedKey } from "../../src/index.ts";
 import { systemEnvironment } from "../../src/node/system.ts";
 import { startNodeIn } from "../../src/node/start.ts";
-import { startCluster, until, type ProcessFixture } from "../support/e2e/cluster-fixture.ts";
+import {
+  createFixture,
+  startCluster,
+  until,
+  type ProcessFixture,
+} from "../support/e2e/cluster-fixture.ts";
 import { nodeOptionsWith } from "../support/node/node-options.ts";
 
 /**
@@ -70,5 +76,68 @@ describe("text from a malicious node or client", () => {
     expect(fixture.node(3).lines.join("\n")).toContain(
       `client "${ESCAPED_TEXT}" (127.0.0.1) asked this node to stop`,
     );
+  });
+});
+
+describe.skipIf(process.platform === "win32")("a path with escape sequences", () => {
+  const NAME = "é👩\u200d🔬\u001b[31m\ufeff";
+  const SHOWN_NAME = "é👩\u200d🔬\\x1b[31m\\ufeff";
+
+  it("is escaped in results, errors and the node's log", async () => {
+    const fixture = await startCluster(1);
+    const backup = join(fixture.directory, `backup-${NAME}`);
+    const data = ["--cluster", "restored", "--data-dir", join(fixture.directory, `data-${NAME}`)];
+    await fixture.mustRun(["send", "first"]);
+    await fixture.mustRun(["backup", backup]);
+    for (const command of [
+      ["verify", backup],
+      ["lock", "job", "--", `missing-${NAME}`],
+      ["restore", backup, "--id", "1", ...data],
+      ["wipe", "1", ...data],
+      ["up", "--id", "2", "--key-file", join(fixture.directory, NAME)],
+    ]) {
+      const { stdout, stderr } = await fixture.run(command);
+      expect(stdout + stderr, command[0]).toContain(SHOWN_NAME);
+      expect(stdout + stderr, command[0]).not.toMatch(/[^\n\P{Cc}]|\ufeff/u);
+    }
+    const node = fixture.start(["up", "--id", "1", "--size", "1", ...data]);
+    await node.waitForLine(/data-é.*\\x1b\[31m\\ufeff/);
+  });
+
+  it("stays unchanged in a pipe if it is the result of the command", async () => {
+    const fixture = createFixture();
+    mkdirSync(join(fixture.directory, NAME));
+    const path = join(fixture.directory, NAME, "raft.key");
+    expect(await fixture.mustRun(["key", "new", "--key-file", path])).toBe(`${path}\n`);
+    expect(existsSync(path)).toBe(true);
+  });
+});
+
+describe("a byte-order mark", () => {
+  it("is escaped in a list of keys, but stays in a value and in the name of a lock", async () => {
+    const fixture = await startCluster(1);
+    const client = await fixture.client();
+    await client.kv.put("\ufeffkey", "\ufeffvalue");
+    expect(await fixture.mustRun(["kv", "list"])).toBe("\\ufeffkey\t\\ufeffvalue\n");
+    expect(await fixture.mustRun(["kv", "get", "\ufeffkey"])).toContain("\ufeffvalue");
+    await client.withLock("a\ufeff", async () => {
+      expect(await client.locks()).toMatchObject([{ name: "a\ufeff" }]);
+    });
+  });
+});
+
+describe.skipIf(process.platform === "win32")("raft's own styles", () => {
+  it("are not escaped", async () => {
+    const fixture = await startCluster(1);
+    const client = await fixture.client();
+    await client.withLock("job", async () => {
+      for (const command of ["status", "members", "clusters", "lock", "help locks"]) {
+        const { stdout } = await fixture.run(command.split(" "), {
+          env: { FORCE_COLOR: "1", NO_COLOR: "" },
+        });
+        expect(stdout, command).toContain("\u001b[1m");
+        expect(stdout, command).not.toContain("\\x1b[");
+      }
+    });
   });
 });

@@ -16,6 +16,7 @@ import {
   summarizeClusters,
 } from "../output/name-conflict.ts";
 import { type Column, left, formatTable } from "../output/table.ts";
+import { printableLines } from "../../base/text.ts";
 
 /** The declaration of `raft clusters`. */
 export const clustersCommand: RaftCommand = {
@@ -82,8 +83,8 @@ export const clustersCommand: RaftCommand = {
       );
       const text = args.isEnabled("json")
         ? JSON.stringify({ clusters })
-        : [formatTable(COLUMNS, byName), ...advice].join("\n\n");
-      await context.terminal.writeOutput(`${text}\n`);
+        : [formatTable(COLUMNS, byName), ...advice.map(printableLines)].join("\n\n");
+      await context.terminal.writeOutput(`${text}\n`, { isVerbatim: !args.isEnabled("json") });
       return 0;
     };
     return withClient(args, context, show, { isForAllClusters: true });

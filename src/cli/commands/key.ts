@@ -56,6 +56,7 @@ import {
 } from "../host/key-rotation.ts";
 import { findLocalNodes, readOwnNodes } from "../host/local-nodes.ts";
 import { readUserFile } from "../host/user-file.ts";
+import { printPaths } from "../output/terminal.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
 const CLIENT_KEY_FILE_NAME = "client.key";
@@ -221,7 +222,7 @@ export const keyCommand: RaftCommand = {
     const isService = path === serviceKeyPath(machine, cluster);
     if (isService) allowGroupToRead(path);
     const keyOption = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
-    await terminal.writeOutput(`${path}\n`);
+    await printPaths(terminal, [path]);
     terminal.printMessage(
       [
         `Created a cluster key for "${cluster}" (${formatFingerprint(key)}). Keep it secret: anyone who has it can read, write and stop the cluster.`,
@@ -307,7 +308,7 @@ async function rotateKey(
   else createKeyFile(path, rotatingKey, CHOOSE_ANOTHER_PATH);
   const isService = path === serviceKeyPath(machine, cluster);
   if (isService && !isReusable) allowGroupToRead(path);
-  await terminal.writeOutput(`${path}\n`);
+  await printPaths(terminal, [path]);
   terminal.printMessage(formatRotationSteps(rotatingKey, path, isService, command));
   return 0;
 }
@@ -357,7 +358,7 @@ async function createClientKey(
           "install -D -m 600 FILE ~/.config/raft/raft.key",
         )
       : "Name the copy raft.key, and put it in the same directory as the raft executable. For a program that uses the library, set RAFT_KEY_FILE to the copy's path instead.";
-  await terminal.writeOutput(`${path}\n`);
+  await printPaths(terminal, [path]);
   terminal.printMessage(
     `${outcome} for cluster "${found.key.cluster}". It allows appending, reading and full use of the key-value store, but not running a node, stopping a node or changing the cluster.\nCopy ${path} to each client machine. ${destination}`,
   );

@@ -12,6 +12,7 @@ import { withSupervisor } from "../cluster/with-supervisor.ts";
 import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, EXIT } from "../exit-codes.ts";
 import { type Column, left, formatTable, right } from "../output/table.ts";
+import { VERBATIM } from "../output/terminal.ts";
 
 const LOCKS_JSON_HELP: JsonHelp = {
   shape: "{locks: [{name, holder, token, key, waiting}]}",
@@ -98,7 +99,7 @@ function listLocks(args: ArgumentReader, context: CommandContext): Promise<ExitC
     const locks = await client.locks();
     if (args.isEnabled("json")) await terminal.writeOutput(`${printableJson({ locks })}\n`);
     else if (locks.length === 0) terminal.printMessage("No locks are held.");
-    else await terminal.writeOutput(`${formatTable(COLUMNS, locks)}\n`);
+    else await terminal.writeOutput(`${formatTable(COLUMNS, locks)}\n`, VERBATIM);
     return 0;
   });
 }

@@ -129,7 +129,7 @@ export const membersCommand: RaftCommand = {
       const text = isJson
         ? formatMembersJson(status)
         : formatStatusReport(status, commandClient, context, format, removed);
-      await context.terminal.writeOutput(`${text}\n`);
+      await context.terminal.writeOutput(`${text}\n`, { isVerbatim: !isJson });
       return 0;
     });
   },

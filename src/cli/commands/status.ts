@@ -9,6 +9,8 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatStatusReport, type StatusFormat } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
+import { VERBATIM } from "../output/terminal.ts";
+import { printableLines } from "../../base/text.ts";
 
 const WATCH_INTERVAL_MS = 1_000;
 /**
@@ -108,6 +110,7 @@ export const statusCommand: RaftCommand = {
       const status = await fetchStatus(commandClient);
       await context.terminal.writeOutput(
         `${formatStatusReport(status, commandClient, context, format)}\n`,
+        { isVerbatim: format !== "json" },
       );
       return args.isEnabled("check") ? checkExitCode(status) : 0;
     };
@@ -123,7 +126,7 @@ async function watch(
   const asJson = format === "json";
   const { terminal, signal } = context;
   const redraw = terminal.stdoutIsTerminal && !asJson;
-  if (redraw) await terminal.writeOutput(CURSOR_HOME + ERASE_BELOW);
+  if (redraw) await terminal.writeOutput(CURSOR_HOME + ERASE_BELOW, VERBATIM);
   while (!signal.aborted) {
     const text = await fetchStatusText(commandClient, context, format);
     if (signal.aborted) break;
@@ -135,7 +138,7 @@ async function watch(
         "\n" +
         ERASE_BELOW
       : `${text}\n${asJson ? "" : "\n"}`;
-    await terminal.writeOutput(output);
+    await terminal.writeOutput(output, { isVerbatim: !asJson });
     await sleep(systemClock, WATCH_INTERVAL_MS, signal);
   }
   return 0;
@@ -157,6 +160,6 @@ async function fetchStatusText(
     if (!(failure instanceof CommandError)) throw failure;
     return format === "json"
       ? JSON.stringify({ error: failure.message, ...failure.details })
-      : labeled("error", failure.message);
+      : labeled("error", printableLines(failure.message));
   }
 }

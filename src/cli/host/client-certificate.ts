@@ -28,6 +28,7 @@ import { DEFAULT_ETCD_PORT } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { readUserFile } from "./user-file.ts";
+import { printPaths } from "../output/terminal.ts";
 
 const MAX_CA_FILE_BYTES = 1 << 20;
 /**
@@ -153,7 +154,7 @@ export async function createClientCertificate(
     await terminal.writeOutput(`${JSON.stringify(result)}\n`);
     return EXIT.success;
   }
-  await terminal.writeOutput(`${Object.values(paths).join("\n")}\n`);
+  await printPaths(terminal, Object.values(paths));
   const [ca, cert, key] = Object.values(paths).map((path) => shellQuote(path, machine.platform));
   const flags = `--cacert ${ca} --cert ${cert} --key ${key}`;
   const url = `https://HOST:${DEFAULT_ETCD_PORT}`;

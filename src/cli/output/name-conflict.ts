@@ -11,7 +11,7 @@ import type { NodeReport } from "../../formats/status-report.ts";
 import { votersOf } from "../../raft/membership.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
 import { isSuccessorOf } from "../../formats/successor.ts";
-import { type Column, left, formatTable, right } from "./table.ts";
+import { type Column, left, formatPlainTable, right } from "./table.ts";
 
 /** The state of one cluster, as reported by its running nodes. */
 export interface ClusterSummary {
@@ -82,7 +82,7 @@ export function formatNameConflict(
     `${count} clusters are named "${name}"`,
     `Their logs are separate and cannot be merged.${effect}`,
     "",
-    formatTable(COLUMNS, clusters),
+    formatPlainTable(COLUMNS, clusters),
     "",
     ...clusters.flatMap((cluster) => formatOrigin(cluster, clusters)),
     `Choose one cluster. Stop all other nodes, move their data aside with '${suggestions.executable} wipe ID --cluster ${name} --save-old DIR', and start them again one at a time. For the steps, or to keep both clusters, see ${guide(suggestions, "two-clusters-have-the-same-name")}.`,

@@ -33,6 +33,7 @@ import { majorityOf } from "../../raft/membership.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { type Column, left, formatTable, right } from "./table.ts";
 import { styleText } from "node:util";
+import { printableLines } from "../../base/text.ts";
 
 /** The maximum width of the status table, which has more columns than raft's other tables. */
 const MAX_STATUS_TABLE_WIDTH = 110;
@@ -87,7 +88,7 @@ export function formatStatus(
     formatTable(COLUMNS, status.nodes, columns, MAX_STATUS_TABLE_WIDTH),
     ...(isVerbose ? formatServices(status, columns) : []),
     [...formatSummary(status), ...formatLastBackup(status)].join("\n"),
-    ...shown.map(({ message }) => asParagraph(message)),
+    ...shown.map(({ message }) => asParagraph(printableLines(message))),
     ...(isVerbose ? formatLengthenedTimeouts(status) : []),
   ];
   return lines(

@@ -3,9 +3,10 @@
  * the last column is truncated. Performs no I/O.
  */
 
-import { styleText } from "node:util";
+import { stripVTControlCharacters, styleText } from "node:util";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { terminalColumns } from "./terminal.ts";
+import { printable } from "../../base/text.ts";
 
 /** The default maximum width of a table, in terminal columns. */
 export const MAX_TABLE_WIDTH = 100;
@@ -67,7 +68,7 @@ export function formatTable<Row>(
 ): string {
   const columns =
     terminalWidth < maxWidth ? selectFittingColumns(allColumns, rows, terminalWidth) : allColumns;
-  const cells = rows.map((row) => columns.map((column) => column.cell(row)));
+  const cells = rows.map((row) => columns.map((column) => printable(column.cell(row))));
   const widths = columns.map((column) => widthOf(column, rows));
   // Only the last column is truncated to fit. The others keep the width of their title or widest
   // cell.
@@ -102,6 +103,14 @@ export function formatTable<Row>(
   return [header, ...body].join("\n");
 }
 
+/** Formats a table without bold text or colors, for use inside text that will be escaped. */
+export function formatPlainTable<Row>(
+  columns: readonly Column<Row>[],
+  rows: readonly Row[],
+): string {
+  return stripVTControlCharacters(formatTable(columns, rows));
+}
+
 /** Returns the columns that fit the terminal, after omitting optional columns in `dropOrder`. */
 function selectFittingColumns<Row>(
   allColumns: readonly Column<Row>[],
@@ -121,7 +130,7 @@ function selectFittingColumns<Row>(
 }
 
 function widthOf<Row>({ title, cell }: Column<Row>, rows: readonly Row[]): number {
-  return Math.max(title.length, ...rows.map((row) => Bun.stringWidth(cell(row))));
+  return Math.max(title.length, ...rows.map((row) => Bun.stringWidth(printable(cell(row)))));
 }
 
 /** Returns the total width of all columns except the last, including the gaps between columns. */

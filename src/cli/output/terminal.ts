@@ -1,6 +1,7 @@
 /**
  * Gives a command access to its standard streams. Results go to standard output, and messages for
- * the user go to standard error.
+ * the user go to standard error. All text passes through `printableLines`, so that no path or other
+ * input that a message repeats can control the terminal.
  *
  * Every command loads this file, so it loads the modules for prompts and threads on first use.
  */
@@ -11,19 +12,32 @@ import type { Worker } from "node:worker_threads";
 import { formatCount, formatDay, labeled } from "../../diagnostics/format.ts";
 import { wrapAtWords, truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { type Clock, systemClock } from "../../base/os/clock.ts";
+import { printableLines } from "../../base/text.ts";
+
+/** The options of `Terminal.writeOutput`. */
+export interface OutputOptions {
+  /**
+   * True if the text must not be escaped, because it has raft's own colors or cursor movements, or
+   * is data for a program. The caller must then escape the input that it shows to the user.
+   */
+  readonly isVerbatim?: boolean;
+}
+
+/** The options for text that must not be escaped. See `OutputOptions.isVerbatim`. */
+export const VERBATIM: OutputOptions = { isVerbatim: true };
 
 /** The standard input, output and error of a command. Tests replace this interface with a fake. */
 export interface Terminal {
   /**
    * Writes a result to standard output. Resolves when the write has completed or failed, so a
-   * caller that writes a lot should await each call.
+   * caller that writes a lot should await each call. Bytes are never escaped.
    */
-  writeOutput(text: string | Uint8Array): Promise<void>;
+  writeOutput(text: string | Uint8Array, options?: OutputOptions): Promise<void>;
   /** Resolves when all pending output has been written. */
   flush(): Promise<void>;
   /** Prints a message for the user to standard error, wrapped to the width of the terminal. */
   printMessage(line: string): void;
-  /** Writes a line to stderr exactly as given, without wrapping it. */
+  /** Writes a line to standard error without wrapping it. */
   readonly writeLine: (line: string) => void;
   /**
    * Prevents a blocked output from stalling this process. Messages that do not fit the buffer are
@@ -72,11 +86,13 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
   const stderr = () => (openedStderr ??= process.stderr.on("error", () => undefined));
   const columns = () => (stderrIsTerminal ? terminalColumns(stderr()) : Infinity);
   const writeLine = (line: string): void => {
-    if (thread === null) stderr().write(`${line}\n`);
-    else thread.write(2, `${line}\n`);
+    const text = `${printableLines(line)}\n`;
+    if (thread === null) stderr().write(text);
+    else thread.write(2, text);
   };
   return {
-    async writeOutput(text) {
+    async writeOutput(output, { isVerbatim = false } = {}) {
+      const text = isVerbatim || typeof output !== "string" ? output : printableLines(output);
       if (thread === null)
         await (stdoutWriter ??= new StdoutWriter(process.stdout, onFailure)).write(text);
       else thread.write(1, text);
@@ -86,15 +102,17 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
       await stdoutWriter?.written;
       if (openedStderr !== null) await new Promise((resolve) => void stderr().write("", resolve));
     },
-    printMessage: (line) => writeLine(wrapAtWords(line, columns())),
+    // Escapes take columns, so they must be in place before the line is wrapped.
+    printMessage: (line) => writeLine(wrapAtWords(printableLines(line), columns())),
     writeLine,
     neverBlock: (formatDropped) => (thread ??= new OutputThread(formatDropped)).started,
     showProgress(text) {
-      if (stderrIsTerminal) stderr().write(`\r\u001b[K${truncateToWidth(text, columns())}`);
+      if (stderrIsTerminal)
+        stderr().write(`\r\u001b[K${truncateToWidth(printableLines(text), columns())}`);
     },
     async prompt(question) {
       const { createInterface } = process.getBuiltinModule("node:readline");
-      stderr().write(question);
+      stderr().write(printableLines(question));
       const lines = createInterface({ input: process.stdin });
       const { value } = await lines[Symbol.asyncIterator]().next();
       return value?.trim() ?? null;
@@ -107,6 +125,12 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
     stdoutIsTerminal: isatty(1),
     stderrIsTerminal,
   };
+}
+
+/** Prints one path per line. The paths are escaped only on a terminal, because scripts open
+ *  them. */
+export function printPaths(terminal: Terminal, paths: readonly string[]): Promise<void> {
+  return terminal.writeOutput(`${paths.join("\n")}\n`, { isVerbatim: !terminal.stdoutIsTerminal });
 }
 
 /**

@@ -2,7 +2,7 @@
  *  on stderr. */
 
 import { dirname, join } from "node:path/posix";
-import { printable, shellQuote } from "../../base/text.ts";
+import { hasControlCharacter, shellQuote } from "../../base/text.ts";
 import { KEY_FILE_NAME } from "../../client/lookup/key-file.ts";
 import {
   absolutePath,
@@ -38,6 +38,7 @@ import { checkNoHiddenMember } from "./hidden-members.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
 import { TLS_FILE_FLAGS } from "./port-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
+import { VERBATIM } from "../output/terminal.ts";
 
 /** The path at which the executable is installed if the service cannot run it in place. */
 const INSTALLED_EXECUTABLE = "/usr/local/bin/raft";
@@ -113,7 +114,7 @@ export async function printUnit(
   // `readUpSettings` accepts such data without a key only if the user has given `--key-file off`.
   if (keyPath === null && !keepsKey && readLocalIdentity(node.dataDir)?.requiresKey === true)
     command.push("--key-file", OFF);
-  if (command.some((argument) => printable(argument) !== argument))
+  if (command.some(hasControlCharacter))
     throw new UsageError("a systemd unit cannot contain control characters", false);
 
   const service = {
@@ -136,7 +137,7 @@ export async function printUnit(
     executable: executable === self ? null : { from: self, to: executable },
     secrets: copies,
   });
-  await terminal.writeOutput(`${formatSystemdUnit(service)}\n`);
+  await terminal.writeOutput(`${formatSystemdUnit(service)}\n`, VERBATIM);
   // One of the commands below has started this process, and its user should see only errors.
   if (Bun.deepEquals([...selfCommand, ...argv], [...command, "--print-systemd-unit"])) return 0;
   terminal.printMessage("Nothing has been changed. To install and start this service, run:");

@@ -9,7 +9,7 @@
  */
 
 import { groupBy } from "../../base/lists.ts";
-import { printable } from "../../base/text.ts";
+import { hasControlCharacter, printable } from "../../base/text.ts";
 import type { KvEntry } from "../kv/entry.ts";
 
 /** The prefix of the keys of all locks. */
@@ -47,7 +47,7 @@ export interface LockInfo extends HeldLock {
  * also be in the queue of the lock `a`.
  */
 export function isLockName(text: string): boolean {
-  const isPrintable = text.isWellFormed() && printable(text) === text;
+  const isPrintable = text.isWellFormed() && !hasControlCharacter(text);
   return isPrintable && /^[^/]+$/.test(text) && Buffer.byteLength(text) <= MAX_NAME_BYTES;
 }
 
@@ -74,7 +74,7 @@ export function describeLocks(entries: readonly KvEntry[]): readonly LockInfo[] 
   const byName = groupBy(contenders, ({ key }) => key.split("/")[1]!);
   return Array.from(byName, ([name, keys]) => {
     const oldest = keys.reduce((a, b) => (b.createRevision < a.createRevision ? b : a));
-    return describeLock(printable(name), oldest, keys.length);
+    return describeLock(isLockName(name) ? name : printable(name), oldest, keys.length);
   });
 }
 

@@ -1,6 +1,6 @@
 /** Decides what the user can do at a step of a replay, and turns an action into a new run. */
 
-import { printable } from "../../base/text.ts";
+import { hasControlCharacter } from "../../base/text.ts";
 import { isCut } from "../trace/cuts.ts";
 import { isSameMessage } from "../trace/order/causes.ts";
 import type { Arrow, NodeView, Scene, Step } from "../trace/steps.ts";
@@ -105,7 +105,7 @@ export function findTextProblem(text: string): string | null {
   if (text.length > RUN_LIMITS.textLength)
     return `An entry can have at most ${RUN_LIMITS.textLength} characters here.`;
   // `raft simulate` prints the entries of a link that another person has made.
-  const isPlain = text.isWellFormed() && printable(text) === text;
+  const isPlain = text.isWellFormed() && !hasControlCharacter(text);
   return isPlain ? null : "An entry cannot contain control characters here.";
 }
 

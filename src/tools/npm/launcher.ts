@@ -12,6 +12,7 @@ import { realPath } from "../../base/os/file-system.ts";
 import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../../base/os/launcher-signals.ts";
 import { NPX_COMMAND } from "../../base/os/npm.ts";
 import { findExecutable, spawnError } from "./executable.ts";
+import { printableLines } from "../../base/text.ts";
 
 /** The exit code if the executable cannot run. Shells use it for a missing command. */
 const EXIT_NOT_FOUND = 127;
@@ -64,7 +65,7 @@ function whenNpxIsTerminated(handler: () => void): void {
 }
 
 function fail({ message }: StartError): void {
-  process.stderr.write(`error: ${message}\n`);
+  process.stderr.write(`error: ${printableLines(message)}\n`);
   process.exitCode = EXIT_NOT_FOUND;
 }
 

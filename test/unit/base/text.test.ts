@@ -1,13 +1,19 @@
 /** Tests the escaping of text for terminals and shells. */
 
 import { describe, expect, it } from "vitest";
-import { printable, printableJson, shellQuote } from "../../../src/base/text.ts";
+import { printable, printableJson, printableLines, shellQuote } from "../../../src/base/text.ts";
+
+/** Joined emoji, a flag with tags, and Persian, Hebrew and Thai with their invisible characters. */
+const ORDINARY_TEXT =
+  "👩\u200d👩\u200d👧 ❤\ufe0f 🏴\u{e0067}\u{e0062}\u{e007f} می\u200cخواهم שלום\u200f ภาษา\u200bไทย";
 
 describe("printable", () => {
   it.each([
     ["zoë@große-kiste \u{1f600}", "zoë@große-kiste \u{1f600}"],
     ["two\nlines\r\tand \u001b[31mred", "two\\nlines\\r\\tand \\x1b[31mred"],
     ["\u0000\u007f\u0085\u009b", "\\x00\\x7f\\u0085\\u009b"],
+    ["\ufeffkey", "\\ufeffkey"],
+    [ORDINARY_TEXT, ORDINARY_TEXT],
     ["\u2028\u202e\u2066", "\\u2028\\u202e\\u2066"],
   ])(
     "escapes control characters, and leaves already escaped text unchanged (%j becomes %j)",
@@ -16,6 +22,21 @@ describe("printable", () => {
       expect(printable(escaped)).toBe(escaped);
     },
   );
+});
+
+describe("printableLines", () => {
+  it("escapes as printable does, but keeps line feeds and tabs", () => {
+    expect(printableLines(`a\tb\n\r\u001b[2J\ufeff${ORDINARY_TEXT}`)).toBe(
+      `a\tb\n\\r\\x1b[2J\\ufeff${ORDINARY_TEXT}`,
+    );
+  });
+
+  it("does not change the value of JSON", () => {
+    const value = { path: "\u001b\u007f\u009b\u2028\ufeff" };
+    const json = printableLines(JSON.stringify(value));
+    expect(json).toMatch(/^[ -~]+$/);
+    expect(JSON.parse(json)).toEqual(value);
+  });
 });
 
 describe("printableJson", () => {
