@@ -21,6 +21,9 @@ const MAX_PENDING_ENTRIES = 100_000;
  */
 const MAX_PENDING_BYTES = 65 << 20;
 
+/** The part of a submission that the memory limit counts, and that its error describes. */
+export type QueuedWrite = Pick<Submission, "kind" | "payloads" | "bytes" | "requestId">;
+
 /** The resources that the sessions of one client share. */
 export class SessionGroup {
   readonly rpc: RpcClient;
@@ -70,7 +73,7 @@ export class SessionGroup {
    *
    * @throws {RaftError} With the code `QUEUE_FULL` if the submission would exceed the limit.
    */
-  reserve(submission: Submission): void {
+  reserve(submission: QueuedWrite): void {
     const { payloads, bytes } = submission;
     const entries = this.#pendingEntries + payloads.length;
     if (entries > MAX_PENDING_ENTRIES || this.#pendingBytes + bytes > MAX_PENDING_BYTES)
@@ -86,7 +89,7 @@ export class SessionGroup {
   }
 
   /** Stops counting a settled submission against the client's memory limit. */
-  release({ payloads, bytes }: Submission): void {
+  release({ payloads, bytes }: QueuedWrite): void {
     this.#pendingEntries -= payloads.length;
     this.#pendingBytes -= bytes;
     assert(

@@ -11,7 +11,8 @@ import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import { decodeReplies } from "../../formats/kv/query-codec.ts";
 import type { TimeLimit } from "../call.ts";
 import { isRaftError } from "../errors.ts";
-import type { SessionGroup } from "../session-group.ts";
+import { validateEntries } from "../send-queue.ts";
+import type { QueuedWrite, SessionGroup } from "../session-group.ts";
 import { Session } from "../session.ts";
 import type { AppendResult } from "../types.ts";
 import { QUOTA_QUERY } from "./conversions.ts";
@@ -62,9 +63,39 @@ export class StoreWriter {
     return new Promise<StoreReply>((resolve, reject) => {
       const proceed = (): void => resolve(this.#apply(command, replyType, limits));
       if (this.#contact === "made") return proceed();
-      this.#waiting.add({ limits, proceed, reject });
+      this.#enqueue(command, { limits, proceed, reject });
       if (this.#contact === "none") void this.#serveWaiting();
     }) as Promise<StoreReply<Type>>;
+  }
+
+  /**
+   * Lets a write wait for the first contact. Its command counts against the client's memory limit
+   * meanwhile, exactly as it will in the session.
+   *
+   * @throws {RaftError} `QUEUE_FULL`, `ABORTED` or `CLOSED`.
+   */
+  #enqueue(command: Uint8Array, { limits, proceed, reject }: WaitingWrite): void {
+    const payloads = [command];
+    const bytes = validateEntries(payloads);
+    const reservation: QueuedWrite = { kind: "command", payloads, bytes, requestId: null };
+    this.#group.reserve(reservation);
+    const write: WaitingWrite = {
+      limits,
+      proceed: () => {
+        this.#group.release(reservation);
+        proceed();
+      },
+      reject: (error) => {
+        this.#group.release(reservation);
+        reject(error);
+      },
+    };
+    try {
+      this.#waiting.add(write);
+    } catch (error) {
+      this.#group.release(reservation);
+      throw error;
+    }
   }
 
   /**
