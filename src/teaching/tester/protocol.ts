@@ -82,6 +82,12 @@ export interface ProgramError {
 /** The largest number of messages in one answer. Figure 2 needs at most four. */
 const MAX_SENT_MESSAGES = 100;
 
+/**
+ * The largest number of lists and objects that may enclose a value in an answer. Figure 2 needs
+ * five. The tester compares and encodes answers recursively, so its stack limits their depth.
+ */
+const MAX_ANSWER_DEPTH = 1_000;
+
 /** The longest piece of a program's output that an error quotes, in characters. */
 const MAX_QUOTE_LENGTH = 200;
 
@@ -154,6 +160,7 @@ export function parseAnswer(
     return strayOutput(`Node ${node} has printed a line that is not an answer in JSON:`, line);
   const answer = value as unknown as Answer;
   const problem =
+    findExcessiveDepth(value) ??
     findInvalidField(value, ANSWER_FIELDS, "The answer") ??
     findInvalidField(answer.disk, DISK_FIELDS, "The disk") ??
     answer.send.map((message) => findInvalidMessage(message, nodes)).find((text) => text !== null);
@@ -179,6 +186,18 @@ export function strayOutput(sentence: string, output: string): ProgramError {
 export function quote(output: string): string {
   const [line = ""] = output.split(/\r?\n|\r$/, 1);
   return line.length > MAX_QUOTE_LENGTH ? `${line.slice(0, MAX_QUOTE_LENGTH)}...` : line;
+}
+
+function findExcessiveDepth(answer: object): string | null {
+  if (!isDeeperThan(answer, MAX_ANSWER_DEPTH)) return null;
+  return `The answer nests lists and objects more than ${MAX_ANSWER_DEPTH} levels deep. Use a flat list instead.`;
+}
+
+function isDeeperThan(value: unknown, levels: number): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  if (levels === 0) return true;
+  const children: readonly unknown[] = Array.isArray(value) ? value : Object.values(value);
+  return children.some((child) => isDeeperThan(child, levels - 1));
 }
 
 function findInvalidMessage(message: Message, nodes: readonly NodeId[]): string | null {

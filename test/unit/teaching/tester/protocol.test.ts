@@ -20,6 +20,22 @@ describe("parseAnswer", () => {
     expect(parse(changes)).toEqual({ ...ANSWER, ...changes, send: send.toReversed() });
   });
 
+  it.each([
+    ["lists", "[", "]"],
+    ["objects", '{"a":', "}"],
+  ])("accepts %s that are nested 1,000 levels deep, and no deeper", (_, open, close) => {
+    const withDepth = (depth: number) => {
+      const nested = `${open.repeat(depth - 1)}0${close.repeat(depth - 1)}`;
+      return parseAnswer(`${JSON.stringify(ANSWER).slice(0, -1)},"extra":${nested}}`, 1, [1, 2, 3]);
+    };
+    expect(withDepth(1_000)).toEqual(ANSWER);
+    for (const depth of [1_001, 30_000])
+      expect(withDepth(depth)).toMatchObject({
+        name: "field",
+        text: expect.stringContaining("more than 1000 levels deep"),
+      });
+  });
+
   it("does not take further fields for an error", () => {
     expect(parse({ kind: "error", name: "exit" })).toEqual(ANSWER);
   });
