@@ -13,7 +13,10 @@ import {
 } from "./codecs.ts";
 import { type DividedMessage, encodeProtobufParts } from "./large-messages.ts";
 
-/** The maximum size of a request in JSON, which leaves space for base64 and field names. */
+/**
+ * The maximum size of a request in JSON, including the white space before it. It leaves space for
+ * base64 and field names.
+ */
 const MAX_JSON_BYTES = 2 * MAX_REQUEST_BYTES;
 /** The size of the prefix of a gRPC message: a flag for compression, and a 32-bit length. */
 const GRPC_PREFIX_BYTES = 5;
@@ -149,19 +152,24 @@ export class JsonReader extends MessageReader {
   #isInString = false;
   /** The fields and list items so far. Each follows a comma, or an opening brace or bracket. */
   #fieldCount = 0;
+  /** The number of bytes of white space that have been discarded since the previous object. */
+  #skippedBytes = 0;
 
   override read(schema: DescMessage): object | null {
     if (this.#depth === 0) {
       const start = this.pending.findIndex((byte) => !WHITESPACE.has(byte));
-      if (start !== 0) this.take(start === -1 ? this.pending.length : start);
+      if (start !== 0)
+        this.#skippedBytes += this.take(start === -1 ? this.pending.length : start).length;
+      this.#checkSize(0);
       if (start === -1) return null;
       if (this.pending[0] !== OPENING_BRACE) throw invalidJson("a message must be an object");
     }
     const length = this.#findEnd();
-    if ((length ?? this.pending.length) > MAX_JSON_BYTES) throw etcdError("requestTooLarge");
+    this.#checkSize(length ?? this.pending.length);
     checkFieldCount(schema, this.#fieldCount);
     if (length === null) return null;
     this.#fieldCount = 0;
+    this.#skippedBytes = 0;
     this.messageBytes = length;
     const message = decodeJson(schema, this.take(length).toString());
     // The limit applies to the size in Protocol Buffers, so that both transports accept the same
@@ -172,6 +180,10 @@ export class JsonReader extends MessageReader {
     )
       throw etcdError("requestTooLarge");
     return message;
+  }
+
+  #checkSize(objectBytes: number): void {
+    if (this.#skippedBytes + objectBytes > MAX_JSON_BYTES) throw etcdError("requestTooLarge");
   }
 
   /** Returns the length of the first object, or null if its closing brace has not arrived. */

@@ -238,6 +238,21 @@ describe("the JSON codec", () => {
     );
   });
 
+  it("counts the white space before a request toward the size of that request only", () => {
+    const reader = new JsonReader();
+    const read = (text: string) => {
+      reader.push(Buffer.from(text));
+      return reader.read(schemas.WatchRequestSchema);
+    };
+    const mebibyte = " \t\r\n".repeat(1 << 18);
+    for (let request = 0; request < 2; request++) {
+      expect([read(mebibyte), read(mebibyte)]).toEqual([null, null]);
+      expect(read(`${mebibyte.slice(2)}{}`)).not.toBeNull();
+    }
+    expect(read(mebibyte.repeat(3))).toBeNull();
+    expect(() => read(" ")).toThrow(etcdError("requestTooLarge"));
+  });
+
   it("counts the fields of each request separately, and none within a string", () => {
     const reader = new JsonReader();
     reader.push(Buffer.from(`{"a":"${",[{".repeat(10_000)}"}${"{}".repeat(10_000)}`));

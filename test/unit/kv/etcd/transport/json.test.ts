@@ -73,6 +73,13 @@ describe("a unary JSON call", () => {
     await vi.waitUntil(() => endless.text.includes("request is too large"), WAIT);
   });
 
+  it("refuses endless white space before a request", async () => {
+    const fixture = await TransportFixture.start();
+    const endless = await fixture.connect(httpPost("/v3/kv/put", " ".repeat(3_145_729), 1e12));
+    await vi.waitUntil(() => endless.text.includes("request is too large"), WAIT);
+    expect(endless.text).toMatch(/^HTTP\/1.1 400/);
+  });
+
   it.each([
     ["/v3/kv/put", "{", 400, "unexpected EOF"],
     ["/v3/kv/put", "[]", 400, "must be an object"],
