@@ -29,6 +29,12 @@ export const MAX_PAYLOADS_BYTES = MAX_ENTRY_BYTES + 65_536;
  */
 export const MAX_BATCH_BYTES = 256 << 10;
 
+/**
+ * The maximum length of a request ID, in UTF-16 code units. A client holds the ID of every pending
+ * append, and repeats it in errors.
+ */
+export const MAX_REQUEST_ID_LENGTH = 1_024;
+
 /** Returns the number of bytes that a node leaves free on a disk: 5%, but at most 512 MB. */
 export function diskReserveBytes(diskBytes: number): number {
   return Math.min(diskBytes / 20, 512e6);

@@ -1,6 +1,7 @@
 /** Defines the options of `RaftClient` and its methods, and the rules that validate them. */
 
 import type { Address } from "../base/hosts.ts";
+import { MAX_REQUEST_ID_LENGTH } from "../base/limits.ts";
 import type { ClusterId, LogIndex, NodeId } from "../base/types.ts";
 import type { JoiningDiagnostic } from "../diagnostics/messages/membership.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
@@ -127,8 +128,8 @@ export interface SendOptions {
   readonly ifLast?: LogIndex;
   /**
    * An idempotency key, which lets any client repeat the call without appending the entries twice.
-   * Use a unique string of your own, or the `requestId` of an `OUTCOME_UNKNOWN` error. The
-   * cluster remembers a string of your own for at least 30 seconds.
+   * Use a unique string of up to 1,024 characters, or the `requestId` of an `OUTCOME_UNKNOWN`
+   * error. The cluster remembers a string of your own for at least 30 seconds.
    */
   readonly requestId?: string;
   /** The timeout of the call, in milliseconds. Default: the client's `timeoutMs`. */
@@ -262,7 +263,10 @@ export const CONNECT_OPTION_RULES: Rules<ConnectOptions> = {
 /** The validation rules for `SendOptions`. */
 export const SEND_OPTION_RULES: Rules<SendOptions> = {
   ifLast: RULES.index,
-  requestId: RULES.string,
+  requestId: stringWhere(
+    `a string of at most ${MAX_REQUEST_ID_LENGTH} characters`,
+    (text) => text.length <= MAX_REQUEST_ID_LENGTH,
+  ),
   timeoutMs: RULES.duration,
   signal: RULES.signal,
 };

@@ -6,6 +6,15 @@ import { parseLog } from "../support/e2e/assertions.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
 describe("raft send --request-id", () => {
+  it("accepts an ID of 1,000 characters for standard input, and refuses a longer one", async () => {
+    const fixture = await startCluster(1);
+    const send = (length: number) =>
+      fixture.run(["send", "-", "--request-id", "i".repeat(length)], { stdin: `${length}\n` });
+    await send(1_000);
+    expect((await send(1_001)).stderr).toContain("--request-id must have at most 1000 characters");
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("1000\n");
+  });
+
   it("returns the original index after more IDs than the table holds, and after a restart", async () => {
     const fixture = await startCluster(1);
     const command = ["send", "paid", "--request-id", "order-17", "--json", "--timeout", "20s"];

@@ -3,7 +3,7 @@
  * whole file as one entry.
  */
 
-import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
+import { MAX_ENTRY_BYTES, MAX_REQUEST_ID_LENGTH } from "../../base/limits.ts";
 import { messageOf } from "../../base/text.ts";
 import { RaftError } from "../../client/errors.ts";
 import { type SendOptions } from "../../client/options.ts";
@@ -24,6 +24,9 @@ import { formatAppendResult } from "../output/entries.ts";
 
 /** The character that replaces invalid UTF-8 bytes in a command-line argument. */
 const REPLACEMENT_CHARACTER = "\uFFFD";
+
+/** The maximum length of `--request-id`. `raft send -` adds the number of each batch to the ID. */
+const MAX_ID_ARGUMENT_LENGTH = MAX_REQUEST_ID_LENGTH - 24;
 
 /** The declaration of `raft send`. */
 export const sendCommand: RaftCommand = {
@@ -84,6 +87,8 @@ export const sendCommand: RaftCommand = {
     const file = args.text("file");
     const readsStdin = positionals.length === 1 && positionals[0] === "-";
     if (requestId === "") args.problems.push("--request-id must not be empty");
+    if (requestId !== undefined && requestId.length > MAX_ID_ARGUMENT_LENGTH)
+      args.problems.push(`--request-id must have at most ${MAX_ID_ARGUMENT_LENGTH} characters`);
     if (file === "") args.problems.push("--file requires a file name");
     if (!readsStdin)
       args.problems.push(...findEntryProblems(positionals, () => earlySuggestions(args, context)));

@@ -1,5 +1,6 @@
 /** Handles `POST /log`, which appends entries to the log. */
 
+import { MAX_REQUEST_ID_LENGTH } from "../../base/limits.ts";
 import { readEntries } from "./body.ts";
 import { isGeneratedId, Problem } from "./problem.ts";
 import { parseQuery, indexParser } from "./query.ts";
@@ -26,6 +27,11 @@ export async function handleAppend(
     throw new Problem(
       400,
       "Nothing was appended, because the Idempotency-Key header is empty. Send a value that is unique to this request, or omit the header.",
+    );
+  if (requestId !== undefined && requestId.length > MAX_REQUEST_ID_LENGTH)
+    throw new Problem(
+      400,
+      `Nothing was appended, because the Idempotency-Key is longer than ${MAX_REQUEST_ID_LENGTH} bytes. Use a shorter key, such as a hash of this one.`,
     );
   if (requestId !== undefined && isGeneratedId(requestId)) {
     throw new Problem(

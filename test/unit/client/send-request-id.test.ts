@@ -26,6 +26,16 @@ describe("RaftClient.send with a request ID", () => {
     expect(cluster.committed()).toEqual(["x"]);
   });
 
+  it("accepts an ID of 1,024 characters, and appends nothing with a longer one", async () => {
+    const { cluster, client } = await createClient();
+    const requestId = "i".repeat(1_024);
+    await cluster.settled(client.send("x", { requestId }));
+    const error = await expectFailure(cluster, client.send("y", { requestId: `${requestId}i` }));
+    expect(error.code).toBe("INVALID_ARGUMENT");
+    expect(error.message).toContain("at most 1024 characters");
+    expect(cluster.committed()).toEqual(["x"]);
+  });
+
   it("appends no duplicate when the caller retries after an unknown outcome", async () => {
     const { cluster, client } = await createClient();
     cluster.confirmationDelayMs = 60_000;

@@ -53,6 +53,7 @@ describe("POST /log", () => {
   it.each([
     ["an empty body", "", {}, "", 400],
     ["an empty Idempotency-Key", "a", { "idempotency-key": "" }, "", 400],
+    ["a long Idempotency-Key", "a", { "idempotency-key": "k".repeat(1_025) }, "", 400],
     ["an unknown query parameter", "a", {}, "?iflast=3", 400],
     ["a negative if-last index", "a", {}, "?if-last=-1", 400],
     ["an entry that is too large", "a".repeat(2_097_153), {}, "", 413],
