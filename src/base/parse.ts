@@ -59,3 +59,10 @@ export function parseTimeout(text: string): Parsed<number> {
   if (!/^[1-9]\d?$/.test(text)) return parseDuration(text);
   return parseFailure(`add a unit, either ${text}s for seconds or ${text}ms for milliseconds`);
 }
+
+/** Parses the value of an option that is either on or off, in any letter case. */
+export function parseSwitch(text: string): Parsed<boolean> {
+  if (/^(on|true|1)$/i.test(text)) return { ok: true, value: true };
+  if (/^(off|false|0)$/i.test(text)) return { ok: true, value: false };
+  return parseFailure("expected on or off");
+}

@@ -19,9 +19,9 @@ import {
   formatVariable,
   inheritedClusterId,
   KEY_FILE_VARIABLE,
-  LOOPBACK_VARIABLE,
+  isLoopbackOnly,
+  isOffValue,
   MULTICAST_PORT_VARIABLE,
-  OFF,
   PEERS_VARIABLE,
   readVariable,
 } from "./lookup/variables.ts";
@@ -83,7 +83,7 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
   const { environment } = machine;
   const read = <T>(variable: string, parse: (text: string) => Parsed<T>): T | undefined => {
     const text = readVariable(environment, variable);
-    if (text === "" || (text === OFF && variable !== CLUSTER_VARIABLE)) return undefined;
+    if (text === "" || isOffValue(variable, text)) return undefined;
     const parsed = parse(text);
     if (parsed.ok) return parsed.value;
     const source = formatVariable(variable, machine.envFile);
@@ -106,7 +106,7 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     ownNodeIds: () => ownNodeIds(listOwnNodes(machine, hasLiveHolder), cluster),
     peers: options.peers ?? read(PEERS_VARIABLE, parsePeers),
     knownAddresses: options.knownAddresses ?? savedPeerAddresses(nodes, cluster),
-    loopbackOnly: options.loopbackOnly ?? environment[LOOPBACK_VARIABLE] === "1",
+    loopbackOnly: options.loopbackOnly ?? isLoopbackOnly(environment),
     multicastPort:
       options.multicastPort ??
       read(MULTICAST_PORT_VARIABLE, (text) => parseInteger(text, "a port", 1, 65_535)),

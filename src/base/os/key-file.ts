@@ -7,6 +7,7 @@ import { DiskFailure, orNull } from "./disk.ts";
 import { withDiskErrors } from "./file-errors.ts";
 import { inheritedOwner, isSameInode } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
+import { decodeTextFile } from "./text-file.ts";
 
 /**
  * Overwrites an existing key file, such as raft.key, with `text`, and syncs it to disk.
@@ -32,7 +33,7 @@ export function rewriteKeyFile(
   const file = readConfigFile(path, options);
   if (file === null) throw new DiskFailure("ENOENT", path, "the file does not exist");
   const { stat } = file;
-  const old = new TextDecoder().decode(file.bytes);
+  const old = decodeTextFile(file.bytes);
   withDiskErrors(path, () => {
     // Root must not overwrite an empty file that it reached through another user's link.
     const isForeignLink =

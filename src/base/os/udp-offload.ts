@@ -31,7 +31,8 @@ export function setSegmentSize(socket: object, bytes: number): boolean {
 }
 
 function bindSetsockopt() {
-  if (process.platform !== "linux" || process.env[OFFLOAD_VARIABLE] === "off") return null;
+  const isOff = process.env[OFFLOAD_VARIABLE]?.trim().toLowerCase() === "off";
+  if (process.platform !== "linux" || isOff) return null;
   try {
     const { dlopen } = process.getBuiltinModule("bun:ffi") as typeof Ffi;
     const signature = { args: ["i32", "i32", "i32", "ptr", "u32"], returns: "i32" } as const;

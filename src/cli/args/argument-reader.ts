@@ -1,20 +1,20 @@
 /** Gives a command validated access to its options and positional arguments. */
 
 import { DISCOVERY_PORT } from "../../base/hosts.ts";
-import { type Parsed, parseInteger } from "../../base/parse.ts";
+import { type Parsed, parseInteger, parseSwitch } from "../../base/parse.ts";
 import { quoted } from "../../base/text.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import {
   formatVariable,
-  LOOPBACK_VARIABLE,
+  isLoopbackOnly,
+  isOffValue,
   MULTICAST_PORT_VARIABLE,
-  OFF,
   OPTIONS_WITH_VARIABLES,
   readVariable,
+  variableOf,
 } from "../../client/lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
 import { FLAG_VARIABLES, type FLAGS } from "./options.ts";
-import { parseSwitch } from "./values.ts";
 
 /** The result of citty's parser: options by name, and positional arguments in `_`. */
 export type ParsedArguments = Readonly<Record<string, unknown>> & {
@@ -98,8 +98,8 @@ export class ArgumentReader {
 
   /** Reports whether the option is unset because it, or its variable, has the value "off". */
   isOff(name: keyof typeof FLAGS): boolean {
-    const canBeOff = name !== "cluster" && OPTIONS_WITH_VARIABLES.includes(name);
-    return canBeOff && this.#findSource(name)?.text === OFF;
+    if (!OPTIONS_WITH_VARIABLES.includes(name)) return false;
+    return isOffValue(variableOf(name), this.#findSource(name)?.text ?? "");
   }
 
   /** Reports whether a boolean option is on the command line, or has a value such as "on". */
@@ -164,7 +164,7 @@ export class ArgumentReader {
 
   /** Reports whether RAFT_LOOPBACK restricts all traffic to this machine. */
   loopbackOnly(): boolean {
-    return this.#environment[LOOPBACK_VARIABLE] === "1";
+    return isLoopbackOnly(this.#environment);
   }
 
   /**

@@ -19,13 +19,6 @@ export function parseNodeId(text: string): Parsed<NodeId> {
   return parseInteger(text, "a node ID", 1, MAX_NODE_ID);
 }
 
-/** Parses the value of an option that is either on or off. */
-export function parseSwitch(text: string): Parsed<boolean> {
-  if (["on", "true", "1"].includes(text)) return { ok: true, value: true };
-  if (["off", "false", "0"].includes(text)) return { ok: true, value: false };
-  return parseFailure("expected on or off");
-}
-
 /** Parses the origin of a web page (RFC 6454), and returns it as a browser would send it. */
 export function parseOrigin(text: string): Parsed<string> {
   const isOrigin = /^https?:\/\/[^/?#@*\\]+\/?$/i.test(text) && URL.canParse(text);
@@ -119,9 +112,9 @@ export function parseHttpAddress(text: string): Parsed<Address> {
 
 /** Parses `[HOST:]PORT` of the etcd server. Port 0 is any free port, and "on" is the default. */
 export function parseEtcdAddress(text: string): Parsed<Address> {
-  if (text === "on") return parseEtcdAddress(String(DEFAULT_ETCD_PORT));
+  if (text.toLowerCase() === "on") return parseEtcdAddress(String(DEFAULT_ETCD_PORT));
   // RAFT_UI=1 turns the page on, so RAFT_ETCD=1 is unlikely to mean port 1.
-  if (["1", "true", "false"].includes(text))
+  if (["1", "true", "false"].includes(text.toLowerCase()))
     return parseFailure(
       `expected a port, such as ${DEFAULT_ETCD_PORT}\nTo start a node without the port, use the value ${OFF}.`,
     );

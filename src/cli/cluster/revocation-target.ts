@@ -6,7 +6,7 @@ import type { ClusterStatus } from "../../client/types.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import type { CertificateSummary } from "../../formats/revocations.ts";
 import { authoritySecrets } from "../../service/tls/credentials.ts";
-import { parseCertificates } from "../../service/tls/files.ts";
+import { parseCertificates, decodePem } from "../../service/tls/files.ts";
 import { hasCheckDigits, parseSerial, summarizeCertificate } from "../../service/tls/serials.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
@@ -69,7 +69,7 @@ export function readRevocationTarget(argument: string, machine: HostEnvironment)
 }
 
 function parseFile(name: string, bytes: Buffer): X509Certificate {
-  const text = bytes.toString();
+  const text = decodePem(bytes);
   try {
     return text.includes("-----BEGIN") ? parseCertificates(text)[0] : new X509Certificate(bytes);
   } catch {

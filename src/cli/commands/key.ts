@@ -30,6 +30,7 @@ import {
   makeDirectory,
   writeNewFile,
 } from "../../base/os/file-system.ts";
+import { decodeTextFile } from "../../base/os/text-file.ts";
 import { formatKeyFile, parseKeyFile } from "../../network/transport/key-file.ts";
 import {
   toClientKey,
@@ -335,7 +336,7 @@ async function createClientKey(
   const path = join(dirname(found.path), CLIENT_KEY_FILE_NAME);
   const key = toClientKey(found.key);
   const existingFile = readUserFile(CLIENT_KEY_FILE_NAME, path, MAX_KEY_FILE_BYTES);
-  const existing = existingFile && parseKeyFile(new TextDecoder().decode(existingFile.bytes));
+  const existing = existingFile && parseKeyFile(decodeTextFile(existingFile.bytes));
   // After a finished rotation, nothing shows from which key the file was derived.
   const old = existing?.ok === true && existing.key.node === null ? existing.key : null;
   if (existing === null) createKeyFile(path, key, "Run this command again.", found.path);

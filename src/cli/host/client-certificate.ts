@@ -21,7 +21,7 @@ import {
 } from "../../base/os/file-system.ts";
 import { toKeyString } from "../../formats/kv/keys.ts";
 import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
-import { type CredentialPaths, parseCertificates } from "../../service/tls/files.ts";
+import { type CredentialPaths, parseCertificates, decodePem } from "../../service/tls/files.ts";
 import type { AccessLimits } from "../../service/tls/limits.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { DEFAULT_ETCD_PORT } from "../args/options.ts";
@@ -231,7 +231,8 @@ function writeFiles(paths: CredentialPaths, credentials: Credentials): void {
 
 /** Reports whether a file contains the given CA and no other. */
 function hasAuthority(path: string, pem: string): boolean {
-  const text = new TextDecoder().decode(readUserFile("ca.crt", path, MAX_CA_FILE_BYTES)?.bytes);
+  const file = readUserFile("ca.crt", path, MAX_CA_FILE_BYTES);
+  const text = file === null ? "" : decodePem(file.bytes);
   const { publicKey } = new X509Certificate(pem);
   try {
     return parseCertificates(text).every((existing) => existing.publicKey.equals(publicKey));

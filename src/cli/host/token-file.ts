@@ -5,6 +5,7 @@ import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { readUserFile } from "./user-file.ts";
+import { decodeTextFile } from "../../base/os/text-file.ts";
 
 const MAX_TOKEN_FILE_BYTES = 4_096;
 
@@ -27,7 +28,7 @@ export function readTokenFile(args: ArgumentReader, machine: HostEnvironment): T
   if (specifiedPath === null) return null;
   const path = absolutePath(machine, specifiedPath);
   const file = readUserFile("the HTTP token file", path, MAX_TOKEN_FILE_BYTES);
-  const token = new TextDecoder().decode(file?.bytes).trim();
+  const token = file === null ? "" : decodeTextFile(file.bytes).trim();
   if (file !== null && /^[!-~]+$/.test(token)) {
     const isWorldReadable = machine.platform !== "win32" && (file.mode & 0o004) !== 0;
     return { path, token, isWorldReadable };
@@ -36,6 +37,6 @@ export function readTokenFile(args: ArgumentReader, machine: HostEnvironment): T
   const message =
     file === null
       ? `the HTTP token file ${path} does not exist\n${advice("To create it with a random token:", command)}`
-      : `the HTTP token file ${path} does not contain a valid token\nThe file must contain one line of printable ASCII characters without spaces.\n${advice("To overwrite it with a random token:", command)}`;
+      : `the HTTP token file ${path} does not contain a valid token\nThe file must contain one line of printable ASCII characters without spaces, saved as UTF-8.\n${advice("To overwrite it with a random token:", command)}`;
   throw new CommandError(message, EXIT.usage);
 }

@@ -8,6 +8,7 @@ import {
   readTail,
   writeTextFile,
 } from "../../base/os/file-system.ts";
+import { checkPath } from "../../client/lookup/paths.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 
 /**
@@ -35,6 +36,7 @@ export function readUserFile(
  * @throws {UsageError} If the path is a directory, or the user cannot create or change the file.
  */
 export function checkOutputFile(description: string, path: string): void {
+  checkPath(path);
   try {
     checkWritableFile(path);
   } catch (error) {

@@ -78,7 +78,7 @@ function parseChoice<Word extends string>(
   choices: readonly Word[],
 ): (text: string) => Parsed<Word> {
   return (text) => {
-    const choice = choices.find((candidate) => candidate === text);
+    const choice = choices.find((candidate) => candidate === text.toLowerCase());
     return choice === undefined
       ? parseFailure(`expected ${formatList(choices, "or")}`)
       : { ok: true, value: choice };

@@ -21,6 +21,7 @@ import {
   readConfigFileAsync,
   UntrustedFileError,
 } from "../../base/os/config-file.ts";
+import { decodeTextFile } from "../../base/os/text-file.ts";
 import { checkKeyChange } from "../../network/transport/key-change.ts";
 import { parseKeyFile } from "../../network/transport/key-file.ts";
 import { type ClusterKey, fingerprintOf, isSameKey } from "../../network/transport/key.ts";
@@ -140,7 +141,7 @@ export class KeyWatcher {
       isExposed(file.stat.mode, file.fileSystemType)
     )
       return rejection(path, "exposed", "every user of that machine has access to it");
-    const text = new TextDecoder().decode(file.bytes);
+    const text = decodeTextFile(file.bytes);
     if (this.#parsed?.text !== text) this.#parsed = { text, result: parseKeyFile(text) };
     const { result } = this.#parsed;
     if (!result.ok) return rejection(path, "unusable", result.reason.split("\n", 1)[0]!);

@@ -42,6 +42,7 @@ import type { LogLevel } from "../output/log-events.ts";
 import type { LogSettings } from "../output/logger.ts";
 import { belongsToLocalCluster, checkIsLocalData, checkNoDataIsMissing } from "./existing-data.ts";
 import { portLockPath, readChosenPort } from "./local-etcd-port.ts";
+import { checkFileNames } from "./misnamed-files.ts";
 import {
   checkCredentials,
   formatPortArguments,
@@ -169,10 +170,15 @@ export function readUpSettings(
   const ports = readPorts(reader, { etcd, http }, context);
   if (reader.isEnabled("ui")) checkUiConflicts(reader, logging.level);
   const page = readPageArguments(reader);
+  // An option may be missing only because it is in a misnamed raft.env.
+  if (reader.problems.length > 0) checkFileNames([], machine);
   // Report all invalid options before reading any file.
   reader.throwIfInvalid();
   const target = readTarget(reader, context, isLocal ? [LOCAL_CLUSTER] : []);
   const { cluster, key, keyPath, suggestions } = target;
+  const lacksKey = keyPath === null && !reader.isOff("key-file");
+  const keyPaths = [...defaultKeyPaths(machine), serviceKeyPath(machine, cluster) ?? []].flat();
+  if (!isChild) checkFileNames(lacksKey ? keyPaths : [], machine);
   checkIsNodeKey({ key, suggestions });
   const specifiedDirectory = reader.text("data-dir");
   const directoryId = isLocal ? null : id;

@@ -10,8 +10,14 @@ import {
 } from "../../base/os/config-file.ts";
 import { isDirectory } from "../../base/os/file-system.ts";
 import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
+import { decodeTextFile } from "../../base/os/text-file.ts";
 import { LookupError } from "./lookup-error.ts";
-import { type HostEnvironment, platformPath, searchPaths } from "./paths.ts";
+import {
+  type HostEnvironment,
+  platformPath,
+  searchPaths,
+  checkDirectoryVariables,
+} from "./paths.ts";
 import {
   ENV_FILE_VARIABLE,
   LOOPBACK_VARIABLE,
@@ -20,6 +26,7 @@ import {
   OPTIONS_WITH_VARIABLES,
   readVariable,
   variableOf,
+  isPathVariable,
 } from "./variables.ts";
 
 /** The name under which the file is searched for, in the same places as the key file. */
@@ -33,7 +40,6 @@ const KNOWN_VARIABLES = new Set([
   ...OPTIONS_WITH_VARIABLES.map(variableOf),
   ...[LOOPBACK_VARIABLE, MULTICAST_PORT_VARIABLE, OFFLOAD_VARIABLE],
 ]);
-const PATH_VARIABLE = /_(FILE|DIR)$|^RAFT_TLS_/;
 /** Matches NAME=value. The value is in double quotes, in single quotes, or starts with neither. */
 const ASSIGNMENT = /^(\w+)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s"'].*)?)$/;
 /** Matches an assignment with a trailing comment. A `#` or `;` inside quotes starts none. */
@@ -46,12 +52,13 @@ const EXPANSION = /[$`]/;
  * environment takes precedence, unless its variable is empty.
  *
  * @throws {LookupError} If the file is unreadable or invalid, or if another user may have written
- *   it.
+ *   it. Also if a variable for the default directories is invalid.
  */
 export function withEnvFile(machine: HostEnvironment): HostEnvironment {
   const { environment } = machine;
+  checkDirectoryVariables(machine);
   const setting = readVariable(environment, ENV_FILE_VARIABLE);
-  if (setting === OFF) return machine;
+  if (setting.toLowerCase() === OFF) return machine;
   if (setting !== "")
     throw new LookupError(
       `invalid value ${quoted(setting)} in ${ENV_FILE_VARIABLE}: the only valid value is ${OFF}, which ignores ${ENV_FILE_NAME}`,
@@ -71,7 +78,7 @@ export function withEnvFile(machine: HostEnvironment): HostEnvironment {
   return machine;
 }
 
-/** Returns the text of the file without a byte order mark, or null if there is no such file. */
+/** Returns the text of the file, or null if there is no such file. */
 function readEnvFile(path: string, { platform }: HostEnvironment): string | null {
   if (!isDirectory(dirname(path))) return null;
   let file: ConfigFile | null;
@@ -88,12 +95,13 @@ function readEnvFile(path: string, { platform }: HostEnvironment): string | null
       type: "writable env file",
       path,
     });
-  return new TextDecoder().decode(file.bytes);
+  return decodeTextFile(file.bytes);
 }
 
 /**
  * Parses the lines as systemd parses /etc/default/raft, except that a backslash is an ordinary
- * character, as Windows paths need. `util.parseEnv` would skip a malformed line silently.
+ * character, as Windows paths need, and that a line may start with `export`. `util.parseEnv` would
+ * skip a malformed line silently.
  *
  * A line that a shell would expand or cut short is an error, because a node that takes such a path
  * literally starts with an empty data directory. So is a value with a control character, because
@@ -105,11 +113,14 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
     if (/^\s*([#;]|$)/.test(line)) continue;
     const invalid = (reason: string): LookupError =>
       new LookupError(`invalid line ${index + 1} in ${path}: ${reason}`);
-    if (TRAILING_COMMENT.test(line.trim()))
+    if (/[\0\uFFFD]/.test(line))
+      throw invalid(`it is not valid text: ${quoted(line.trim())}\nSave the file as UTF-8.`);
+    const assignment = line.trim().replace(/^export\s+/, "");
+    if (TRAILING_COMMENT.test(assignment))
       throw invalid(
         `a comment needs a line of its own, but found ${quoted(line.trim())}\nNothing is expanded or removed in this file. Move the comment, or put the value in quotes if that text is part of it.`,
       );
-    const [, name, doubleQuoted, singleQuoted, plain] = ASSIGNMENT.exec(line.trim()) ?? [];
+    const [, name, doubleQuoted, singleQuoted, plain] = ASSIGNMENT.exec(assignment) ?? [];
     if (name === undefined)
       throw invalid(
         `expected RAFT_NAME=value, or a comment that starts with #, but found ${quoted(line.trim())}`,
@@ -124,9 +135,14 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
       throw invalid(
         `the value of ${name} contains ${expansion[0]}, but nothing is expanded in this file\nWrite the value in full, or put it in single quotes if that character is part of it.`,
       );
-    const isPath = PATH_VARIABLE.test(name) && value !== "" && value !== OFF;
+    const isPath = isPathVariable(name) && value !== "" && value !== OFF;
     if (isPath && !platformPath(machine).isAbsolute(value))
       throw invalid(`${name} needs an absolute path, without ~ or variables`);
+    const earlier = variables.get(name) ?? value;
+    if (earlier !== value)
+      throw invalid(
+        `${name} is set to ${quoted(value)}, but an earlier line sets it to ${quoted(earlier)}\nDelete one of the two lines.`,
+      );
     variables.set(name, value);
   }
   return variables;

@@ -4,6 +4,10 @@ import { posix, win32 } from "node:path";
 import type { NodeId } from "../../base/types.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { homeDirectoryOf } from "../../base/os/host.ts";
+import { quoted } from "../../base/text.ts";
+import { LookupError } from "./lookup-error.ts";
+
+const RENAME_ADVICE = "If data already exists under the wrong name, rename it too.";
 
 /** The properties of the machine and the process that determine the default paths. */
 export interface HostEnvironment {
@@ -90,8 +94,48 @@ export function searchPaths(machine: HostEnvironment, fileName: string): readonl
     .map((directory) => platformPath(machine).join(directory, fileName));
 }
 
-/** Resolves a path that the user specified against the working directory. */
+/**
+ * Refuses a path that differs from the one that the user meant, because it comes from a script with
+ * Windows line ends or in another encoding. The path is not corrected, because a node may already
+ * have data under it, and would then start empty.
+ *
+ * @throws {LookupError} If a name in the path ends with CR, or had bytes that are not UTF-8.
+ */
+export function checkPath(path: string): void {
+  const subject = `the path ${quoted(path)}`;
+  checkNoLineEnd(path, subject);
+  if (path.includes("\uFFFD"))
+    throw new LookupError(
+      `cannot use ${subject}, because it is not valid UTF-8\nSave the script or file that sets it as UTF-8. ${RENAME_ADVICE}`,
+    );
+}
+
+/**
+ * Checks the variables from which the default directories are derived.
+ *
+ * @throws {LookupError} If a name in one of them ends with CR.
+ */
+export function checkDirectoryVariables({ environment }: HostEnvironment): void {
+  for (const name of ["HOME", "XDG_STATE_HOME", "XDG_CONFIG_HOME", "APPDATA", "LOCALAPPDATA"]) {
+    const path = environment[name] ?? "";
+    checkNoLineEnd(path, `the path ${quoted(path)} in ${name}`);
+  }
+}
+
+function checkNoLineEnd(path: string, subject: string): void {
+  if (/\r([/\\]|$)/.test(path))
+    throw new LookupError(
+      `cannot use ${subject}, because a name in it ends with a carriage return\nSave the script or file that sets it with Unix line ends (LF). ${RENAME_ADVICE}`,
+    );
+}
+
+/**
+ * Resolves a path that the user specified against the working directory.
+ *
+ * @throws {LookupError} In the same cases as {@link checkPath}.
+ */
 export function absolutePath(machine: HostEnvironment, path: string): string {
+  checkPath(path);
   return platformPath(machine).resolve(machine.workingDirectory, path);
 }
 

@@ -1,6 +1,7 @@
 /** Defines the environment variables that select a cluster and say how to reach it. */
 
 import type { ClusterId } from "../../base/types.ts";
+import { parseSwitch } from "../../base/parse.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
 
@@ -39,6 +40,19 @@ export function variableOf(name: string): string {
   return `RAFT_${name.toUpperCase().replaceAll("-", "_")}`;
 }
 
+/** Reports whether the value of a variable is the path of a file or directory. */
+export function isPathVariable(name: string): boolean {
+  return /_(FILE|DIR)$|^RAFT_TLS_/.test(name);
+}
+
+/**
+ * Reports whether `text` unsets the option whose variable is `name`. Letter case matters only for a
+ * path, because "OFF" can be the name of a directory with data. A cluster may be called "off".
+ */
+export function isOffValue(name: string, text: string): boolean {
+  return name !== CLUSTER_VARIABLE && (isPathVariable(name) ? text : text.toLowerCase()) === OFF;
+}
+
 /** The environment variable with which `startNode` makes `raft up` read its options from a pipe. */
 export const PROGRAM_VARIABLE = "RAFT_NODE_OF_PROGRAM";
 
@@ -46,7 +60,7 @@ export const PROGRAM_VARIABLE = "RAFT_NODE_OF_PROGRAM";
 export const MULTICAST_PORT_VARIABLE = "RAFT_MULTICAST_PORT";
 
 /**
- * The environment variable that restricts nodes and clients to loopback if it is "1". For tests.
+ * The environment variable that restricts nodes and clients to loopback if it is on. For tests.
  */
 export const LOOPBACK_VARIABLE = "RAFT_LOOPBACK";
 
@@ -61,6 +75,12 @@ const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 export function readVariable(environment: Environment, name: string): string {
   const text = environment[name] ?? "";
   return name.endsWith("_PORT") && SERVICE_LINK.test(text) ? "" : text;
+}
+
+/** Reports whether RAFT_LOOPBACK restricts all traffic to this machine. */
+export function isLoopbackOnly(environment: Environment): boolean {
+  const parsed = parseSwitch(readVariable(environment, LOOPBACK_VARIABLE).trim());
+  return parsed.ok && parsed.value;
 }
 
 /** Names a variable for an error message, together with the file that has set it, if any. */

@@ -46,11 +46,13 @@ export function parseKeyFile(
   const failure = (reason: string) => ({ ok: false, reason }) as const;
   if (text.length > 4_096)
     return failure("the file is longer than 4096 characters, so it is not a key file");
-  const lines = text.split(/\r?\n/).map((line) => line.trim());
+  const lines = text.split(/[\r\n]/).map((line) => line.trim());
   const [header, clusterLine, ...rest] = lines.filter(
     (line) => line !== "" && !line.startsWith("#"),
   );
   if (header === undefined) return failure("the file is empty");
+  if (header.includes("\0"))
+    return failure("this is not a key file, or it has another encoding\nSave the key as UTF-8.");
   if (header !== KEY_FILE_HEADER) {
     return /^raft key \d+$/.test(header)
       ? failure(

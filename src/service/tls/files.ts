@@ -3,6 +3,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { messageOf } from "../../base/text.ts";
 import { readSmallFile } from "../../base/os/file-system.ts";
+import { decodeTextFile } from "../../base/os/text-file.ts";
 import { type Credentials, CredentialsError } from "./credentials.ts";
 import { quoteName } from "./diagnosis.ts";
 import { KEY_TYPES } from "./rejections.ts";
@@ -34,6 +35,14 @@ export function fileCredentials(paths: CredentialPaths): () => Credentials {
 }
 
 /**
+ * Returns the text of a PEM file. Files that were joined with `cat` can each start with a byte
+ * order mark, which would hide the next certificate.
+ */
+export function decodePem(bytes: Uint8Array): string {
+  return decodeTextFile(bytes).replaceAll("\uFEFF", "");
+}
+
+/**
  * Parses all certificates in PEM text.
  *
  * @throws {Error} If there is none, or if one is invalid.
@@ -54,7 +63,7 @@ function read(paths: CredentialPaths, part: keyof Credentials): string {
     throw fileError(paths, part, messageOf(error));
   }
   if (file === null) throw fileError(paths, part, "the file does not exist");
-  return new TextDecoder().decode(file.bytes);
+  return decodePem(file.bytes);
 }
 
 function validate(files: Credentials, paths: CredentialPaths): void {

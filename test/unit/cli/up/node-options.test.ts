@@ -215,3 +215,40 @@ describe("a member that an older build has added under a wrong name", () => {
     expect(clients.map(({ kind }) => kind)).toEqual(["http", "ui"]);
   });
 });
+
+describe("settings as people type and save them", () => {
+  it("accept switches and log levels in any letter case", async () => {
+    const { settings, node } = await new Machine().resolve("--id 1", {
+      ...{ RAFT_LOG_LEVEL: "DEBUG", RAFT_ETCD: "On", RAFT_HTTP: "OFF", RAFT_DETACH: "False" },
+      ...{ RAFT_LOOPBACK: "True\r", RAFT_DATA_DIR: "OFF" },
+    });
+    expect(settings).toMatchObject({ logLevel: "debug", etcd: { port: 2379 } });
+    expect(node).toMatchObject({ loopbackOnly: true, dataDir: expect.stringMatching(/OFF$/) });
+  });
+
+  it.each([
+    ["--id 1", { RAFT_DATA_DIR: "/data\r" }, "ends with a carriage return"],
+    ["--id 1", { RAFT_KEY_FILE: "off\r" }, "ends with a carriage return"],
+    ["--id 1 --data-dir /srv\r/data", {}, "ends with a carriage return"],
+    ["--id 1", { RAFT_DATA_DIR: "/jos\uFFFD" }, "not valid UTF-8"],
+  ])("never name another path (%j, %j)", async (line, environment, reason) => {
+    await expect(new Machine().resolve(line, environment)).rejects.toThrow(reason);
+  });
+
+  it.each(["raft.key.txt", "RAFT.KEY.TXT"])("refuse a key with the name %s", async (name) => {
+    const machine = new Machine();
+    machine.writeKey(name, "shop");
+    await expect(machine.resolve("--id 1")).rejects.toThrow(`Rename ${name} to raft.key.`);
+    await machine.resolve("--id 1 --key-file off");
+    await machine.resolve(`--id 1 --key-file ${name}`);
+    machine.writeKey("raft.key", "shop");
+    await machine.resolve("--id 1");
+  });
+
+  it.each(["--id 1", ""])("refuse raft.env.txt with the options %j", async (line) => {
+    const machine = new Machine();
+    writeFileSync(join(machine.home, "raft.env.txt"), "RAFT_ID=1");
+    await expect(machine.resolve(line)).rejects.toThrow("Rename raft.env.txt to raft.env.");
+    await machine.resolve("--id 1", { RAFT_ENV_FILE: "off" });
+  });
+});

@@ -21,7 +21,8 @@ describe("withEnvFile", () => {
     "RAFT_DATA_DIR=/a b#c",
     "\ufeff# comment\r\n\r\n ; comment\r\n  RAFT_DATA_DIR = /a b#c \r\n",
     'RAFT_DATA_DIR="/a b#c"\nRAFT_PEERS=\nRAFT_KEY_FILE=""',
-    "RAFT_DATA_DIR=/other\nRAFT_DATA_DIR='/a b#c'\n",
+    "RAFT_DATA_DIR=/a b#c\nRAFT_DATA_DIR='/a b#c'\n",
+    " export\tRAFT_DATA_DIR='/a b#c'",
   ])("reads %j", (text) => {
     expect(createMachine(text).read()).toEqual({ RAFT_DATA_DIR: "/a b#c" });
   });
@@ -35,7 +36,7 @@ describe("withEnvFile", () => {
 
   it.each([
     ["RAFT_CLUSTER", "expected RAFT_NAME=value"],
-    ["export RAFT_CLUSTER=g4", "expected RAFT_NAME=value"],
+    ["export RAFT_CLUSTER=g4 # ours", "a comment needs a line of its own"],
     ['RAFT_CLUSTER="g4', "expected RAFT_NAME=value"],
     ["RAFT_CLUSTER='g4' # ours", "a comment needs a line of its own"],
     ['RAFT_CLUSTER="g4" # "ours"', "a comment needs a line of its own"],
@@ -63,6 +64,16 @@ describe("withEnvFile", () => {
     expect(read).toThrow(`invalid line 2 in ${path}: ${reason}`);
   });
 
+  it.each(["g5", ""])("rejects a variable that a later line sets to %j", (value) => {
+    const { read } = createMachine(`RAFT_CLUSTER=g4\nRAFT_CLUSTER=${value}`);
+    expect(read).toThrow(/line 2 .*but an earlier line sets it to "g4"/);
+  });
+
+  it.each(["HOME", "XDG_STATE_HOME"])("rejects a carriage return at the end of %s", (name) => {
+    const { read } = createMachine("", { [name]: "/srv\r", RAFT_ENV_FILE: "off" });
+    expect(read).toThrow(`"/srv\\r" in ${name}, because a name in it ends with a carriage return`);
+  });
+
   it("prefers the environment, unless its variable is empty or a service link", () => {
     const environment = { RAFT_CLUSTER: "g5", RAFT_PEERS: "", RAFT_PORT: "udp://10.0.0.1:7401" };
     const { read } = createMachine("RAFT_CLUSTER=g4\nRAFT_PEERS=lab1\nRAFT_PORT=7000", environment);
@@ -79,6 +90,7 @@ describe("withEnvFile", () => {
 
   it("reads nothing with RAFT_ENV_FILE=off, and rejects any other value", () => {
     expect(createMachine("?", { RAFT_ENV_FILE: "off" }).read).not.toThrow();
+    expect(createMachine("?", { RAFT_ENV_FILE: "OFF" }).read).not.toThrow();
     expect(createMachine("", { RAFT_ENV_FILE: "/a.env" }).read).toThrow("only valid value is off");
   });
 
