@@ -5,6 +5,7 @@
 
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
+import { skipByteOrderMark, UTF8_MARK_BYTES } from "../../base/os/text-file.ts";
 import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
 import type { AppendResult } from "../../client/types.ts";
 import { advice, formatEntryCount, labeled, shellQuote } from "../../diagnostics/format.ts";
@@ -37,6 +38,8 @@ const SUGGESTED_TAIL_ENTRIES = 20;
 const INTERRUPT_GRACE_MS = 600;
 const BUFFERING_NOTICE_DELAY_MS = 1_000;
 const BUFFERING_NOTICE = `nothing has been sent yet\nWith --request-id, lines are sent only when a batch is full (${MAX_BATCH_ENTRIES} lines or ${MAX_BATCH_BYTES / 1_024} KiB) or the input ends.`;
+const UTF16_PROBLEM =
+  "cannot split standard input into lines, because it is encoded as UTF-16\nSave it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'. To append a file unchanged as one entry, use --file.";
 const SKIPPED_EXPLANATION =
   "that an earlier run already appended with this request ID. The cluster can no longer report the indexes or compare the contents with this input.";
 
@@ -169,9 +172,15 @@ export class StdinSender {
   async #readAll(): Promise<string | null> {
     let linesRead = 0;
     let rest: Uint8Array = new Uint8Array();
+    let isAtStart = true;
     try {
       for await (const chunk of this.#context.terminal.input) {
-        const split = splitLines(new Uint8Array(Buffer.concat([rest, chunk])));
+        const bytes = new Uint8Array(Buffer.concat([rest, chunk]));
+        const content: Uint8Array | null = isAtStart ? skipByteOrderMark(bytes) : bytes;
+        if (content === null) return UTF16_PROBLEM;
+        const split = splitLines(content);
+        // A byte order mark can arrive in several chunks.
+        isAtStart &&= bytes.length < UTF8_MARK_BYTES && split.lines.length === 0;
         const tooLongIndex = [...split.lines, split.rest].findIndex(isTooLong);
         for (const line of tooLongIndex < 0 ? split.lines : split.lines.slice(0, tooLongIndex))
           await this.#addLine(line);

@@ -37,7 +37,7 @@ export const sendCommand: RaftCommand = {
   notes: [
     "With arguments or --file, exit codes 3 and 4 mean that nothing was appended, so it is safe to run the command again. After exit code 5, the entries may be in the log, so retry with the --request-id from the error message.",
     "With a --request-id that you chose, a retry within 30 seconds never appends twice. On a busy cluster, a later retry can.",
-    "`raft send -` appends each line of standard input, including empty ones. It drops the CR of a CRLF, whereas --file keeps every byte. After any failure, some lines may have been appended, and the error says which. Sending the whole input again creates duplicates, unless both runs have the same --request-id.",
+    "`raft send -` appends each line of standard input, including empty ones. It drops the CR of a CRLF and a UTF-8 byte order mark, and refuses UTF-16, whereas --file keeps every byte. After any failure, some lines may have been appended, and the error says which. Sending the whole input again creates duplicates, unless both runs have the same --request-id.",
     "Do not use --request-id when standard input is a slow stream. With that option, `raft send -` holds lines back until it has a full batch (2,048 lines or 256 KiB) or the input ends.",
   ],
   positionals: {
@@ -89,6 +89,10 @@ export const sendCommand: RaftCommand = {
     if (requestId === "") args.problems.push("--request-id must not be empty");
     if (requestId !== undefined && requestId.length > MAX_ID_ARGUMENT_LENGTH)
       args.problems.push(`--request-id must have at most ${MAX_ID_ARGUMENT_LENGTH} characters`);
+    if (requestId?.endsWith("\r") === true)
+      args.problems.push(
+        "--request-id must not end with a carriage return\nSave the script or file that sets it with Unix line ends (LF).",
+      );
     if (file === "") args.problems.push("--file requires a file name");
     if (!readsStdin)
       args.problems.push(...findEntryProblems(positionals, () => earlySuggestions(args, context)));

@@ -5,6 +5,7 @@
 
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../../base/limits.ts";
 import { splitLines } from "../../base/lines.ts";
+import { skipByteOrderMark } from "../../base/os/text-file.ts";
 import { decodeUtf8 } from "../../client/json.ts";
 import { validateEntries } from "../../client/send-queue.ts";
 import { Problem } from "./problem.ts";
@@ -39,14 +40,21 @@ export async function readEntries(
       "Nothing was appended, because multipart bodies are not supported. Send the entry itself as the request body, for example with 'curl --data-binary @FILE'.",
     );
   }
-  const body = await readBody(request, exchange, budget);
+  const hasLines = LINE_MEDIA_TYPES.has(mediaType);
+  const bytes = await readBody(request, exchange, budget);
+  const body = hasLines ? skipByteOrderMark(bytes) : bytes;
+  if (body === null)
+    throw new Problem(
+      415,
+      "Nothing was appended, because the body is encoded as UTF-16, and cannot be split into lines. Convert it to UTF-8, or send 'Content-Type: application/octet-stream' to store the bytes unchanged as one entry.",
+    );
   if (body.length === 0)
     throw new Problem(
       400,
       "Nothing was appended, because the request body is empty. Send the entry as the request body.",
     );
   checkCharset(contentType, body);
-  const entries = LINE_MEDIA_TYPES.has(mediaType) ? splitEntries(body) : [body];
+  const entries = hasLines ? splitEntries(body) : [body];
   try {
     validateEntries(entries);
   } catch {

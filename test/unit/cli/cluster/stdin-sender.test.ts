@@ -66,13 +66,13 @@ function fakeSession(failing = 0, failure: RaftError | null = null) {
 
 /** Creates a command context whose standard input delivers the chunks of `input`. */
 function contextOf(
-  input: Iterable<string | Promise<string>>,
+  input: Iterable<string | Uint8Array | Promise<string>>,
   signal = new AbortController().signal,
 ) {
   const output: string[] = [];
   const messages: string[] = [];
   async function* chunks() {
-    for (const text of input) yield new TextEncoder().encode(await text);
+    for (const text of input) yield Buffer.from(await text);
   }
   const base = fakeCommandContext(fakeHost(), [], messages);
   const context: CommandContext = {
@@ -305,5 +305,32 @@ describe("StdinSender (`raft send -`) after a failure", () => {
         "cannot read standard input: EIO: i/o error, read\nThe first 2 input lines were appended at indexes 1 to 2. Line 3 and later lines were not appended, so it is safe to send them again.",
     });
     expect(log).toEqual(["a", "b"]);
+  });
+});
+
+describe.each([1, 2, 100])("StdinSender with chunks of %i bytes", (size) => {
+  const chunksOf = (bytes: Buffer): Uint8Array[] =>
+    Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) =>
+      bytes.subarray(at * size, (at + 1) * size),
+    );
+
+  it.each([
+    ["\uFEFFa\r\nb\rc\r\n", ["a", "b\rc"]],
+    ["\uFEFF\uFEFFa", ["\uFEFFa"]],
+    ["\n\uFEFFa", ["", "\uFEFFa"]],
+    ["\uFEFF", []],
+  ])("drops only the byte order mark at the start of %j", async (text, entries) => {
+    const { session, log } = fakeSession();
+    await sendInput(session, QUIET, contextOf(chunksOf(Buffer.from(text))).context, undefined);
+    expect(log).toEqual(entries);
+  });
+
+  it.each(["fffe61000a00", "feff0061000a"])("appends nothing of UTF-16 (%s)", async (hex) => {
+    const { session, log } = fakeSession();
+    const { context } = contextOf(chunksOf(Buffer.from(hex, "hex")));
+    await expect(sendInput(session, QUIET, context, undefined)).rejects.toThrow(
+      /UTF-16[^]*Nothing was appended/,
+    );
+    expect(log).toEqual([]);
   });
 });

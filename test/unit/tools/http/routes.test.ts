@@ -122,6 +122,24 @@ describe("POST /log", () => {
     },
   );
 
+  it.each([
+    ["drops the UTF-8 mark before lines", NDJSON, "efbbbf610d0a620d63", ["61", "620d63"]],
+    ["keeps lines in Latin-1", NDJSON, "e90aff", ["e9", "ff"]],
+    ["keeps the UTF-8 mark of a plain body", {}, "efbbbf61", ["efbbbf61"]],
+    ["keeps a plain body in UTF-16", {}, "fffe61000a00", ["fffe61000a00"]],
+  ])("%s", async (_, headers, body, entries) => {
+    const { log, post } = createFixture();
+    await post(Buffer.from(body, "hex"), headers);
+    expect(log.entries.map(({ bytes }) => Buffer.from(bytes).toString("hex"))).toEqual(entries);
+  });
+
+  it("refuses lines that start with the byte order mark of UTF-16", async () => {
+    const { log, post } = createFixture();
+    const response = await post(Buffer.from("\uFEFFa\nb", "utf16le"), NDJSON);
+    expect([response.status, log.entries]).toEqual([415, []]);
+    expect(await response.text()).toContain("UTF-16");
+  });
+
   it("responds with 504 if the outcome of an append without an Idempotency-Key is unknown", async () => {
     const { log, post } = createFixture();
     log.nextError = outcomeUnknownError("unknown", { requestId: "0123456789abcdef-2-5" });
