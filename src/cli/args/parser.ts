@@ -43,6 +43,8 @@ export interface OptionInspection {
  *  because the operating system ends arguments with this character. */
 const LITERAL_PREFIX = "\0";
 const NEGATIVE_NUMBER = /^-\.?\d/;
+/** Matches the dashes and the minus sign with which word processors replace hyphens. */
+const TYPOGRAPHIC_DASH = /[\u2010-\u2015\u2212]/g;
 const HELP_OPTION = { help: { type: "boolean", alias: "h", description: "" } } as const;
 
 /**
@@ -69,6 +71,13 @@ export function inspectOptions(
   let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
     const text = argv[index] ?? "";
+    const dashProblem = checkDashes(text, options);
+    if (dashProblem !== null) {
+      problems.push(dashProblem);
+      hasUnknownOption = true;
+      rawArgs[index] = escapeLiteral(text);
+      continue;
+    }
     if (!/^-./s.test(text) || (acceptsNegativeNumbers && NEGATIVE_NUMBER.test(text))) {
       if (programAfter !== undefined && positionalCount === 1) break;
       positionalCount++;
@@ -99,6 +108,9 @@ export function inspectOptions(
       } else if (seen.has(name) && !isRepeatable)
         problems.push(`option --${name} is given more than once`);
       const value = hasValue ? text.slice(spelling.length + 1) : (next ?? "");
+      const problem =
+        checkDashes(next ?? "", options) ?? checkNotStream(value, spelling, valueHint);
+      if (problem !== null) problems.push(problem);
       seen.set(name, seen.has(name) ? seen.get(name) + VALUE_SEPARATOR + value : value);
       // citty keeps only the last value, so make that one contain the earlier ones.
       if (isRepeatable && next !== undefined)
@@ -153,6 +165,25 @@ export async function runStrictly<T>(
     run: ({ args }) => run(args),
   });
   return (await runCommand(definition, { rawArgs })).result as T;
+}
+
+/**
+ * Returns a problem if an argument is an option whose hyphens a word processor has replaced, such
+ * as `—cluster`. A command would otherwise take it for an entry, a key or a path.
+ */
+function checkDashes(text: string, options: CommandSyntax["args"]): string | null {
+  if (!text.slice(0, 2).match(TYPOGRAPHIC_DASH)) return null;
+  const [, word] = /^--?([\w-]+)(=|$)/.exec(text.replace(TYPOGRAPHIC_DASH, "-")) ?? [];
+  if (word === undefined) return null;
+  const isAlias = Object.values(options).some(({ alias }) => alias === word);
+  if (!isAlias && !Object.hasOwn(options, word)) return null;
+  return `${quoted(text)} starts with a typographic dash, which a word processor may have inserted\nType the option again as ${isAlias ? "-" : "--"}${word}. If it is not meant as an option, put "--" before it.`;
+}
+
+/** Returns a problem if "-", which elsewhere means a stream, would become the name of a file. */
+function checkNotStream(value: string, spelling: string, valueHint: string): string | null {
+  if (value !== "-" || !["FILE", "DIR"].includes(valueHint)) return null;
+  return `option ${spelling} requires a path, and cannot use standard input or output\nFor a path with the name -, write ./-`;
 }
 
 function escapeLiteral(text: string): string {

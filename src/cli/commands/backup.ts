@@ -24,7 +24,7 @@ import { ConcurrentBackupError } from "../../storage/recovery/pending-segment.ts
 import { FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
+import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { checkDataFormat } from "../host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
 import {
@@ -94,7 +94,13 @@ export const backupCommand: RaftCommand = {
   hasSideEffects: true,
   runsBesideDemo: true,
   async run(args, context) {
-    const directory = absolutePath(context.machine, args.positionals[0] ?? "");
+    const [path = ""] = args.positionals;
+    if (path === "-")
+      throw new UsageError(
+        "cannot back up to standard output, because a backup is a directory\nGive the path of a directory. For one with the name -, write ./-",
+        false,
+      );
+    const directory = absolutePath(context.machine, path);
     checkDataFormat(directory, `back up to ${directory}`, context.executable);
     return withClient(args, context, async (commandClient) => {
       const result = await backUpTo(directory, commandClient, context);

@@ -2,14 +2,19 @@
  * Tests command-line parsing: strict checking of options, free text as arguments, and help flags.
  */
 
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
+import { backupCommand } from "../../../../src/cli/commands/backup.ts";
 import { lockCommand } from "../../../../src/cli/commands/lock.ts";
 import { logCommand } from "../../../../src/cli/commands/log.ts";
 import { sendCommand } from "../../../../src/cli/commands/send.ts";
 import { upCommand } from "../../../../src/cli/commands/up.ts";
-import { parseLine } from "../../../support/cli/run-command.ts";
+import { checkOutputFile } from "../../../../src/cli/host/user-file.ts";
+import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
+import { parseLine, runCommand } from "../../../support/cli/run-command.ts";
 
 const PICK_COMMAND: CommandSyntax = {
   name: "pick",
@@ -176,4 +181,52 @@ describe("command-line parser", () => {
       ]);
     },
   );
+});
+
+describe("a dash that a user has pasted or misplaced", () => {
+  it.each<[string, CommandSyntax]>([
+    ["—cluster a", sendCommand],
+    ["x —cluster=a", sendCommand],
+    ["–q x", sendCommand],
+    ["x -–if‑last 1", sendCommand],
+    ["--id 1 --data-dir —verbose", upCommand],
+    ["job –ttl 5s true", lockCommand],
+  ])("is refused in place of the hyphens of an option: %s", async (line, command) => {
+    const problems = await problemsOf(line.split(" "), command);
+    expect(problems).toEqual([expect.stringContaining("typographic dash")]);
+  });
+
+  it.each<[string[], CommandSyntax]>([
+    [["—from Anna", "—cluster a", "—Anna", "—"], sendCommand],
+    [["--", "—cluster"], sendCommand],
+    [["job", "echo", "—cluster"], lockCommand],
+  ])("stays in the arguments %j", async (argv, command) => {
+    const { positionals } = await parseArguments(command, ...argv);
+    expect(positionals).toEqual(argv.filter((text) => text !== "--"));
+  });
+
+  it.each(["--data-dir -", "--key-file=-"])("does not become a path in %s", async (line) => {
+    const problems = await problemsOf(line.split(" "), upCommand);
+    expect(problems).toEqual([expect.stringContaining("cannot use standard input or output")]);
+  });
+
+  it("does not become the directory of a backup", async () => {
+    const context = fakeCommandContext(fakeHost(), ["backup", "-"], []);
+    await expect(runCommand(backupCommand, { _: ["-"] }, context)).rejects.toThrow(
+      "cannot back up to standard output",
+    );
+  });
+});
+
+describe("an argument from a script with Windows line ends", () => {
+  it("does not become another request ID", async () => {
+    const context = fakeCommandContext(fakeHost(), ["send"], []);
+    const running = runCommand(sendCommand, { _: ["x"], "request-id": "a\r" }, context);
+    await expect(running).rejects.toThrow("carriage return");
+  });
+
+  it("does not become another output file", () => {
+    const path = join(temporaryDirectory("output"), "a.html\r");
+    expect(() => checkOutputFile("the HTML file", path)).toThrow("carriage return");
+  });
 });
