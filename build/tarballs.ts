@@ -10,7 +10,7 @@ import { execSync, execFileSync } from "node:child_process";
 import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
 import { rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import manifest from "../package.json";
 import { shellQuote } from "../src/base/text.ts";
@@ -91,7 +91,7 @@ export function packLibraries(out: string, isForRegistry: boolean): string[] {
   const installation = isForRegistry ? INSTALL_BY_NAME : INSTALL_FROM_FILES;
   return [
     pack(client, readPage("client.md", installation.client), out, (directory) => {
-      copy("build/out/package", join(directory, "build/out/package"));
+      copy("build/out/package", join(directory, dirname(main)));
     }),
     pack(server, readPage("server.md", installation.server), out, (directory) => {
       copy("build/out/server-package", directory);

@@ -52,7 +52,7 @@ const SETUP_TIMEOUT_MS = 180_000;
 
 const project = new ProjectFixture(temporaryDirectory("package", afterAll));
 const installed = join(project.directory, "node_modules", "raft-lan");
-const compiled = join(installed, "build", "out", "package");
+const compiled = join(installed, "build", "npm", "library");
 
 /** Runs the tests in a folder of the project with Vitest, and throws if one fails. */
 function runVitest(folder: string, env: Record<string, string> = {}): void {

@@ -5,12 +5,14 @@
  */
 
 import { spawn } from "node:child_process";
+import { existsSync } from "node:fs";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { StartError } from "../../node/start-error.ts";
 import { realPath } from "../../base/os/file-system.ts";
 import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../../base/os/launcher-signals.ts";
-import { NPX_COMMAND } from "../../base/os/npm.ts";
+import { executableNameOf, hostTarget, NPX_COMMAND } from "../../base/os/npm.ts";
 import { findExecutable, spawnError } from "./executable.ts";
 import { printableLines } from "../../base/text.ts";
 
@@ -18,6 +20,9 @@ import { printableLines } from "../../base/text.ts";
 const EXIT_NOT_FOUND = 127;
 /** The interval at which the launcher checks whether npx has been terminated. */
 const PARENT_CHECK_INTERVAL_MS = 200;
+
+/** The executable of an installation from Git, which has no other package. */
+const OWN_EXECUTABLE = fileURLToPath(new URL(executableNameOf(hostTarget()), import.meta.url));
 
 function launch(executable: string): void {
   // The handlers come first, so that no signal can end the launcher while the child starts.
@@ -49,8 +54,9 @@ function chooseCommandName(executable: string): string {
   const directories = PATH.split(delimiter).filter((path) => !/node_modules.\.bin$/.test(path));
   const commands = directories.flatMap((path) => realPath(join(path, "raft")) ?? []);
   if (commands[0] === realPath(process.argv[1]!)) return "raft";
-  // After `npx --package FILE`, npx would not find the package by its name.
-  return agent.startsWith("npm/") && !chosen ? NPX_COMMAND : executable;
+  // After `npx --package FILE` or an installation from Git, npx would not find the server's package.
+  const hasServer = !chosen && executable !== OWN_EXECUTABLE;
+  return agent.startsWith("npm/") && hasServer ? NPX_COMMAND : executable;
 }
 
 /**
@@ -70,7 +76,7 @@ function fail({ message }: StartError): void {
 }
 
 try {
-  launch(findExecutable());
+  launch(existsSync(OWN_EXECUTABLE) ? OWN_EXECUTABLE : findExecutable());
 } catch (error) {
   if (!(error instanceof StartError)) throw error;
   fail(error);

@@ -153,11 +153,12 @@ export function runTool(
   args: readonly string[],
   cwd: string,
   variables: Readonly<Record<string, string>> = {},
+  timeoutMs: number = TOOL_TIMEOUT_MS,
 ): void {
   // Remove the settings that `npm run` passes to its scripts, such as the project's directory.
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
   const env = { ...Object.fromEntries(inherited), ...variables, PATH };
-  const run = spawnSync(command, args, { cwd, env, encoding: "utf8", timeout: TOOL_TIMEOUT_MS });
+  const run = spawnSync(command, args, { cwd, env, encoding: "utf8", timeout: timeoutMs });
   if (run.status !== 0)
     throw new Error(
       `${command} ${args.join(" ")} failed:\n${run.error ?? run.stdout + run.stderr}`,
