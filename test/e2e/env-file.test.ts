@@ -57,7 +57,8 @@ describe("raft.env", () => {
     const lines = ["RAFT_KEY_FILE=/missing", "RAFT_PEERS=not a peer", "RAFT_HTTP=x"];
     const { fixture } = createMachine(...lines);
     const flags = ["--key-file", "off", "--peers", "off"];
-    const node = fixture.start(["up", "--local", "1", ...flags], { env: { RAFT_HTTP: "off" } });
+    const demo = ["up", "--local", "1", "--cluster", "g4", ...flags];
+    const node = fixture.start(demo, { env: { RAFT_HTTP: "off" } });
     await node.ready();
     await fixture.mustRun(["lock", "a", ...flags, "--", fixture.executable, "kv", "put", "k", "v"]);
     expect(node.lines.filter((line) => line.includes("using the defaults"))).toHaveLength(1);
