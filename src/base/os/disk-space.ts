@@ -17,12 +17,13 @@ export function freeSpaceAt(path: string): ReturnType<typeof freeSpaceOf> {
   return freeSpaceOf(fs.statfsSync(nearestExistingPath(path)));
 }
 
-function freeSpaceOf({ bavail, bfree, bsize, files, ffree }: fs.StatsFs): {
+function freeSpaceOf({ bavail, bfree, frsize, files, ffree }: fs.StatsFs): {
   readonly bytes: number;
   readonly hasInodes: boolean;
 } {
   const blocks = process.getuid?.() === 0 ? bfree : bavail;
-  return { bytes: blocks * bsize, hasInodes: files === 0 || ffree > 0 };
+  // The counts are in units of `frsize`. `bsize` is the preferred size of a transfer.
+  return { bytes: blocks * frsize, hasInodes: files === 0 || ffree > 0 };
 }
 
 /** Measures the disk that holds `path` in the background, and passes null to `done` on failure. */
@@ -30,6 +31,6 @@ export function queryDiskSpace(path: string, done: (space: DiskSpace | null) => 
   fs.statfs(path, (error, stats) => {
     if (error !== null) return done(null);
     const { bytes, hasInodes } = freeSpaceOf(stats);
-    done({ freeBytes: hasInodes ? bytes : 0, diskBytes: stats.blocks * stats.bsize });
+    done({ freeBytes: hasInodes ? bytes : 0, diskBytes: stats.blocks * stats.frsize });
   });
 }
