@@ -16,6 +16,7 @@ import {
   type DiskError,
   DiskFailure,
   isDiskFull,
+  toDiskError,
   UnsupportedFormatError,
 } from "../../base/os/disk.ts";
 import { textChecksum } from "../../formats/bytes.ts";
@@ -170,8 +171,16 @@ export function tryReadIdentity(disk: Disk): Identity | null {
  */
 export function writeIdentity(disk: Disk, identity: Identity): void {
   replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, true));
+  maybeDropBirthTime(disk, identity);
+}
+
+/**
+ * Writes the identity again with only its inode number, if the file that was just renamed looks
+ * like a copy. Some file systems change a file's creation time later. Windows, for example, can
+ * give it that of the previous file with the same name.
+ */
+function maybeDropBirthTime(disk: Disk, identity: Identity): void {
   const written = readIdentity(disk);
-  // Some file systems change a file's creation time later. On those, store only the inode number.
   if (written?.ok !== true || written.isCopy)
     replaceFile(disk, IDENTITY_FILE, () => encodeIdentityFile(disk, identity, false));
 }
@@ -212,6 +221,12 @@ export function writeIdentityAsync(
     file.close();
     if (error !== null || !isNewest) return done(error);
     disk.rename(file.path, IDENTITY_FILE);
+    try {
+      // This rare write blocks, because a node that stopped before its end would lose its identity.
+      if (includeBirthTime) maybeDropBirthTime(disk, identity);
+    } catch (thrown) {
+      return done(toDiskError(thrown, IDENTITY_FILE));
+    }
     disk.syncDirectoryAsync(done);
   });
 }

@@ -84,6 +84,20 @@ describe("the identity file of a data directory", () => {
     expect(seen).toEqual(new Set([null, 1]));
   });
 
+  it("is not taken for a copy if a background write gets the old file's creation time", async () => {
+    const disk = openRealDisk(temporaryDirectory("identity"), true);
+    const first = createIdentity(disk);
+    // As on Windows, the name determines the creation time, whichever file is renamed to it.
+    const fileId = disk.fileId.bind(disk);
+    disk.fileId = (path, includeBirthTime) =>
+      includeBirthTime ? `${fileId(path, false)}:${path.length}` : fileId(path, false);
+    const error = await new Promise((done) =>
+      writeIdentityAsync(disk, { ...first, port: 1 }, done),
+    );
+    expect(error).toBeNull();
+    expect(readIdentity(disk)).toMatchObject({ isCopy: false, identity: { port: 1 } });
+  });
+
   it("causes a startup error but no loss of the log if the file is corrupt or missing", () => {
     const disk = new FakeDisk();
     openIdentity(disk, FIRST_START);
