@@ -63,7 +63,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
   ],
   "no command": [
     "base/os/key-file.ts: raft key, so it was not overwritten",
-    "base/os/loopback-id.ts: raft ${hostname} ${machineId} ${namespace}",
+    "base/os/loopback-id.ts: raft ${stableMachineName} ${machineId} ${namespace}",
     "network/transport/key-file.ts: raft key 1",
   ],
 };

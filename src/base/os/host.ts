@@ -32,6 +32,8 @@ export const NETWORK_DATAGRAM_BYTES = 1_200;
 const LOCAL_HOSTS_CACHE_MS = 5_000;
 /** The directory in which Linux describes each network interface. */
 const INTERFACES_DIRECTORY = "/sys/class/net";
+/** The time within which a program of macOS must print an ID of the machine. */
+const QUERY_TIMEOUT_MS = 5_000;
 
 /** One address of a network interface. An interface often has several, especially in IPv6. */
 export type InterfaceAddress = NetworkInterfaceInfo & {
@@ -41,6 +43,8 @@ export type InterfaceAddress = NetworkInterfaceInfo & {
   readonly isHostOnly: boolean;
 };
 
+let macBootId: string | null = null;
+let macHardwareId: string | null = null;
 let cachedInterfaces: readonly InterfaceAddress[] = [];
 let cachedHosts: {
   readonly hosts: Readonly<Record<IpFamily | "both", readonly string[]>>;
@@ -230,9 +234,29 @@ export function cpuTimeMs(): number {
 }
 
 /**
- * Returns the ID that Linux assigns to the current boot of this machine, or null on other systems.
- * The ID distinguishes cloned machines that have the same host name.
+ * Returns the ID that Linux or macOS assigns to the current boot of this machine, or null on other
+ * systems. The ID distinguishes cloned machines that have the same host name.
  */
 export function machineBootId(): string | null {
+  if (process.platform === "darwin")
+    return (macBootId ??= queryUuid("/usr/sbin/sysctl", ["-n", "kern.bootsessionuuid"], ""));
   return orNull(() => readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim());
+}
+
+/**
+ * Returns a name of this machine that lasts across restarts. It is the host name, except on a Mac,
+ * which takes its host name from the network. There it is the UUID of the hardware.
+ */
+export function stableMachineName(): string {
+  if (process.platform !== "darwin") return hostname();
+  const args = ["-rd1", "-c", "IOPlatformExpertDevice"];
+  macHardwareId ??= queryUuid("/usr/sbin/ioreg", args, '"IOPlatformUUID" = "');
+  return macHardwareId ?? hostname();
+}
+
+/** Runs a program, and returns the UUID that follows `label` in its output, or else null. */
+function queryUuid(program: string, args: readonly string[], label: string): string | null {
+  const options = { encoding: "utf8", timeout: QUERY_TIMEOUT_MS } as const;
+  const output = orNull(() => spawnSync(program, args, options).stdout) ?? "";
+  return new RegExp(`${label}([0-9A-F-]{36})`).exec(output)?.[1] ?? null;
 }

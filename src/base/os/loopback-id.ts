@@ -2,8 +2,8 @@
 
 import { createHash } from "node:crypto";
 import { readFileSync, readlinkSync } from "node:fs";
-import { hostname } from "node:os";
 import { orNull } from "./disk.ts";
+import { stableMachineName } from "./host.ts";
 
 /**
  * Returns a text that is equal for the processes that share a loopback interface. On Linux, it
@@ -13,6 +13,6 @@ export function loopbackId(): string {
   const machineId = orNull(() => readFileSync("/etc/machine-id", "utf8"));
   const namespace = orNull(() => readlinkSync("/proc/self/ns/net"));
   // Hash the parts, because machine-id(5) must not be exposed on the network.
-  const hash = createHash("sha256").update(`raft ${hostname()} ${machineId} ${namespace}`);
+  const hash = createHash("sha256").update(`raft ${stableMachineName()} ${machineId} ${namespace}`);
   return hash.digest("hex").slice(0, 16);
 }

@@ -19,6 +19,7 @@ import {
   removeFile,
   writeFileAtomically,
 } from "../../base/os/file-system.ts";
+import { stableMachineName } from "../../base/os/host.ts";
 import { type NodeDirectory, readStoredIdentity } from "./node-directories.ts";
 import { findStateDirectory, type HostEnvironment } from "./paths.ts";
 
@@ -50,7 +51,7 @@ export function recordCustomDirectory(machine: HostEnvironment, directory: strin
   if (existing?.cluster === cluster && existing.id === id && existing.mountPoint === mountPoint)
     return;
   const hash = createHash("sha256").update(directory).digest("hex").slice(0, HASH_DIGITS);
-  const file = existing?.file ?? join(state, FOLDER_NAME, hash + hostSuffix());
+  const file = existing?.file ?? join(state, FOLDER_NAME, hash + formatSuffix(stableMachineName()));
   orNull(() => {
     makeDirectory(join(state, FOLDER_NAME));
     writeFileAtomically(file, Buffer.from(`${cluster} ${id} ${directory}\0${mountPoint}`));
@@ -80,13 +81,14 @@ export function listCustomDirectories(machine: HostEnvironment): readonly NodeDi
 
 /** Returns the records of this machine. Other machines may share the home directory. */
 export function listOwnRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
-  return listRecords(machine).filter(
-    ({ file }) => basename(file).slice(HASH_DIGITS) === hostSuffix(),
-  );
+  // A Mac's record has the host name if the stable name was not known when it was written.
+  const isOwn = (suffix: string): boolean =>
+    suffix === formatSuffix(hostname()) || suffix === formatSuffix(stableMachineName());
+  return listRecords(machine).filter(({ file }) => isOwn(basename(file).slice(HASH_DIGITS)));
 }
 
-function hostSuffix(): string {
-  return `-${encodeURIComponent(hostname())}`;
+function formatSuffix(machineName: string): string {
+  return `-${encodeURIComponent(machineName)}`;
 }
 
 function listRecords(machine: HostEnvironment): readonly DirectoryRecord[] {

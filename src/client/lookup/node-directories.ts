@@ -1,6 +1,5 @@
 /** Finds the data directories in the default locations, and reads what a client can use in them. */
 
-import { hostname } from "node:os";
 import { join } from "node:path";
 import { type Address, parseAddress } from "../../base/hosts.ts";
 import { isClusterName, MAX_NODE_ID } from "../../base/limits.ts";
@@ -8,14 +7,13 @@ import { parseInteger } from "../../base/parse.ts";
 import type { NodeId } from "../../base/types.ts";
 import { orNull, toDiskError } from "../../base/os/disk.ts";
 import { listDirectories, readSmallFile } from "../../base/os/file-system.ts";
-import { machineBootId } from "../../base/os/host.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
 import {
   decodeIdentityFile,
   type Identity,
   MAX_IDENTITY_BYTES,
 } from "../../storage/directory/identity-file.ts";
-import { readStoredHolder } from "../../storage/directory/lock-holder.ts";
+import { hasLocalPid, readStoredHolder } from "../../storage/directory/lock-holder.ts";
 import {
   findStateDirectory,
   type HostEnvironment,
@@ -73,8 +71,7 @@ export function listDefaultDirectories(machine: HostEnvironment): readonly NodeD
  */
 export function hasLiveHolder({ directory }: NodeDirectory): boolean {
   const holder = readStoredHolder(directory);
-  if (holder === null || holder.pid === null) return false;
-  if (holder.host !== hostname() || holder.machineBootId !== machineBootId()) return false;
+  if (holder === null || holder.pid === null || !hasLocalPid(holder)) return false;
   try {
     return process.kill(holder.pid, 0);
   } catch (error) {

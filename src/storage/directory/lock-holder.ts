@@ -3,6 +3,7 @@
  * this module also loads on Node.js.
  */
 
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { MAX_OTHER_HOSTS } from "../../base/limits.ts";
 import {
@@ -20,6 +21,7 @@ import {
 } from "../../base/schema.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { readSmallFile } from "../../base/os/file-system.ts";
+import { machineBootId } from "../../base/os/host.ts";
 
 /** The name of the file that describes the holder. */
 export const HOLDER_FILE = "lock.holder";
@@ -59,4 +61,13 @@ export type LockHolder = Omit<HolderFields, "node"> & Partial<Pick<HolderFields,
 export function readStoredHolder(directory: string): LockHolder | null {
   const file = orNull(() => readSmallFile(join(directory, HOLDER_FILE), MAX_HOLDER_BYTES));
   return (file && fromJson(holderFields, file.bytes)) ?? null;
+}
+
+/** Reports whether the holder's stored PID refers to the processes that this process can see. */
+export function hasLocalPid(holder: LockHolder): boolean {
+  const isSameBoot = holder.machineBootId === machineBootId();
+  // Containers share the boot ID of their machine, but have their own PIDs and host names.
+  if (process.platform === "linux") return isSameBoot && holder.host === hostname();
+  // The host name of a Mac changes with its network, so it counts only if there is no boot ID.
+  return holder.machineBootId === null ? holder.host === hostname() : isSameBoot;
 }

@@ -8,7 +8,6 @@
  */
 
 import { Database } from "bun:sqlite";
-import { hostname } from "node:os";
 import { join } from "node:path";
 import { toJsonValue } from "../../base/schema.ts";
 import { type Disk, DiskFailure, isDiskFull, orNull } from "../../base/os/disk.ts";
@@ -24,7 +23,13 @@ import {
 import { machineBootId } from "../../base/os/host.ts";
 import { lockOwnerPid } from "../../base/os/process.ts";
 import { openRealDisk } from "../../base/os/real-disk.ts";
-import { HOLDER_FILE, holderFields, type LockHolder, readStoredHolder } from "./lock-holder.ts";
+import {
+  hasLocalPid,
+  HOLDER_FILE,
+  holderFields,
+  type LockHolder,
+  readStoredHolder,
+} from "./lock-holder.ts";
 
 const LOCK_FILE = "lock";
 /** The lock file stays empty, except that SQLite writes one byte to it on a FAT disk of macOS. */
@@ -260,7 +265,7 @@ function readHolder(directory: string): LockHolder | null {
 function localPid(directory: string, stored: LockHolder): number | null {
   // Some network file systems report the PID of a process on another machine.
   if (stored.machineBootId !== null && stored.machineBootId !== machineBootId()) return null;
-  if (process.platform !== "linux") return stored.host === hostname() ? stored.pid : null;
+  if (process.platform !== "linux") return hasLocalPid(stored) ? stored.pid : null;
   const path = join(directory, LOCK_FILE);
   const isOwnLock = [...heldLocks.values()].includes(fileIdentity(path));
   return isOwnLock ? process.pid : lockOwnerPid(path);
