@@ -62,7 +62,7 @@ const INTERRUPT_GRACE_MS = 1_000;
 
 /** The system error codes that mean that the user chose a wrong path. Others are disk failures. */
 const BAD_PATH_ERROR_CODES = new Set(
-  "EACCES EPERM EROFS ENOENT ENOTDIR EISDIR ENAMETOOLONG".split(" "),
+  "EACCES EPERM EROFS ENOENT ENOTDIR EISDIR ENAMETOOLONG ENOTSUP".split(" "),
 );
 
 /** True in the compiled executable, whose modules are in Bun's virtual file system. */

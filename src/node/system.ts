@@ -17,7 +17,8 @@ import {
   machineBootId,
 } from "../base/os/host.ts";
 import { findSocketOwner, toLocalUser } from "../base/os/posix/socket-owner.ts";
-import { hasFullSync, openRealDisk } from "../base/os/real-disk.ts";
+import { openRealDisk } from "../base/os/real-disk.ts";
+import { hasFullSync } from "../base/os/sync.ts";
 import { acquireLock } from "../storage/directory/lock.ts";
 import { unsupportedReasonOf } from "../storage/offline/real-directory.ts";
 import { LOG_LIMITS } from "../storage/types.ts";

@@ -18,6 +18,7 @@ import {
   openRegularFile,
   setDirectoryOwners,
 } from "./file-ownership.ts";
+import { DIRECTORY_SYNC_UNSUPPORTED, syncDirectoryAt, syncFile, trySync } from "./sync.ts";
 
 /** The error codes with which Windows reports that another program has a file open. */
 const FILE_BUSY_CODES = new Set(["EPERM", "EACCES", "EBUSY"]);
@@ -39,19 +40,8 @@ export function retryWhileFileBusy(change: () => void, platform: string = proces
   }
 }
 
-/** Makes file creations, renames and deletions in a directory durable. Does nothing on Windows. */
-export function syncDirectoryAt(directory: string): void {
-  if (process.platform === "win32") return;
-  const fd = fs.openSync(directory, fs.constants.O_RDONLY);
-  try {
-    fs.fsyncSync(fd);
-  } finally {
-    fs.closeSync(fd);
-  }
-}
-
 /**
- * Creates a directory and any missing parents, with mode 0700.
+ * Creates a directory and any missing parents, with mode 0700, and makes them durable.
  *
  * @returns False if the directory already existed.
  * @throws {DiskFailure} If the directory cannot be created.
@@ -59,8 +49,10 @@ export function syncDirectoryAt(directory: string): void {
 export function makeDirectory(directory: string): boolean {
   try {
     const top = fs.mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
-    if (top !== undefined) setDirectoryOwners(resolve(top), resolve(directory));
-    return top !== undefined;
+    if (top === undefined) return false;
+    setDirectoryOwners(resolve(top), resolve(directory));
+    syncParents(resolve(top), resolve(directory));
+    return true;
   } catch (thrown) {
     if (orNull(() => fs.readlinkSync(directory)) !== null && realPath(directory) === null)
       throw new DiskFailure("ENOENT", directory, "a symbolic link whose target does not exist");
@@ -70,6 +62,13 @@ export function makeDirectory(directory: string): boolean {
     const subject = file === directory ? "it" : file;
     throw new DiskFailure("ENOTDIR", directory, `${subject} is a file, not a directory`);
   }
+}
+
+/** Syncs the directories that hold the names of `directory` and of its ancestors up to `top`. */
+function syncParents(top: string, directory: string): void {
+  const parent = dirname(directory);
+  trySync(() => syncDirectoryAt(parent), DIRECTORY_SYNC_UNSUPPORTED);
+  if (directory !== top && parent !== directory) syncParents(top, parent);
 }
 
 /** Removes a directory if it is empty. Ignores all errors. */
@@ -255,7 +254,7 @@ export function writeNewFile(path: string, bytes: Uint8Array, model?: string): v
       const hasOwner = maybeSetOwner(fd, modelStat ?? inheritedOwner(dirname(path)));
       if (hasOwner && modelStat !== null) orNull(() => fs.fchmodSync(fd, modelStat.mode & 0o660));
       for (let written = 0; written < bytes.length;) written += fs.writeSync(fd, bytes, written);
-      fs.fsyncSync(fd);
+      syncFile(fd, path);
       syncDirectoryAt(dirname(path));
     } catch (thrown) {
       fs.unlinkSync(path);

@@ -7,6 +7,7 @@ import { DiskFailure, orNull } from "./disk.ts";
 import { withDiskErrors } from "./file-errors.ts";
 import { inheritedOwner, isSameInode } from "./file-ownership.ts";
 import { RealFile } from "./real-disk.ts";
+import { syncFile } from "./sync.ts";
 import { decodeTextFile } from "./text-file.ts";
 
 /**
@@ -66,9 +67,9 @@ function overwrite(path: string, stat: fs.Stats, text: string): void {
   const file = new RealFile(path, path, fd, (run) => run(), false);
   try {
     file.writeSync(stat.size, Buffer.alloc(Math.max(0, text.length - stat.size), "\n"));
-    file.fsyncSync();
+    syncFile(fd, path);
     file.writeSync(0, Buffer.from(text.padEnd(stat.size, "\n")));
-    file.fsyncSync();
+    syncFile(fd, path);
     fs.ftruncateSync(fd, text.length);
   } finally {
     file.close();

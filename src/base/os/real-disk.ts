@@ -14,9 +14,16 @@ import {
 } from "./disk.ts";
 import { withDiskErrors } from "./file-errors.ts";
 import { createExclusively, openRegularFile } from "./file-ownership.ts";
-import { retryWhileFileBusy, syncDirectoryAt, makeDirectory, isDirectory } from "./file-system.ts";
+import { retryWhileFileBusy, makeDirectory, isDirectory } from "./file-system.ts";
+import {
+  DIRECTORY_SYNC_UNSUPPORTED,
+  maybeFullSync,
+  SYNC_UNSUPPORTED,
+  syncDataFile,
+  syncDirectoryAt,
+  trySync,
+} from "./sync.ts";
 
-const F_FULLFSYNC = 51;
 /**
  * The size of the largest file that a `Disk` opens, because its callers read whole files into
  * memory. It is eight times the size at which a segment of the log or of a backup is closed.
@@ -67,45 +74,6 @@ export function openInputFile(path: string): DiskFile {
     openRegularFile(path, fs.constants.O_RDONLY, { followsLink: true }),
   );
   return new RealFile(basename(path), path, fd, (run) => run(), true);
-}
-
-/** Error codes with which a file system reports that it does not implement a sync. */
-const SYNC_UNSUPPORTED = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "ENOTTY"]);
-/**
- * Error codes that mean that a directory cannot be synced. Some network shares refuse to open a
- * directory, or to sync one that was opened read-only.
- */
-const DIRECTORY_SYNC_UNSUPPORTED = new Set([
-  ...SYNC_UNSUPPORTED,
-  ...["EBADF", "EISDIR", "EACCES", "EPERM"],
-]);
-
-/** Runs `sync`. Returns false if it fails with one of the `unsupported` codes. */
-function trySync(sync: () => void, unsupported: ReadonlySet<string>): boolean {
-  try {
-    sync();
-    return true;
-  } catch (thrown) {
-    if (unsupported.has(toDiskError(thrown, "").code)) return false;
-    throw thrown;
-  }
-}
-
-/** Reports whether a sync reaches stable storage. False only on macOS without F_FULLFSYNC. */
-export function hasFullSync(): boolean {
-  return process.platform !== "darwin" || fullSync !== null;
-}
-
-/**
- * Syncs a file with fcntl(F_FULLFSYNC) and returns true on success. macOS needs this call because
- * its fdatasync leaves data in the drive's cache. Null on other systems, or if loading fails.
- */
-const fullSync = process.platform === "darwin" ? loadFullSync() : null;
-
-function loadFullSync(): ((fd: number) => boolean) | null {
-  const fcntl = { args: ["i32", "i32"], returns: "i32" } as const;
-  const library = orNull(() => dlopen("libSystem.B.dylib", { fcntl }));
-  return library && ((fd) => library.symbols.fcntl(fd, F_FULLFSYNC) !== -1);
 }
 
 /** The C function fallocate. It is loaded on first use, because most processes never need it. */
@@ -189,8 +157,9 @@ class RealDisk implements Disk {
     );
     fs.fsync(fd, (error) =>
       this.runCallback(() => {
+        const failure = error ?? thrownBy(() => maybeFullSync(fd, this.directory));
         fs.closeSync(fd);
-        done(error === null ? null : toDiskError(error, this.directory));
+        done(failure === null ? null : toDiskError(failure, this.directory));
       }),
     );
   }
@@ -289,7 +258,7 @@ export class RealFile implements DiskFile {
     const { fd } = this;
     this.pendingOperations += 1;
     if (process.platform === "darwin") {
-      const error = this.trySyncBlocking();
+      const error = thrownBy(() => this.fsyncSync());
       setImmediate(() => this.runCallback(() => this.completeOperation(error, done)));
       return;
     }
@@ -328,13 +297,7 @@ export class RealFile implements DiskFile {
   fsyncSync(): void {
     withDiskErrors(this.fullPath, () => {
       if (this.isOffline) this.syncIfSupported();
-      else if (fullSync === null) fs.fdatasyncSync(this.fd);
-      else if (!fullSync(this.fd))
-        throw new DiskFailure(
-          "EIO",
-          this.path,
-          "cannot sync the file to disk (F_FULLFSYNC failed)",
-        );
+      else syncDataFile(this.fd, this.fullPath);
     });
   }
 
@@ -343,8 +306,7 @@ export class RealFile implements DiskFile {
     const { fd } = this;
     if (!trySync(() => fs.fdatasyncSync(fd), SYNC_UNSUPPORTED))
       trySync(() => fs.fsyncSync(fd), SYNC_UNSUPPORTED);
-    // Ignore the result of F_FULLFSYNC, because network shares on macOS reject it.
-    fullSync?.(fd);
+    maybeFullSync(fd, this.fullPath);
   }
 
   truncateAsync(size: number): void {
@@ -365,14 +327,15 @@ export class RealFile implements DiskFile {
     if (this.pendingOperations === 0)
       withDiskErrors(this.fullPath, () => fs.closeSync(this.descriptor));
   }
+}
 
-  private trySyncBlocking(): unknown {
-    try {
-      this.fsyncSync();
-      return null;
-    } catch (thrown) {
-      return thrown;
-    }
+/** Runs `operation`, and returns what it throws, or null if it succeeds. */
+function thrownBy(operation: () => void): unknown {
+  try {
+    operation();
+    return null;
+  } catch (thrown) {
+    return thrown;
   }
 }
 
