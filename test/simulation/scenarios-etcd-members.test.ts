@@ -35,7 +35,7 @@ async function startOnNode(
 
 /** Returns each member's name and URLs, in alphabetical order. */
 async function listOf({ api }: SimulatedServer): Promise<string[]> {
-  const { members } = await wait(api.memberList({}, DEFAULT_CALL));
+  const { members } = await wait(api.memberList({ linearizable: false }, DEFAULT_CALL));
   return members.map(({ name, clientUrls }) => [name, ...clientUrls].join(" ")).sort();
 }
 
@@ -49,6 +49,17 @@ describe("the member list", () => {
       expect(await listOf(server)).toEqual(["n1 http://n1", "n2 http://n2", "n3 http://n3"]);
       expect((await statusOf(server)).header.revision).toBe(1);
     }
+  });
+
+  it("needs a quorum only if the request is linearizable", async () => {
+    const server = await startOnNode(1);
+    const listLinearizably = () =>
+      wait(server.api.memberList({ linearizable: true }, DEFAULT_CALL));
+    expect((await listLinearizably()).members).toHaveLength(1);
+    for (const id of [2, 3]) etcd.sim.scenario.machine(id).kill();
+    await etcd.sim.runFor(SETTLE_MS);
+    expect(await listOf(server)).toEqual(["n1 http://n1"]);
+    await expect(listLinearizably()).rejects.toThrow("etcdserver: ");
   });
 
   it("gives a loopback URL only to the local clients of the same machine", async () => {

@@ -114,6 +114,9 @@ export type LeaseLeasesResponse = Plain<etcd.LeaseLeasesResponse>;
 /** A server, as etcd's clients see it. */
 export type EtcdMember = Plain<etcd.Member>;
 
+/** Asks for the member list. Unless it is linearizable, the server returns its own copy. */
+export type MemberListRequest = Plain<etcd.MemberListRequest>;
+
 /** The list of the servers that a client may use. */
 export type MemberListResponse = Plain<etcd.MemberListResponse>;
 

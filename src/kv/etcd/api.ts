@@ -26,6 +26,7 @@ import type {
   LeaseTtlResponse,
   LockRequest,
   LockResponse,
+  MemberListRequest,
   MemberListResponse,
   ProclaimRequest,
   PutRequest,
@@ -133,7 +134,7 @@ export interface EtcdApi {
     call: EtcdCall,
   ): Promise<LeaseTimeToLiveResponse>;
   leaseLeases(request: object, call: EtcdCall): Promise<LeaseLeasesResponse>;
-  memberList(request: object, call: EtcdCall): Promise<MemberListResponse>;
+  memberList(request: MemberListRequest, call: EtcdCall): Promise<MemberListResponse>;
   status(request: object, call: EtcdCall): Promise<StatusResponse>;
   hashKv(request: HashKvRequest, call: EtcdCall): Promise<HashKvResponse>;
   alarm(request: AlarmRequest, call: EtcdCall): Promise<AlarmResponse>;

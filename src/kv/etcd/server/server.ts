@@ -37,6 +37,7 @@ import type {
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
   LeaseTtlResponse,
+  MemberListRequest,
   MemberListResponse,
   PutRequest,
   PutResponse,
@@ -346,11 +347,11 @@ export class EtcdServer implements EtcdApi {
     });
   }
 
-  memberList(_request: object, call: EtcdCall): Promise<MemberListResponse> {
+  memberList({ linearizable }: MemberListRequest, call: EtcdCall): Promise<MemberListResponse> {
     // As in etcd, the header has no revision.
     const host = call.serverHost?.();
     const select = () => ({ header: this.#header(0), members: this.#membership.list(host) });
-    return this.#read(select, call, true);
+    return this.#read(select, call, !linearizable);
   }
 
   async status(_request: object, call: EtcdCall): Promise<StatusResponse> {
