@@ -77,6 +77,27 @@ async function createMachine(env: Record<string, string> = {}) {
 }
 
 describe.skipIf(skipReason !== null)("a port on the network", () => {
+  it("prefers HTTP/2 on the etcd port, which serves JSON on both versions", async () => {
+    const { fixture, port, url, up, key, issue, curl } = await createMachine();
+    await key("new");
+    const gatewayPort = await freePort();
+    up("--etcd", `0.0.0.0:${port}`, "--http", `0.0.0.0:${gatewayPort}`, "--http-tls");
+    const flags = flagsOf(await issue("proxy"));
+    const gatewayUrl = `https://127.0.0.1:${gatewayPort}/livez`;
+    for (const each of [`${url}/readyz`, gatewayUrl])
+      await until(`${each} responds`, async () => (await curl(...flags, each)) === 200);
+    const request = async (...args: string[]) => {
+      const options = ["--noproxy", "*", "-sS", "-w", " %{http_code} %{http_version}"];
+      return (await fixture.mustRun([...options, ...flags, ...args], { program: "curl" })).trim();
+    };
+    // By default, curl offers both versions.
+    expect(await request(...PUT, `${url}/v3/kv/put`)).toMatch(/"revision".* 200 2$/);
+    expect(await request("--http1.1", ...PUT, `${url}/v3/kv/put`)).toMatch(/ 200 1\.1$/);
+    expect(await request(...PUT, `${url}/v3/kv/other`)).toMatch(/Not Found.* 404 2$/);
+    expect(await request("--head", `${url}/livez`)).toMatch(/ 200 2$/);
+    expect(await request(gatewayUrl)).toMatch(/ 200 1\.1$/);
+  });
+
   it("serves Go, Python and curl in a key rotation, until the previous key is removed", async () => {
     const { fixture, port, url, up, key, issue, curl, etcdctlArgs, finishRotation } =
       await createMachine();

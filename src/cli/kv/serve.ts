@@ -64,7 +64,10 @@ export const serveCommand: ListedCommand = {
     const service = await StoreService.start({
       port: port && {
         endpoint: port,
-        tls: await startTls(port, target, log, context, (known) => parent.revocations(known)),
+        tls: await startTls(port, target, log, context, (known) => parent.revocations(known), {
+          // A proxy offers both versions, and forwards gRPC on the one that it gets.
+          prefersHttp2: true,
+        }),
         // The other ports need a certificate, or are open to everyone with --etcd-insecure.
         users:
           port.security === "plain" ? createLocalUsers(target, () => parent.policy, context) : null,

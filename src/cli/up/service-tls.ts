@@ -34,6 +34,7 @@ export async function startTls(
   log: Logger,
   context: CommandContext,
   revocations: RevocationSource,
+  options?: { readonly prefersHttp2: boolean },
 ): Promise<TlsTerminator | null> {
   const isAlwaysInsecure = port.security === "insecure" && target.keyPath !== null;
   if (port.security === "plain" || isAlwaysInsecure) return null;
@@ -42,7 +43,7 @@ export async function startTls(
   const { TlsTerminator } = await import("../../service/tls/terminator.ts");
   const source = chooseSource(port, target, log);
   const onEvent = (event: TlsEvent): void => log(formatEvent(event, port, target));
-  return TlsTerminator.start(source, context.clock, onEvent, revocations);
+  return TlsTerminator.start(source, context.clock, onEvent, revocations, options);
 }
 
 /** Returns the warning that a port which was open to everyone now requires certificates. */

@@ -65,9 +65,13 @@ export class Handshakes {
   readonly #pending = new Map<Socket, Handshake>();
   readonly #evictionOrder = new EvictionOrder<Handshake>();
 
-  /** @throws {Error} If the runtime cannot use the credentials. */
+  /**
+   * @param protocols - The protocols that a client may choose by ALPN, the preferred one first.
+   * @throws {Error} If the runtime cannot use the credentials.
+   */
   constructor(
     credentials: Credentials,
+    protocols: readonly string[],
     clock: Clock,
     rejections: RejectionLog,
     budget: HandshakeBudget,
@@ -85,8 +89,7 @@ export class Handshakes {
       // root may also sign certificates that should have no access.
       allowPartialTrustChain: true,
       minVersion: "TLSv1.2",
-      // gRPC clients offer only h2. Clients that offer both, such as curl, want JSON on HTTP/1.1.
-      ALPNProtocols: ["http/1.1", "h2"],
+      ALPNProtocols: [...protocols],
     });
     this.#server.on("secureConnection", (socket) => this.#handleSecure(socket));
     this.#server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) =>

@@ -77,6 +77,7 @@ export class TlsTerminator {
   /** The time at which each client of the previous key has last disconnected, the latest last. */
   readonly #previousKeyUses = new Map<string, number>();
   #revocations: RevocationFilter | null = null;
+  #protocols = ["http/1.1", "h2"];
   #loaded: Loaded | null = null;
   /** The dates of the operator's files that are in use, or else of those that were refused. */
   #dates: CertificateDates | null = null;
@@ -110,15 +111,18 @@ export class TlsTerminator {
    * Loads the first credentials. If that fails, the result has a `problem` and keeps trying.
    *
    * @param revocations - The source of the revoked certificates, if the port belongs to a cluster.
+   * @param prefersHttp2 - True if a client that offers both versions of HTTP should get HTTP/2.
    */
   static async start(
     source: CredentialSource,
     clock: Clock,
     onEvent: (event: TlsEvent) => void,
     revocations?: RevocationSource,
+    { prefersHttp2 = false } = {},
   ): Promise<TlsTerminator> {
     const terminator = new TlsTerminator(source, clock, onEvent);
     if (revocations) terminator.#revocations = new RevocationFilter(revocations, clock, onEvent);
+    if (prefersHttp2) terminator.#protocols = ["h2", "http/1.1"];
     await terminator.#refresh();
     return terminator;
   }
@@ -300,6 +304,7 @@ export class TlsTerminator {
     const { cert, key } = credentials;
     const handshakes = new Handshakes(
       { cert, key, ca },
+      this.#protocols,
       this.#clock,
       this.#rejections,
       this.#budget,

@@ -139,7 +139,7 @@ export class Connections {
     return { busiestClient, isFull };
   }
 
-  /** Tells the gRPC clients to start no further calls on their connections. */
+  /** Tells the HTTP/2 clients to start no further calls on their connections. */
   announceShutdown(): void {
     for (const { session } of this.#open.values()) session?.close();
   }

@@ -1,25 +1,24 @@
-/** Serves etcd's JSON gateway on HTTP/1.1, together with `/version` and the health checks. */
+/** Serves etcd's JSON gateway, together with `/version` and the health checks. */
 
 import type { DescMessage } from "@bufbuild/protobuf";
-import {
-  createServer,
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-  STATUS_CODES,
-} from "node:http";
+import { createServer, type IncomingHttpHeaders, type Server, STATUS_CODES } from "node:http";
+import { constants, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import { type AccessCheck, toRequestHeaders } from "../../../service/access.ts";
 import { EtcdError, GRPC_STATUS, type GrpcStatus } from "../../../formats/kv/errors.ts";
 import { type CallRegistry, type Channel, parseCallHeaders } from "./call.ts";
+import { type Exchange, sendResponse, toHttp1Exchange, toHttp2Exchange } from "./exchange.ts";
 import { JsonReader } from "./framing.ts";
 import { encodeJson, invalidJson } from "./codecs.ts";
 import { type DividedMessage, encodeJsonParts } from "./large-messages.ts";
 import { findMethod } from "./methods.ts";
 import { MONITORING_PATH, serveMonitoring } from "./monitoring.ts";
 
-/** The maximum number of requests on one connection that wait for an earlier response. */
-const MAX_PIPELINED_REQUESTS = 128;
+/**
+ * The maximum number of open requests on one connection that the limits for calls do not cover. On
+ * HTTP/1.1, these wait for an earlier response. On HTTP/2, they are health checks and rejections.
+ */
+const MAX_UNCOUNTED_REQUESTS = 128;
 
 const API_PATH = /^\/v3(?:alpha|beta)?\/([^/].*)$/;
 const JSON_HEADERS = { "content-type": "application/json" };
@@ -39,7 +38,7 @@ const HTTP_STATUS: Readonly<Record<GrpcStatus, number>> = {
   [GRPC_STATUS.unavailable]: 503,
 };
 
-/** Creates a server that does not listen. Pass it sockets with its `connection` event. */
+/** Creates an HTTP/1.1 server that does not listen. Pass it sockets with its `connection` event. */
 export function createJsonServer(registry: CallRegistry, checkAccess: AccessCheck): Server {
   const pipelined = new WeakMap<Socket, number>();
   // Like etcd, the server never closes an idle connection, because a client that is about to reuse
@@ -49,13 +48,13 @@ export function createJsonServer(registry: CallRegistry, checkAccess: AccessChec
     // A failed request or response also emits `close`, which ends its call.
     request.on("error", ignore);
     response.on("error", ignore);
-    const handle = (): void => handleRequest(registry, checkAccess, request, response);
+    const handle = (): void => void handleRequest(registry, checkAccess, toHttp1Exchange(request, response));
     if (response.socket !== null) return handle();
     // Pipelined requests run one after the other, so that a read sees the write before it.
     const { socket } = request;
     const count = (pipelined.get(socket) ?? 0) + 1;
     pipelined.set(socket, count);
-    if (count > MAX_PIPELINED_REQUESTS) return void socket.destroy();
+    if (count > MAX_UNCOUNTED_REQUESTS) return void socket.destroy();
     response.once("socket", () => {
       pipelined.set(socket, pipelined.get(socket)! - 1);
       // The runtime is still switching the connection to this response.
@@ -64,59 +63,90 @@ export function createJsonServer(registry: CallRegistry, checkAccess: AccessChec
   });
 }
 
+/** Creates the handler for the HTTP/2 streams that are not gRPC calls. */
+export function createJsonStreamHandler(
+  registry: CallRegistry,
+  checkAccess: AccessCheck,
+): (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void {
+  const uncounted = new WeakMap<object, number>();
+  return (stream, headers) => {
+    const session = stream.session!;
+    const count = uncounted.get(session) ?? 0;
+    // This code tells the client that it may safely send the request again (RFC 9113 §8.7).
+    if (count >= MAX_UNCOUNTED_REQUESTS) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
+    if (handleRequest(registry, checkAccess, toHttp2Exchange(stream, headers))) return;
+    uncounted.set(session, count + 1);
+    stream.on("close", () => uncounted.set(session, uncounted.get(session)! - 1));
+  };
+}
+
+/** Reports whether a request has a content type of gRPC. */
+export function isGrpc(headers: IncomingHttpHeaders): boolean {
+  return headers["content-type"]?.startsWith("application/grpc") === true;
+}
+
+/** Routes a request. Returns true if it has become a call, which the registry counts. */
 function handleRequest(
   registry: CallRegistry,
   checkAccess: AccessCheck,
-  request: IncomingMessage,
-  response: ServerResponse,
-): void {
-  const { headers, url = "" } = request;
+  exchange: Exchange,
+): boolean {
+  const { headers, url } = exchange;
   const [path = "", query = ""] = url.split("?", 2);
-  if (MONITORING_PATH.test(path))
-    return void serveMonitoring(registry, request.method, path, query, response);
+  if (MONITORING_PATH.test(path)) {
+    void serveMonitoring(registry, exchange, path, query);
+    return false;
+  }
   const denial = checkAccess(toRequestHeaders(headers));
-  if (denial !== null)
-    return sendError(response, new EtcdError(GRPC_STATUS.permissionDenied, denial));
   const method = findMethod(API_PATH.exec(path)?.[1] ?? "");
-  if (method === null) {
-    const message = /^\/v2(\/|$)/.test(path)
-      ? "raft's etcd server does not support the v2 API. Configure the client to use v3, or use 'raft kv'."
-      : "Not Found";
-    sendError(response, new EtcdError(GRPC_STATUS.notFound, message));
-  } else if (request.method !== "POST") {
-    response.setHeader("allow", "POST");
-    sendError(response, new EtcdError(GRPC_STATUS.unimplemented, "Method Not Allowed"), 405);
+  if (denial !== null) {
+    sendError(exchange, new EtcdError(GRPC_STATUS.permissionDenied, denial));
+  } else if (method === null) {
+    sendError(exchange, new EtcdError(GRPC_STATUS.notFound, explainNotFound(path, headers)));
+  } else if (exchange.method !== "POST") {
+    sendError(exchange, new EtcdError(GRPC_STATUS.unimplemented, "Method Not Allowed"), 405);
   } else if (method instanceof EtcdError) {
-    sendError(response, method);
+    sendError(exchange, method);
   } else {
     const options = parseCallHeaders(headers["grpc-metadata-hasleader"], headers["grpc-timeout"]);
-    const channel = new JsonChannel(request, response, method.kind === "streaming");
-    registry.start(method, channel, options);
+    return registry.start(method, new JsonChannel(exchange, method.kind === "streaming"), options);
   }
+  return false;
+}
+
+function explainNotFound(path: string, headers: IncomingHttpHeaders): string {
+  if (isGrpc(headers))
+    return "gRPC needs HTTP/2, but this request uses HTTP/1.1. Configure the proxy to connect with HTTP/2.";
+  return /^\/v2(\/|$)/.test(path)
+    ? "raft's etcd server does not support the v2 API. Configure the client to use v3, or use 'raft kv'."
+    : "Not Found";
 }
 
 class JsonChannel implements Channel {
-  readonly input: IncomingMessage;
-  readonly output: ServerResponse;
+  readonly input: Channel["input"];
+  readonly output: Channel["output"];
   readonly reader = new JsonReader();
-  readonly hasWindow = false;
+  readonly hasWindow: boolean;
   readonly isLenient = true;
-  readonly connection: Socket;
+  readonly connection: object;
   readonly writesLines: boolean;
+  readonly #exchange: Exchange;
 
-  constructor(request: IncomingMessage, response: ServerResponse, isStreaming: boolean) {
-    this.input = request;
-    this.output = response;
-    this.connection = request.socket;
+  constructor(exchange: Exchange, isStreaming: boolean) {
+    this.#exchange = exchange;
+    this.input = exchange.input;
+    this.output = exchange.output;
+    this.hasWindow = exchange.hasWindow;
+    this.connection = exchange.connection;
     this.writesLines = isStreaming;
   }
 
   get client(): string {
-    return this.connection.remoteAddress ?? "an unknown address";
+    return this.#exchange.socket()?.remoteAddress ?? "an unknown address";
   }
 
   get serverHost(): string | undefined {
-    return this.connection.localAddress;
+    return this.#exchange.socket()?.localAddress;
   }
 
   truncationError(): EtcdError {
@@ -136,18 +166,18 @@ class JsonChannel implements Channel {
 
   write(bytes: Uint8Array, onWritten: () => void): void {
     this.#sendHeaders(200);
-    this.output.write(bytes, onWritten);
+    this.#exchange.write(bytes, onWritten);
   }
 
   succeed(bytes: Uint8Array | null): void {
-    if (bytes !== null) return sendJson(this.output, 200, bytes);
+    if (bytes !== null) return sendResponse(this.#exchange, 200, JSON_HEADERS, bytes);
     this.#sendHeaders(200);
-    this.output.end();
+    this.#exchange.end();
   }
 
   fail(error: EtcdError): void {
     if (!this.writesLines)
-      return this.output.headersSent ? this.abort() : sendError(this.output, error);
+      return this.#exchange.hasSentHeaders() ? this.abort() : sendError(this.#exchange, error);
     const { status, message } = error;
     const httpStatus = HTTP_STATUS[status];
     // Clients of etcd 3.5 read `grpc_code`, and clients of later versions read `code`.
@@ -159,29 +189,26 @@ class JsonChannel implements Channel {
       code: status,
     };
     this.#sendHeaders(httpStatus);
-    this.output.end(`${JSON.stringify({ error: details })}\n`);
+    this.#exchange.end(Buffer.from(`${JSON.stringify({ error: details })}\n`));
   }
 
   abort(): void {
-    this.input.socket.destroy();
+    this.#exchange.abort();
   }
 
   #sendHeaders(httpStatus: number): void {
-    if (!this.output.headersSent) this.output.writeHead(httpStatus, JSON_HEADERS);
+    if (!this.#exchange.hasSentHeaders()) this.#exchange.sendHeaders(httpStatus, JSON_HEADERS);
   }
 }
 
 function sendError(
-  response: ServerResponse,
+  exchange: Exchange,
   { status, message }: EtcdError,
   httpStatus = HTTP_STATUS[status],
 ): void {
   const body = JSON.stringify({ error: message, code: status, message });
-  sendJson(response, httpStatus, Buffer.from(body));
-}
-
-function sendJson(response: ServerResponse, httpStatus: number, body: Uint8Array): void {
-  response.writeHead(httpStatus, { ...JSON_HEADERS, "content-length": body.length }).end(body);
+  const headers = { ...JSON_HEADERS, ...(httpStatus === 405 && { allow: "POST" }) };
+  sendResponse(exchange, httpStatus, headers, Buffer.from(body));
 }
 
 function ignore(): void {}

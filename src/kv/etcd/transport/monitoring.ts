@@ -4,9 +4,9 @@
  * accepted.
  */
 
-import type { ServerResponse } from "node:http";
 import { ETCD_VERSION, type EtcdApi } from "../api.ts";
 import type { CallRegistry } from "./call.ts";
+import { type Exchange, sendResponse } from "./exchange.ts";
 
 /** Matches the paths that {@link serveMonitoring} serves. */
 export const MONITORING_PATH = /^\/(version|health|metrics|(livez|readyz)(\/\w+)?)$/;
@@ -25,6 +25,9 @@ const CHECKS: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     data_corruption: (api) => Promise.resolve(api.divergence()),
     serializable_read: serializableRead,
     linearizable_read: linearizableRead,
+    // etcd's learners refuse most calls. Every server here serves all calls, even on a learner's
+    // node, so none reports itself as a learner.
+    non_learner: () => Promise.resolve(null),
   },
 };
 
@@ -37,11 +40,11 @@ interface Reply {
 /** Responds to a request whose path matches {@link MONITORING_PATH}. Never rejects. */
 export async function serveMonitoring(
   registry: CallRegistry,
-  method: string | undefined,
+  exchange: Exchange,
   path: string,
   query: string,
-  response: ServerResponse,
 ): Promise<void> {
+  const { method } = exchange;
   const { status, body } =
     method === "GET" || method === "HEAD"
       ? await createReply(registry, path, new URLSearchParams(query)).catch((error) => ({
@@ -50,10 +53,11 @@ export async function serveMonitoring(
         }))
       : { status: 405, body: "Method Not Allowed\n" };
   const isText = typeof body === "string";
-  response.statusCode = status;
-  response.setHeader("content-type", isText ? "text/plain; charset=utf-8" : "application/json");
-  if (status === 405) response.setHeader("allow", "GET, HEAD");
-  response.end(isText ? body : JSON.stringify(body));
+  const headers = {
+    "content-type": isText ? "text/plain; charset=utf-8" : "application/json",
+    ...(status === 405 && { allow: "GET, HEAD" }),
+  };
+  sendResponse(exchange, status, headers, Buffer.from(isText ? body : JSON.stringify(body)));
 }
 
 async function createReply(

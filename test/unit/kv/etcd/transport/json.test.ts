@@ -94,6 +94,13 @@ describe("a unary JSON call", () => {
     expect(fixture.api.calls).toEqual([]);
   });
 
+  it("tells a proxy that forwards gRPC on HTTP/1.1 to use HTTP/2", async () => {
+    const fixture = await TransportFixture.start();
+    const headers = { "content-type": "application/grpc" };
+    const { text } = await fixture.post("/etcdserverpb.KV/Put", "", headers);
+    expect(text).toContain("gRPC needs HTTP/2");
+  });
+
   it.each([
     ["x-forwarded-for", "203.0.113.9", 403],
     ["x-real-ip", "203.0.113.9", 403],
@@ -223,6 +230,7 @@ describe("the monitoring paths", () => {
     ["/livez?verbose", 200, "[+]serializable_read ok\nok\n"],
     ["/readyz/linearizable_read", 503, "[-]linearizable_read failed: no leader\n"],
     ["/readyz?exclude=linearizable_read", 200, "ok\n"],
+    ["/readyz/non_learner", 200, "ok\n"],
     ["/readyz/other", 404, "404 page not found\n"],
   ])("serve %s to any Host while there is no leader", async (path, status, text) => {
     const fixture = await TransportFixture.start();

@@ -1,0 +1,23 @@
+/** Ends the HTTP/2 streams of gRPC and JSON. */
+
+import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from "node:http2";
+
+/** Ends a response after its `wantTrailers` event. */
+export function sendTrailers(stream: ServerHttp2Stream, trailers: OutgoingHttpHeaders): void {
+  if (isClosed(stream)) return;
+  stream.sendTrailers(trailers);
+  stopRequests(stream);
+}
+
+/** Tells a client that is still sending to stop, after a complete response (RFC 9113 §8.1). */
+export function stopRequests(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded) return;
+  stream.resume();
+  stream.close(constants.NGHTTP2_NO_ERROR);
+}
+
+/** Reports whether a stream can no longer take a response. */
+export function isClosed(stream: ServerHttp2Stream): boolean {
+  // Bun marks a stream as destroyed later than its session, but already refuses a response.
+  return stream.destroyed || stream.closed || stream.session?.destroyed !== false;
+}
