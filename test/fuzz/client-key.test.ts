@@ -40,7 +40,9 @@ function observe({ sim: { scenario } }: SimulatedKvFixture, bootIds: string[]): 
 /** Returns everything that a client key must not be able to change, as each process sees it. */
 async function describeSettings({ sim, services, kv }: SimulatedKvFixture) {
   const { reports } = await sim.wait(sim.admin.status());
-  const members = [...services.values()].map(({ api }) => api.memberList({ linearizable: false }, DEFAULT_CALL));
+  const members = [...services.values()].map(({ api }) =>
+    api.memberList({ linearizable: false }, DEFAULT_CALL),
+  );
   return {
     nodes: reports
       .toSorted((a, b) => a.id - b.id)

@@ -48,7 +48,8 @@ export function createJsonServer(registry: CallRegistry, checkAccess: AccessChec
     // A failed request or response also emits `close`, which ends its call.
     request.on("error", ignore);
     response.on("error", ignore);
-    const handle = (): void => void handleRequest(registry, checkAccess, toHttp1Exchange(request, response));
+    const handle = (): void =>
+      void handleRequest(registry, checkAccess, toHttp1Exchange(request, response));
     if (response.socket !== null) return handle();
     // Pipelined requests run one after the other, so that a read sees the write before it.
     const { socket } = request;

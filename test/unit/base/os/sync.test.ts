@@ -13,7 +13,8 @@ const system = vi.hoisted(() => ({ fcntl: (_fd: number): number => 0, errno: 0 }
 
 // The module looks for the call while it loads.
 vi.mock("../../../../src/base/os/sync.ts", async (load) => {
-  const { platform, getBuiltinModule } = process;
+  const { platform } = process;
+  const getBuiltinModule = process.getBuiltinModule.bind(process);
   const symbols = { fcntl: (fd: number) => system.fcntl(fd), __error: () => 1 };
   const ffi = { dlopen: () => ({ symbols }), read: { i32: () => system.errno } };
   const loadModule = (name: string) => (name === "bun:ffi" ? ffi : getBuiltinModule(name));
@@ -49,7 +50,10 @@ function syncLog(disk = openRealDisk(directory, false)): void {
 }
 
 function rewriteKey(): void {
-  rewriteKeyFile(join(directory, "raft.key"), "new", () => true, { maxBytes: 100, isSpecified: true });
+  rewriteKeyFile(join(directory, "raft.key"), "new", () => true, {
+    maxBytes: 100,
+    isSpecified: true,
+  });
 }
 
 beforeEach(() => {
