@@ -111,6 +111,59 @@ describe("the memory of a full follower", () => {
   });
 });
 
+describe("a full follower that reaches its limit of 300 MB", () => {
+  /** The part of the limit that the tests really send. */
+  const ROOM_BYTES = 500_000;
+
+  /** Stalls the commits of five nodes under four leaders. The follower starts near its limit. */
+  async function stall() {
+    // The invariants are off, because their bound on memory does not allow for a stall.
+    await start({ nodes: 5 }, []);
+    const [full, ...others] = followers();
+    fill(full!, TRIM_FILE_BYTES);
+    await write(30, 60_000, 20);
+    const log = logOf(full!);
+    const real = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(log), "unflushedBytes")!;
+    const heldBytes = (): number => real.get!.call(log);
+    const offsetBytes = 300e6 - ROOM_BYTES - heldBytes();
+    const unflushedBytes = (): number => (heldBytes() === 0 ? 0 : heldBytes() + offsetBytes);
+    Object.defineProperty(log, "unflushedBytes", { get: unflushedBytes });
+    const dead = others.slice(1);
+    for (const machine of dead) machine.kill();
+    client.send("stalled").catch(() => {});
+    const { core } = fixture.replica(full!.id);
+    const firstTerm = core.term;
+    await fixture.runUntil("the limit", () => log.unflushedBytes >= 300e6);
+    for (let term = firstTerm + 1; term <= firstTerm + 3; term++)
+      await fixture.runUntil("a new leader", () => core.term >= term && core.leader !== null);
+    await fixture.runFor(3);
+    return { full: full!, dead };
+  }
+
+  it("takes no more from later leaders, and ends the stall once it has space", async () => {
+    const { full } = await stall();
+    expect(logOf(full).unflushedBytes).toBeLessThan(300e6 + 61_000);
+    full.disk.capacityBytes = Infinity;
+    await fixture.waitFor("an append", client.send("after", { timeoutMs: 60_000 }));
+  });
+
+  it("is sent only a trickle, and is freed by a trim after its log", async () => {
+    const { full, dead } = await stall();
+    let sentBytes = 0;
+    fixture.cluster.network.interceptor = (_from, to, datagram) => {
+      if (to.host === full.host) sentBytes += datagram.length;
+      return 0;
+    };
+    await fixture.runFor(10);
+    // A retransmission for each reply, instead of each heartbeat, would saturate the link.
+    expect(sentBytes).toBeLessThan(200 * 61_000);
+    for (const machine of dead) machine.start();
+    const { index } = await fixture.waitFor("an append", client.send("a", { timeoutMs: 60_000 }));
+    await fixture.waitFor("the trim", client.trim(index));
+    await expectCatchUp(full);
+  });
+});
+
 describe("a follower with disk space that the quorum needs", () => {
   it("holds about 8 MB of its backlog in memory while a sync lasts", async () => {
     await start({ limits: LOG_LIMITS });

@@ -21,6 +21,7 @@ import { CATCH_UP_INFLIGHT_FACTOR } from "../../raft/replication.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
 import type { Endpoint } from "../../network/transport/endpoint.ts";
 import type { Connection } from "../../network/transport/types.ts";
+import { FULL_DISK_ALLOWANCE_BYTES } from "../disk-space/disk-quorum.ts";
 import type { Recorder } from "../recorder/recorder.ts";
 import { DEFAULT_LIMITS } from "../types.ts";
 import { isCatchUp } from "./catch-up.ts";
@@ -200,9 +201,12 @@ export class Replication {
         return verified.isTooNew ? unknownFormatReason(verified.reason) : verified.reason;
       headers = verified.headers;
     }
+    const lastIndex = headers.at(-1)?.lastIndex ?? prevLogIndex;
+    // At its memory limit, the follower handles the message as if it had no records. The reply
+    // still tells a new leader where the logs match, and the leader retransmits the records.
+    if (lastIndex > log.lastIndex && log.unflushedBytes >= FULL_DISK_ALLOWANCE_BYTES) headers = [];
     const metadata = metadataOf(headers, bytes);
     if (typeof metadata === "string") return metadata;
-    const lastIndex = headers.at(-1)?.lastIndex ?? prevLogIndex;
     // Locating an old record on disk takes several loop iterations. Drop the message until the
     // record at `prevLogIndex` is found, because the leader will retransmit it.
     const isPrevUnavailable =
