@@ -11,6 +11,7 @@ import type { LogIndex } from "../base/types.ts";
 import type { ReadRequest } from "../formats/requests.ts";
 import { releaseBuffer } from "../network/transport/buffer-pool.ts";
 import { RaftError, isRaftError } from "./errors.ts";
+import { LastEntries } from "./last-entries.ts";
 import type { LogOptions } from "./options.ts";
 import { type RecordsResponse, ReadCursor, isCommitUnknown, joinLines } from "./read-cursor.ts";
 import type { LogEntry, LogPage } from "./types.ts";
@@ -84,19 +85,23 @@ export async function* readLog(
   waitMs = 0,
   fetchTail: FetchTail | null = null,
 ): AsyncGenerator<LogPage, void> {
-  const { to = Infinity, last } = options;
+  const { last } = options;
+  let { to = Infinity } = options;
   const context = { ...options, fetchPage, waitMs };
   const tailCache = new TailCache(options.all === true ? null : fetchTail);
   let cursor = cursorAt(options.from);
   if (last !== undefined) {
     const tail = await readLast(context, last, tailCache);
-    yield {
-      next: tail.cursor.next,
-      isCommitUnknown: tail.isCommitUnknown,
-      entries: () => tail.entries,
-      lines: () => joinLines(tail.entries),
-    };
-    if (waitMs === 0) return;
+    const { entries } = tail;
+    if (entries !== null) {
+      yield {
+        next: tail.cursor.next,
+        isCommitUnknown: tail.isCommitUnknown,
+        entries: () => entries,
+        lines: () => joinLines(entries),
+      };
+      if (waitMs === 0) return;
+    } else if (waitMs === 0) ({ to } = tail);
     ({ cursor } = tail);
   }
   for await (const { page } of readRange(context, cursor, to, tailCache)) yield page;
@@ -137,14 +142,18 @@ export async function* entriesOf(pages: AsyncIterable<LogPage>): AsyncGenerator<
   for await (const page of pages) for (const entry of page.entries()) yield entry;
 }
 
-/** Returns the last `count` entries of the requested range, and a cursor that points after them. */
+/**
+ * Returns the last `count` entries of the requested range, and a cursor that points after them. If
+ * they are too large to hold, `entries` is null, and the caller reads them from the cursor to `to`.
+ */
 async function readLast(
   context: ReadContext,
   count: number,
   tailCache: TailCache,
 ): Promise<{
-  readonly entries: readonly LogEntry[];
+  readonly entries: readonly LogEntry[] | null;
   readonly cursor: ReadCursor;
+  readonly to: LogIndex;
   readonly isCommitUnknown: boolean;
 }> {
   const withoutWaiting = { ...context, waitMs: 0 };
@@ -160,10 +169,10 @@ async function readLast(
    */
   let recordStart = start;
   let cursor = new ReadCursor(start);
-  let entries: LogEntry[] = [];
+  let found = new LastEntries(count);
   // Internal entries also use indexes, so a range can contain too few user entries. In that case,
   // read again from twice as far back.
-  for (let lookback = count; entries.length < count && start > firstIndex; lookback *= 2) {
+  for (let lookback = count; found.seenCount < count && start > firstIndex; lookback *= 2) {
     const tail = tailCache.known;
     if (tail !== null && tail.from < recordStart && recordStart <= tail.to) {
       // Continue the search before the internal tail, with a short range again.
@@ -173,17 +182,34 @@ async function readLast(
     start = Math.max(firstIndex, recordStart - lookback);
     recordStart = start;
     cursor = new ReadCursor(start, isFixed);
-    entries = [];
+    found = new LastEntries(count);
     for await (const read of readRange(withoutWaiting, cursor, to, tailCache)) {
       recordStart = Math.min(recordStart, read.firstIndex);
-      for (const entry of read.page.entries()) entries.push(entry);
+      found.add(read.page.entries());
     }
   }
-  return {
-    entries: entries.slice(Math.max(0, entries.length - count)),
-    cursor,
-    isCommitUnknown: isCommitUnknown(end),
-  };
+  const { entries } = found;
+  if (entries === null) {
+    const { from, skip } = found.start();
+    cursor = new ReadCursor(await skipEntries(withoutWaiting, from, skip, to, tailCache), isFixed);
+  }
+  return { entries, cursor, to, isCommitUnknown: isCommitUnknown(end) };
+}
+
+/** Returns the index of the entry that comes `count` entries after the entry at index `from`. */
+async function skipEntries(
+  context: ReadContext,
+  from: LogIndex,
+  count: number,
+  to: LogIndex,
+  tailCache: TailCache,
+): Promise<LogIndex> {
+  if (count === 0) return from;
+  const cursor = new ReadCursor(from);
+  let remaining = count;
+  for await (const { page } of readRange(context, cursor, to, tailCache))
+    for (const { index } of page.entries()) if (remaining-- === 0) return index;
+  return cursor.next;
 }
 
 /**
