@@ -2,8 +2,13 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it } from "vitest";
+import { assert, describe, expect, it, onTestFinished, vi } from "vitest";
+import { kvCommand } from "../../src/cli/commands/kv.ts";
 import { encodeCommand } from "../../src/formats/kv/commands.ts";
+import { MAX_PAGE_KEYS } from "../../src/kv/store/page.ts";
+import { Store } from "../../src/kv/store/store.ts";
+import { fakeCommandContext, fakeHost } from "../support/cli/fake-command-context.ts";
+import { parseLine, runCommand } from "../support/cli/run-command.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 import { connectProposer } from "../support/etcd/raw-appends.ts";
@@ -34,6 +39,7 @@ describe("raft kv --offline", () => {
       ["get", "app/logo", "--raw"],
       ["get", "app/", "--prefix", "--revision", "3", "--json"],
       ["list"],
+      ["list", "none/", "--json"],
       ["list", "app/", "--keys-only", "--json"],
     ];
     const runAll = (...flags: string[]) =>
@@ -50,6 +56,30 @@ describe("raft kv --offline", () => {
     await expectFailure(fixture, missing, 9, /^error: the key "missing" does not exist\n$/);
     const put = ["kv", "put", "a", "b", "--offline", backup];
     await expectFailure(fixture, put, 2, /--offline can be used only with 'kv get' or 'kv list'/);
+  });
+
+  it("reads and prints a list page by page, also at a compacted revision", async () => {
+    const { fixture, client, backup } = await start();
+    const keys = Array.from({ length: 30 }, (_, i) => `large/${10 + i}`);
+    await Promise.all(keys.map((key) => client.kv.put(key, "x".repeat(100_000))));
+    const { revision } = await client.kv.put("small", "x");
+    const online = await fixture.mustRun(["kv", "list", "--json"]);
+    await client.kv.compact((await client.kv.delete({ prefix: "large/" })).revision);
+    await fixture.mustRun(["backup", backup]);
+
+    const args = ["list", "--json", "--offline", backup, "--revision", `${revision}`];
+    const line = await parseLine(kvCommand, args);
+    assert(line.type === "ok");
+    const context = fakeCommandContext(fakeHost(), args, []);
+    const writes = vi.spyOn(context.terminal, "writeOutput");
+    const reads = vi.spyOn(Store.prototype, "range");
+    onTestFinished(() => reads.mockRestore());
+    expect(await runCommand(kvCommand, line.args, context)).toBe(0);
+    const texts = writes.mock.calls.map(([text]) => text);
+    expect(texts.join("")).toBe(online);
+    expect(Math.max(...texts.map(({ length }) => length))).toBeLessThan(400_000);
+    for (const [{ limit }] of reads.mock.calls)
+      expect(limit || Infinity).toBeLessThanOrEqual(MAX_PAGE_KEYS);
   });
 
   it("leads to the last value of a deleted key that the store has compacted", async () => {

@@ -1,6 +1,6 @@
 /** Tests `raft kv` against real nodes. package.test.ts runs it between machines that fail. */
 
-import { writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { KvClient } from "../../src/index.ts";
@@ -58,6 +58,48 @@ describe("raft kv", () => {
       revision: revision + 1,
     });
     expect(await mustKv("get", "--prefix", "app/")).toBe("");
+  });
+
+  /** Stores 40 keys that fill many pages and any pipe, and returns them in order. */
+  async function putLargeKeys(prefix: string) {
+    const keys = Array.from({ length: 40 }, (_, i) => `${prefix}${10 + i}`);
+    await Promise.all(keys.map((key) => put(key, "x".repeat(100_000))));
+    onTestFinished(async () => void (await store.delete({ prefix })));
+    return keys;
+  }
+
+  /** Lists a prefix into a reader that stops after the first byte until `during` has finished. */
+  async function listSlowly(args: string, during: () => Promise<unknown>) {
+    const directory = mkdtempSync(join(fixture.directory, "list-"));
+    const [started, resumed] = [join(directory, "started"), join(directory, "resumed")];
+    const wait = `touch ${started}; until [ -e ${resumed} ]; do sleep 0.05; done`;
+    const reader = `dd bs=1 count=1 2>/dev/null; ${wait}; cat`;
+    const result = shell(`{ raft kv list ${args}; echo "exit code $?" >&2; } | { ${reader}; }`);
+    await until("the first byte", () => existsSync(started));
+    await during();
+    writeFileSync(resumed, "");
+    return result;
+  }
+
+  it("prints all pages of a list at one revision, although the keys change meanwhile", async () => {
+    const keys = await putLargeKeys("pages/");
+    const { stdout, stderr } = await listSlowly("pages/ --json", () => store.delete("pages/49"));
+    expect(stderr).toBe("exit code 0\n");
+    expect(JSON.parse(stdout)).toMatchObject({ keys: keys.map((key) => ({ key })) });
+  });
+
+  it("fails after the first pages of a list if its revision is compacted meanwhile", async () => {
+    await putLargeKeys("cut/");
+    const compact = async () => store.compact(await put("cut-later", "x"));
+    const text = await listSlowly("cut/", compact);
+    const count = text.stdout.split("\n").length - 1;
+    expect(text.stderr).toContain(`warning: the list is incomplete, and ends after ${count} keys`);
+    expect(text.stderr).toMatch(/compacted[^]*exit code 8\n$/);
+    const { stdout, stderr } = await listSlowly("cut/ --json", compact);
+    const [list, error] = stdout.split("\n");
+    expect(() => JSON.parse(list!)).toThrow(SyntaxError);
+    expect(JSON.parse(error!)).toMatchObject({ code: "COMPACTED" });
+    expect(stderr).toMatch(/exit code 8\n$/);
   });
 
   it("lists keys without their values with --keys-only", async () => {

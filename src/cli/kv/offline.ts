@@ -2,9 +2,12 @@
 
 import { formatList } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
-import { toEntry, toRange } from "../../client/kv/conversions.ts";
+import { toEntry, toRange, toRangeQuery } from "../../client/kv/conversions.ts";
+import { readListPages } from "../../client/kv/list-pages.ts";
+import type { KvEntry, KvList } from "../../client/kv/types.ts";
 import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
+import type { Store } from "../../kv/store/store.ts";
 import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
@@ -14,10 +17,11 @@ import { findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import {
   type Deletion,
   findDeletion,
+  loadRevision,
   loadStore,
   type LogSteps,
   mergeIntervals,
-  readAtRevision,
+  readPage,
   type RevisionInterval,
 } from "../../tools/recovery/offline-store.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
@@ -44,11 +48,9 @@ export async function getKeysOffline(
   const { keysOnly, revision } = request;
   const range = { ...EMPTY_RANGE, ...toRange(selectorOf(request)), keysOnly };
   const command = (at: Revision): string => formatCommand(request, path, at, context.executable);
-  const read =
-    revision === null
-      ? readLatest(source, range, command)
-      : readEarlier(source, { ...range, revision });
-  const { header, kvs } = await runLogSteps(read, "Loading the store", source, context).catch(
+  const load = revision === null ? loadLatest(source, command) : loadEarlier(source, revision);
+  const result = await runLogSteps(load, "Loading the store", source, context).then(
+    (store) => readKeys(store, range, revision ?? store.revision, context),
     (error: unknown) => {
       throw error instanceof UnusableEntryError ? unusableError(error, path, context) : error;
     },
@@ -56,7 +58,7 @@ export async function getKeysOffline(
   const unfinished = findUnfinishedRun(source.log, openOfflineDisk(source.directory));
   if (unfinished !== null && revision === null)
     context.terminal.printMessage(labeled("warning", formatUnfinishedRun(unfinished)));
-  if (kvs.length === 0) {
+  if (result.first === null) {
     const search = findLastTrace(source, range, revision ?? Infinity);
     const trace = await runLogSteps(search, "Searching for a deletion", source, context);
     if (!request.isPrefix) throw deletedKeyError(request, trace, command);
@@ -65,9 +67,29 @@ export async function getKeysOffline(
       context.terminal.printMessage(labeled("note", `no key was found\n${hint}`));
     }
   }
-  const entries = kvs.map(toEntry);
-  if (!request.isPrefix) return printValue(request, entries[0]!, context);
-  return printKeys(request, { revision: revision ?? header.revision, entries }, context);
+  if (!request.isPrefix) return printValue(request, result.first!, context);
+  return printKeys(request, result.pages, context);
+}
+
+/**
+ * Returns the first key of a range, and the pages of all its keys. An empty result does not refer
+ * to the store, because the search for a deletion then needs the memory for another one.
+ */
+function readKeys(
+  store: Store,
+  range: RangeRequest,
+  revision: Revision,
+  { clock }: CommandContext,
+): { readonly first: KvEntry | null; readonly pages: AsyncIterable<KvList> | readonly KvList[] } {
+  const query = toRangeQuery(range, revision, Number.MAX_SAFE_INTEGER, range.keysOnly);
+  const [first] = readPage(store, { ...query, limit: 1 }).kvs;
+  if (first === undefined) return { first: null, pages: [{ revision, entries: [], count: 0 }] };
+  const pages = readListPages(query, async (next) => {
+    // Let Ctrl-C end the command, because a write to a file completes without yielding.
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    return readPage(store, next);
+  });
+  return { first: toEntry(first), pages };
 }
 
 /** Returns the unbroken logs that may hold earlier revisions, newest first. */
@@ -78,17 +100,16 @@ function historyOf({ log }: OfflineSource): readonly OfflineLog[] {
   return logs;
 }
 
-/** Evaluates a range at the end of the log. */
-function* readLatest(
+/** Loads the store as of the end of the log. */
+function* loadLatest(
   source: OfflineSource,
-  range: RangeRequest,
   command: (revision: Revision) => string,
-): LogSteps<RangeResponse> {
+): LogSteps<Store> {
   const { log, directory } = source;
   if (log.corruption !== null) throw log.corruption;
   const store = yield* loadStore(log);
   if (store === null) {
-    const held = yield* readHistory(source, { ...range, revision: Number.MAX_SAFE_INTEGER });
+    const held = yield* searchHistory(source, Number.MAX_SAFE_INTEGER);
     const last = Array.isArray(held) ? held.at(-1) : undefined;
     const unfinished = findUnfinishedRun(log, openOfflineDisk(directory));
     if (unfinished?.type === "interrupted" && last !== undefined)
@@ -101,24 +122,23 @@ function* readLatest(
       );
     checkComplete(source);
   }
-  // Only a read at a revision can fail.
-  return store!.range(range) as RangeResponse;
+  return store!;
 }
 
-/** Evaluates a range at its revision, or explains which revisions the source holds. */
-function* readEarlier(source: OfflineSource, range: RangeRequest): LogSteps<RangeResponse> {
-  const held = yield* readHistory(source, range);
+/** Loads a store that has `revision`, or explains which revisions the source holds. */
+function* loadEarlier(source: OfflineSource, revision: Revision): LogSteps<Store> {
+  const held = yield* searchHistory(source, revision);
   if (!Array.isArray(held)) return held;
   const { log, directory } = source;
   if (log.corruption !== null) throw log.corruption;
   if (held.length === 0) checkComplete(source);
-  const isFuture = range.revision > (held.at(-1)?.to ?? 0);
+  const isFuture = revision > (held.at(-1)?.to ?? 0);
   const names = held.map(({ from, to }) => (from === to ? `${from}` : `${from} to ${to}`));
   const isSingle = held.length === 1 && held[0]!.from === held[0]!.to;
   const contents = `holds only ${isSingle ? "revision" : "revisions"} ${formatList(names)}`;
   throw new CommandError(
     lines(
-      `cannot read at revision ${range.revision}: ${directory} ${contents}`,
+      `cannot read at revision ${revision}: ${directory} ${contents}`,
       `Choose a revision that it holds, or read ${isFuture ? "a newer" : "an older"} backup.`,
     ),
     EXIT.rejected,
@@ -126,16 +146,16 @@ function* readEarlier(source: OfflineSource, range: RangeRequest): LogSteps<Rang
   );
 }
 
-/** Returns the range at its revision, or else all revisions that the source holds. */
-function* readHistory(
+/** Returns a store that has `revision`, or else all revisions that the source holds. */
+function* searchHistory(
   source: OfflineSource,
-  range: RangeRequest,
-): LogSteps<RangeResponse | RevisionInterval[]> {
+  revision: Revision,
+): LogSteps<Store | RevisionInterval[]> {
   const held: RevisionInterval[] = [];
   for (const log of historyOf(source)) {
-    const read = yield* readAtRevision(log, range);
-    if (read.type === "found") return read.response;
-    held.push(...read.held);
+    const loaded = yield* loadRevision(log, revision);
+    if (loaded.type === "found") return loaded.store;
+    held.push(...loaded.held);
   }
   return mergeIntervals(held);
 }
@@ -163,7 +183,7 @@ function* findLastTrace(
 function* findAtEnd(log: OfflineLog, range: RangeRequest): LogSteps<Revision | null> {
   const store = yield* loadStore(log);
   if (store === null) return null;
-  const { kvs } = store.range({ ...range, keysOnly: true }) as RangeResponse;
+  const { kvs } = store.range({ ...range, keysOnly: true, limit: 1 }) as RangeResponse;
   return kvs.length === 0 ? null : store.revision;
 }
 

@@ -3,7 +3,7 @@
 import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock/keys.ts";
-import { formatCount } from "../../diagnostics/format.ts";
+import { formatCount, labeled } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -43,16 +43,19 @@ export async function getKeys(
   const { key, isPrefix, keysOnly } = request;
   const options = { revision: request.revision ?? undefined };
   if (isPrefix)
-    return printKeys(request, await kv.list({ prefix: key }, { ...options, keysOnly }), context);
+    return printKeys(request, kv.listPages({ prefix: key }, { ...options, keysOnly }), context);
   const entry = await kv.get(key, options);
   if (entry === null) throw keyNotFoundError(request);
   return printValue(request, entry, context);
 }
 
-/** Prints the result of `list`, or of `get` with --prefix. */
+/**
+ * Prints the result of `list`, or of `get` with --prefix, and holds only one page at a time. If a
+ * later page fails, the JSON stays unclosed, so that no program mistakes it for the whole list.
+ */
 export async function printKeys(
   { keysOnly, format }: KvRequest,
-  { revision, entries }: Pick<KvList, "revision" | "entries">,
+  pages: AsyncIterable<KvList> | readonly KvList[],
   { terminal }: CommandContext,
 ): Promise<ExitCode> {
   const toJson = (entry: KvEntry): object => ({
@@ -61,11 +64,27 @@ export async function printKeys(
   });
   const toLine = ({ keyBytes, valueBytes }: KvEntry): string =>
     `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatListedValue(valueBytes, terminal)}`}\n`;
-  await terminal.writeOutput(
-    format === "json"
-      ? `${printableJson({ revision, keys: entries.map(toJson) })}\n`
-      : entries.map(toLine).join(""),
-  );
+  const isJson = format === "json";
+  let printedCount = 0;
+  try {
+    for await (const { revision, entries } of pages) {
+      const opening = printedCount === 0 ? `{"revision":${revision},"keys":[` : ",";
+      await terminal.writeOutput(
+        isJson
+          ? opening + entries.map((entry) => printableJson(toJson(entry))).join(",")
+          : entries.map(toLine).join(""),
+      );
+      printedCount += entries.length;
+    }
+  } catch (error) {
+    if (printedCount === 0) throw error;
+    // The JSON of the error follows, and needs a line of its own.
+    if (isJson) await terminal.writeOutput("\n");
+    const printed = formatCount(printedCount, "key");
+    terminal.printMessage(labeled("warning", `the list is incomplete, and ends after ${printed}`));
+    throw error;
+  }
+  if (isJson) await terminal.writeOutput("]}\n");
   return EXIT.success;
 }
 

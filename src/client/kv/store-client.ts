@@ -55,6 +55,7 @@ import {
   quotaTooSmallError,
 } from "./errors.ts";
 import { fence, unfence } from "./fencing.ts";
+import { readListPages } from "./list-pages.ts";
 import type { QueryLimit } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 import type {
@@ -152,19 +153,17 @@ export class StoreClient implements KvClient {
   }
 
   async list(keys: KvPrefix = { prefix: "" }, options: KvListOptions = {}): Promise<KvList> {
-    const limits = this.#beginPage(options, LIST_RULES);
-    const { limit = Number.MAX_SAFE_INTEGER, keysOnly } = options;
-    const query = toRangeQuery(toListRange(keys), options.revision ?? 0, limit, keysOnly);
-    const reply = await this.#readPage(query, limits);
-    const { revision, count } = reply;
-    const entries = reply.kvs.map(toEntry);
-    while (entries.length < Math.min(count, limit)) {
-      const key = Buffer.concat([entries.at(-1)!.keyBytes, Uint8Array.of(0)]);
-      const next = { ...query, revision, key, limit: limit - entries.length };
-      const page = await this.#readPage(next, this.#beginPage(options, LIST_RULES));
-      entries.push(...page.kvs.map(toEntry));
-    }
-    return { revision, entries, count };
+    const pages = [];
+    for await (const page of this.listPages(keys, options)) pages.push(page);
+    return { ...pages[0]!, entries: pages.flatMap(({ entries }) => entries) };
+  }
+
+  listPages(keys: KvPrefix, options: KvListOptions): AsyncGenerator<KvList, void> {
+    checkCallOptions(options, LIST_RULES);
+    const { limit = Number.MAX_SAFE_INTEGER, revision = 0, keysOnly } = options;
+    return readListPages(toRangeQuery(toListRange(keys), revision, limit, keysOnly), (query) =>
+      this.#readPage(query, this.#beginPage(options, LIST_RULES)),
+    );
   }
 
   async listPage(

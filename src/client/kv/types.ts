@@ -265,6 +265,13 @@ export interface KvClient {
   list(keys?: KvPrefix, options?: KvListOptions): Promise<KvList>;
 
   /**
+   * Yields the result of `list` in pages, so that the caller need not hold all of it.
+   *
+   * @internal
+   */
+  listPages(keys: KvPrefix, options: KvListOptions): AsyncGenerator<KvList, void>;
+
+  /**
    * Reads only the first page of a list, which ends with the entry that reaches 256 KiB. Keys
    * before `from` are neither returned nor counted.
    *

@@ -8,8 +8,7 @@ import {
   GRPC_STATUS,
   type GrpcStatus,
 } from "../../formats/kv/errors.ts";
-import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
-import type { KeyValue, TxnRequest } from "../../formats/kv/messages.ts";
+import type { TxnRequest } from "../../formats/kv/messages.ts";
 import type { NodeMessage } from "../../formats/kv/pipe-messages.ts";
 import {
   BATCH_BYTES,
@@ -25,7 +24,7 @@ import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { DeferredResult } from "../store/deferred-result.ts";
-import { sizeOf } from "../store/key-space.ts";
+import { MAX_PAGE_KEYS, pageOf } from "../store/page.ts";
 import type { Store } from "../store/store.ts";
 import { type LargeResults, MAX_UNPAUSED_KEYS } from "./large-results.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";
@@ -38,8 +37,6 @@ import type { WatchPolls } from "./watch-polls.ts";
  * log. The client tries other nodes meanwhile.
  */
 const CATCH_UP_TIMEOUT_MS = 2_000;
-/** The most keys that can fit into a page. */
-const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
 
 /** The `method` label of each type of query in the metrics. */
 const METHOD_LABELS = {
@@ -311,13 +308,6 @@ function decodeReadTxn(encoded: Uint8Array): TxnRequest | EtcdErrorName | "inval
   const command = tryDecodeCommand(encoded);
   if (command?.type !== "txn" || !isReadOnlyTxn(command.request)) return "invalidQuery";
   return validateTxn(command.request) ?? command.request;
-}
-
-/** Returns the versions from position `start` on that fill one page. */
-function pageOf(kvs: readonly KeyValue[], start: number): readonly KeyValue[] {
-  let end = start;
-  for (let bytes = 0; end < kvs.length && bytes < BATCH_BYTES; end++) bytes += sizeOf(kvs[end]!);
-  return kvs.slice(start, end);
 }
 
 /** Returns the status with which etcd's API reports the same failure, or null for a success. */

@@ -14,10 +14,13 @@
 import type { LogIndex, WallMs } from "../../base/types.ts";
 import { StoreApplier } from "../../kv/replica/applier.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
+import { MAX_PAGE_KEYS, pageOf } from "../../kv/store/page.ts";
 import type { Store, StoreChange } from "../../kv/store/store.ts";
+import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import { rangeContains, toInterval } from "../../formats/kv/keys.ts";
 import { SIZE_LIMITS } from "../../formats/kv/limits.ts";
-import type { KeyRange, RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
+import type { KeyRange, RangeResponse, Revision } from "../../formats/kv/messages.ts";
+import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import { recordHeadersOf } from "../../formats/record.ts";
 import {
   applyStoreRecord,
@@ -43,9 +46,10 @@ export interface RevisionInterval {
   readonly to: Revision;
 }
 
-/** The result of {@link readAtRevision}. */
-export type RevisionRead =
-  | { readonly type: "found"; readonly response: RangeResponse }
+/** The result of {@link loadRevision}. */
+export type LoadedRevision =
+  /** `store` can be read at the revision. It may also have later ones. */
+  | { readonly type: "found"; readonly store: Store }
   /** `held` lists the revisions that the log can reproduce, in ascending order. */
   | { readonly type: "not held"; readonly held: readonly RevisionInterval[] };
 
@@ -72,6 +76,9 @@ type StoreVisitor = (
   command: { readonly change: StoreChange; readonly timeMs: WallMs } | null,
 ) => boolean;
 
+/** Stops a `StoreApplier` between two commands, because a later one could compact the store. */
+class ReplayEnded extends Error {}
+
 /**
  * Loads the store as a node would: the latest snapshot, and then the later commands.
  *
@@ -86,28 +93,34 @@ export function* loadStore(log: OfflineLog, lastIndex = log.lastIndex): LogSteps
 }
 
 /**
- * Evaluates a range at `request.revision`, which must be positive, even if the store has compacted
- * that revision since.
+ * Loads a store that has `revision`, which must be positive, even if the latest store has compacted
+ * that revision.
  *
  * @throws {UnusableEntryError} If the revision is not found, and a part of the history is invalid.
  */
-export function* readAtRevision(log: OfflineLog, request: RangeRequest): LogSteps<RevisionRead> {
+export function* loadRevision(log: OfflineLog, revision: Revision): LogSteps<LoadedRevision> {
   const held: { from: Revision; to: Revision }[] = [];
-  let response: RangeResponse | undefined;
+  let found: Store | undefined;
   const visit: StoreVisitor = (store) => {
     const [from, to] = [Math.max(1, store.compactRevision), store.revision];
     const last = held.at(-1);
     if (last !== undefined && last.from <= from && from <= last.to + 1)
       last.to = Math.max(last.to, to);
     else held.push({ from, to });
-    const result = store.range(request);
-    if (typeof result !== "string") response = result;
-    return response !== undefined;
+    if (from <= revision && revision <= to) found = store;
+    return found !== undefined;
   };
-  const unusable = yield* search(log, visit, () => response !== undefined);
-  if (response !== undefined) return { type: "found", response };
+  const unusable = yield* search(log, visit, () => found !== undefined);
+  if (found !== undefined) return { type: "found", store: found };
   if (unusable !== null) throw unusable;
   return { type: "not held", held: mergeIntervals(held) };
+}
+
+/** Returns the page that a store service would return. The store must have the query's revision. */
+export function readPage(store: Store, query: StoreQuery<"range">): StoreReply<"range"> {
+  const request = { ...EMPTY_RANGE, ...query, limit: Math.min(query.limit, MAX_PAGE_KEYS) };
+  const { count, kvs } = store.range(request) as RangeResponse;
+  return { type: "range", revision: query.revision, count, kvs: pageOf(kvs, 0) };
 }
 
 /** Finds the latest deletion of any key in `range`, up to `maxRevision`. */
@@ -212,7 +225,8 @@ function* findPeriods(log: OfflineLog, lastIndex: LogIndex): LogSteps<readonly P
 }
 
 /**
- * Applies the records of a period, until it ends or `visit` returns true.
+ * Applies the records of a period, until it ends or `visit` returns true. The store then stays as
+ * `visit` has seen it.
  *
  * @throws {UnusableEntryError} If the snapshot or a command is invalid.
  */
@@ -222,20 +236,19 @@ function* replay(
   visit: StoreVisitor = () => false,
 ): LogSteps<Store> {
   let isLoaded = false;
-  let isEnded = false;
   let timeMs = 0;
   // The applier finishes a snapshot and applies the commands after it in a single call.
-  const visitLoaded = (): void => {
-    if (!isLoaded) isEnded = visit(applier.store, null);
+  const visitOrEnd = (command: Parameters<StoreVisitor>[1]): void => {
     isLoaded = true;
+    if (visit(applier.store, command)) throw new ReplayEnded();
   };
   const applier: StoreApplier = new StoreApplier(start, SIZE_LIMITS, {
     onRecord(header) {
       timeMs = header.timeMs;
-      visitLoaded();
+      if (!isLoaded) visitOrEnd(null);
       return null;
     },
-    onApplied: (change) => void (isEnded ||= visit(applier.store, { change, timeMs })),
+    onApplied: (change) => visitOrEnd({ change, timeMs }),
     onCompacting: () => {},
   });
   while (isStoreUsed(start) && applier.appliedIndex < lastIndex) {
@@ -243,17 +256,21 @@ function* replay(
     const headers = recordHeadersOf(bytes, lastIndex);
     const size = headers.reduce((sum, header) => sum + header.bytes, 0);
     const last = headers.at(-1)!;
-    applier.handleRecords({
-      type: "records",
-      runs: [bytes.subarray(0, size)],
-      lastIndex: last.lastIndex,
-      lastTerm: last.term,
-      otherBytes: 0,
-      hasChunk: false,
-    });
-    if (isEnded) break;
+    try {
+      applier.handleRecords({
+        type: "records",
+        runs: [bytes.subarray(0, size)],
+        lastIndex: last.lastIndex,
+        lastTerm: last.term,
+        otherBytes: 0,
+        hasChunk: false,
+      });
+    } catch (error) {
+      if (error instanceof ReplayEnded) return applier.store;
+      throw error;
+    }
     yield last.lastIndex;
   }
-  visitLoaded();
+  if (!isLoaded) visit(applier.store, null);
   return applier.store;
 }

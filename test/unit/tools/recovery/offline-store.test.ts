@@ -6,8 +6,8 @@ import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../../../src/format
 import { RECORD_KIND } from "../../../../src/formats/record.ts";
 import {
   findDeletion,
+  loadRevision,
   loadStore,
-  readAtRevision,
 } from "../../../../src/tools/recovery/offline-store.ts";
 import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
@@ -29,8 +29,10 @@ function backUp(history: StoreHistory, from = 1): OfflineLog {
 
 /** Returns the keys at a revision, or else the revisions that the log holds. */
 function read(log: OfflineLog, revision: number) {
-  const result = runToCompletion(readAtRevision(log, { ...ALL_KEYS, revision }));
-  return result.type === "found" ? formatKvs(result.response.kvs) : result.held;
+  const result = runToCompletion(loadRevision(log, revision));
+  if (result.type === "not held") return result.held;
+  const response = result.store.range({ ...ALL_KEYS, revision });
+  return typeof response === "string" ? response : formatKvs(response.kvs);
 }
 
 function deletionOf(log: OfflineLog, key: string, maxRevision?: number) {
@@ -92,7 +94,7 @@ describe("loadStore", () => {
   });
 });
 
-describe("readAtRevision", () => {
+describe("loadRevision", () => {
   it("reads every revision from the oldest usable snapshot on, and names them for any other", () => {
     const { history, starts } = createBusyHistory();
     for (const start of [{ index: 1, revision: 1 }, ...starts]) {
