@@ -36,10 +36,21 @@ export interface LeaseAge {
   readonly recordedAtMs: WallMs;
 }
 
-/** A lease with its age, as a snapshot stores it. */
-export interface AgedLease extends StoreLease {
-  readonly age: LeaseAge;
+/** The leases at one moment, for a snapshot. Later commands do not change them. */
+export interface LeaseContents {
+  readonly leases: readonly StoreLease[];
+  /** Returns the age of the lease at a position of `leases`. */
+  readonly leaseAgeAt: (position: number) => LeaseAge;
 }
+
+/**
+ * A lease and its age in one object, because a store can have millions. A checkpoint changes the
+ * age in place, so callers get this object only as a `StoreLease`.
+ */
+type AgedLease = StoreLease & { -readonly [Field in keyof LeaseAge]: LeaseAge[Field] };
+
+/** The number of owners whose names are shared between their leases. */
+const MAX_SHARED_OWNERS = 1_024;
 
 /**
  * Returns the longest outage between the last renewal of a lease and `untilMs`. Any period that no
@@ -51,8 +62,9 @@ export function longestOutageMs(age: LeaseAge, availableAtMs: WallMs, untilMs: W
 
 /** The leases of a store. */
 export class LeaseRegistry {
-  readonly #leases = new Map<LeaseId, StoreLease>();
-  readonly #ages = new Map<LeaseId, LeaseAge>();
+  readonly #leases = new Map<LeaseId, AgedLease>();
+  /** One copy of each recent owner's name. Every decoded command has a copy of its own. */
+  readonly #owners = new Map<string, string>();
 
   /** The number of leases. */
   get size(): number {
@@ -70,34 +82,61 @@ export class LeaseRegistry {
   }
 
   /** Adds a lease, or replaces it after a renewal. */
-  set(lease: StoreLease, age: LeaseAge): void {
-    this.#leases.set(lease.id, lease);
-    this.#ages.set(lease.id, age);
+  set(lease: StoreLease, { ageMs, outageMs, recordedAtMs }: LeaseAge): void {
+    const { id, ttl, noGrace, renewalIndex } = lease;
+    const owner = this.#shareOwner(lease.owner);
+    // Name each field, because the runtime allocates a larger object for a spread.
+    this.#leases.set(id, { id, ttl, noGrace, owner, renewalIndex, ageMs, outageMs, recordedAtMs });
   }
 
   /** Returns the recorded age of an existing lease. */
   ageOf(id: LeaseId): LeaseAge {
-    return this.#ages.get(id)!;
+    const { ageMs, outageMs, recordedAtMs } = this.#leases.get(id)!;
+    return { ageMs, outageMs, recordedAtMs };
+  }
+
+  /** Returns the leases as they are now. It copies their ages, and creates no object for each. */
+  contents(): LeaseContents {
+    const leases = [...this.#leases.values()];
+    const ages = new Float64Array(3 * leases.length);
+    leases.forEach(({ ageMs, outageMs, recordedAtMs }, position) => {
+      ages[3 * position] = ageMs;
+      ages[3 * position + 1] = outageMs;
+      ages[3 * position + 2] = recordedAtMs;
+    });
+    const leaseAgeAt = (position: number): LeaseAge => ({
+      ageMs: ages[3 * position]!,
+      outageMs: ages[3 * position + 1]!,
+      recordedAtMs: ages[3 * position + 2]!,
+    });
+    return { leases, leaseAgeAt };
   }
 
   /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */
   addAge({ sinceIndex, elapsedMs, availableAtMs }: LeaseCheckpoint, nowMs: WallMs): void {
-    for (const { id, renewalIndex } of this.#leases.values()) {
-      if (renewalIndex > sinceIndex) continue;
-      const age = this.ageOf(id);
-      const outageMs = longestOutageMs(age, availableAtMs, nowMs - elapsedMs);
-      this.#ages.set(id, { ageMs: age.ageMs + elapsedMs, outageMs, recordedAtMs: nowMs });
+    for (const lease of this.#leases.values()) {
+      if (lease.renewalIndex > sinceIndex) continue;
+      lease.outageMs = longestOutageMs(lease, availableAtMs, nowMs - elapsedMs);
+      lease.ageMs += elapsedMs;
+      lease.recordedAtMs = nowMs;
     }
   }
 
   /** Gives every lease its full TTL again. */
   resetAges(): void {
-    for (const [id, age] of this.#ages) this.#ages.set(id, { ...age, ageMs: 0 });
+    for (const lease of this.#leases.values()) lease.ageMs = 0;
   }
 
   /** Removes a lease. */
   delete(id: LeaseId): void {
     this.#leases.delete(id);
-    this.#ages.delete(id);
+  }
+
+  #shareOwner(owner: string): string {
+    const shared = this.#owners.get(owner);
+    if (shared !== undefined) return shared;
+    if (this.#owners.size === MAX_SHARED_OWNERS) this.#owners.clear();
+    this.#owners.set(owner, owner);
+    return owner;
   }
 }

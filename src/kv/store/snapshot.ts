@@ -21,7 +21,12 @@ import { MAX_MEMBERS } from "../../formats/kv/members.ts";
 import { EMPTY_REVISION } from "../../formats/kv/queries.ts";
 import { MAX_DELETED_RANGES } from "./deleted-ranges.ts";
 import { BinaryReader, BinaryWriter } from "../../formats/kv/binary.ts";
-import type { AgedLease } from "./lease-registry.ts";
+import {
+  type LeaseAge,
+  type LeaseContents,
+  LeaseRegistry,
+  type StoreLease,
+} from "./lease-registry.ts";
 import type { SizeLimits } from "../../formats/kv/limits.ts";
 import { ImportTracker } from "./import-tracker.ts";
 import { KeySpace } from "./key-space.ts";
@@ -87,11 +92,11 @@ const storeMetadata: Schema<StoreMetadata> = struct({
  * and belongs to the caller. Commands may run between the steps.
  */
 export function encodeSnapshot(contents: StoreContents): Generator<Uint8Array> {
-  const { leases, recordBlocks, importBlocks, ...rest } = contents;
+  const { leases, leaseAgeAt, recordBlocks, importBlocks, ...rest } = contents;
   const { versions: _versions, sortByRevision: _sortByRevision, ...metadata } = rest;
   function* blocks(): Generator<SnapshotBlock> {
     yield ["header", encodeHeader(metadata)];
-    yield* encodeLeases(leases);
+    yield* encodeLeases({ leases, leaseAgeAt });
     for (const block of recordBlocks()) yield ["records", block];
     for (const block of importBlocks) yield ["import", block];
     yield ["end", NO_BYTES];
@@ -146,7 +151,7 @@ export class StoreLoader {
         break;
       case "leases":
         for (const reader = new BinaryReader(content); !reader.isAtEnd;)
-          leases.push(readLease(reader));
+          leases.set(readLease(reader), readLeaseAge(reader));
         break;
       case "records":
         if (!recordLoader.add(content))
@@ -175,20 +180,21 @@ function loadHeader(content: Uint8Array, layout: Layout): LoadedContents {
   if (metadata.compactRevision > metadata.revision)
     throw new InvalidSnapshotError("it is compacted beyond its revision");
   const keys = new KeySpace(layout, metadata);
-  return { metadata, leases: [], keys, imports: new ImportTracker(layout, metadata.imports) };
+  const imports = new ImportTracker(layout, metadata.imports);
+  return { metadata, leases: new LeaseRegistry(), keys, imports };
 }
 
-function* encodeLeases(leases: StoreContents["leases"]): Generator<SnapshotBlock> {
+function* encodeLeases({ leases, leaseAgeAt }: LeaseContents): Generator<SnapshotBlock> {
   const writer = new BinaryWriter();
-  for (const lease of leases) {
-    writeLease(writer, lease);
+  for (const [position, lease] of leases.entries()) {
+    writeLease(writer, lease, leaseAgeAt(position));
     if (writer.length >= LEASE_BLOCK_BYTES) yield ["leases", writer.take()];
   }
   if (writer.length > 0) yield ["leases", writer.take()];
 }
 
-function writeLease(writer: BinaryWriter, lease: AgedLease): void {
-  const { id, ttl, noGrace, owner, renewalIndex, age } = lease;
+function writeLease(writer: BinaryWriter, lease: StoreLease, age: LeaseAge): void {
+  const { id, ttl, noGrace, owner, renewalIndex } = lease;
   writer.leaseId(id);
   writer.integer(ttl);
   writer.boolean(noGrace);
@@ -199,15 +205,18 @@ function writeLease(writer: BinaryWriter, lease: AgedLease): void {
   writer.integer(age.recordedAtMs);
 }
 
-function readLease(reader: BinaryReader): AgedLease {
+function readLease(reader: BinaryReader): StoreLease {
   const lease = {
     id: reader.leaseId(),
     ttl: reader.integer(),
     noGrace: reader.boolean(),
     owner: reader.text(),
     renewalIndex: reader.integer(),
-    age: { ageMs: reader.integer(), outageMs: reader.integer(), recordedAtMs: reader.integer() },
   };
   if (!isValidLease(lease)) throw new InvalidSnapshotError("a lease is invalid");
   return lease;
+}
+
+function readLeaseAge(reader: BinaryReader): LeaseAge {
+  return { ageMs: reader.integer(), outageMs: reader.integer(), recordedAtMs: reader.integer() };
 }

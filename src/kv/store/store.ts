@@ -33,7 +33,12 @@ import { DeletedRanges, type DeletedRangesContents } from "./deleted-ranges.ts";
 import { KeySpace, type KeySpaceContents } from "./key-space.ts";
 import type { Layout } from "./layout.ts";
 import { mayUseLeases } from "./lease-access.ts";
-import { type AgedLease, type LeaseAge, LeaseRegistry, type StoreLease } from "./lease-registry.ts";
+import {
+  type LeaseAge,
+  type LeaseContents,
+  LeaseRegistry,
+  type StoreLease,
+} from "./lease-registry.ts";
 import {
   MAX_LEASE_TTL_SECONDS,
   MIN_LEASE_TTL_SECONDS,
@@ -74,8 +79,7 @@ export interface StoreMetadata {
 }
 
 /** Everything that is needed to rebuild a `Store`. */
-export interface StoreContents extends StoreMetadata, KeySpaceContents {
-  readonly leases: readonly AgedLease[];
+export interface StoreContents extends StoreMetadata, KeySpaceContents, LeaseContents {
   /** The records of an import in progress. They can be iterated once. */
   readonly importBlocks: Iterable<Uint8Array>;
 }
@@ -83,7 +87,7 @@ export interface StoreContents extends StoreMetadata, KeySpaceContents {
 /** The contents of a snapshot, which its loader has decoded in steps. */
 export interface LoadedContents {
   readonly metadata: StoreMetadata;
-  readonly leases: AgedLease[];
+  readonly leases: LeaseRegistry;
   readonly keys: KeySpace;
   readonly imports: ImportTracker;
 }
@@ -135,7 +139,7 @@ export class Store {
   readonly #imports: ImportTracker;
   /** The keys and their history. The commit of an import replaces this object. */
   #keys: KeySpace;
-  readonly #leases = new LeaseRegistry();
+  readonly #leases: LeaseRegistry;
   readonly #history: HistoryRetention;
   #members: readonly StoreMember[];
   #quotaBytes: number;
@@ -158,7 +162,7 @@ export class Store {
     this.#members = metadata?.members ?? [];
     this.#quotaBytes = metadata?.quotaBytes ?? limits.defaultQuotaBytes;
     this.#history = new HistoryRetention(limits, metadata?.history);
-    for (const { age, ...lease } of loaded?.leases ?? []) this.#leases.set(lease, age);
+    this.#leases = loaded?.leases ?? new LeaseRegistry();
   }
 
   /**
@@ -349,7 +353,7 @@ export class Store {
   contents(): StoreContents {
     return {
       ...this.#keys.contents(),
-      leases: this.leases().map((lease) => ({ ...lease, age: this.leaseAge(lease.id) })),
+      ...this.#leases.contents(),
       importBlocks: this.#imports.blocks(),
       deletedRanges: this.#keys.deletedRanges.contents(),
       members: this.#members,

@@ -321,11 +321,11 @@ describe("a snapshot", () => {
         { index: 2 ** 40 + i, timeMs: 2e12 },
       );
     for (const key of "abcdef") fixture.put(key, key.repeat(400_000));
-    const contents = fixture.store.contents();
+    const leases = fixture.store.leases();
     const blocks = fixture.snapshot();
     expect(Math.max(...blocks.map(([, { length }]) => length))).toBeLessThan(1_100_000);
     fixture.reload();
-    expect(fixture.store.contents().leases).toEqual(contents.leases);
+    expect(fixture.store.leases()).toEqual(leases);
     expect(fixture.list()).toEqual(
       "abcdef".split("").map((key) => `${key}=${key.repeat(400_000)}`),
     );

@@ -43,7 +43,10 @@ describe("the store", () => {
             ...[result, model.range(range), model.eventsFrom(revision + 1)],
             model.compactRevision,
             ...[model.dataBytes, model.historyBytes()],
-            model.leases.map((lease) => [lease, model.leaseKeys(lease.id)]),
+            model.leases.map((lease) => [
+              expect.objectContaining(lease),
+              model.leaseKeys(lease.id),
+            ]),
           ]);
         }
         // Comparing at the end also shows that later commands have changed no result.

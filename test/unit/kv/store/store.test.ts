@@ -1,6 +1,7 @@
 /** Tests the rules of the store with examples. model.test.ts covers their combinations. */
 
 import { describe, expect, it, vi } from "vitest";
+import { encodeSnapshot } from "../../../../src/kv/store/snapshot.ts";
 import {
   COMPARE_RESULT,
   COMPARE_TARGET,
@@ -344,5 +345,24 @@ describe("the recorded age of a lease", () => {
     if (event === "new") fixture.apply({ type: "restore", revision: 0 });
     else checkpoint(fixture.index - 1);
     expect(fixture.store.leaseAge(7n).ageMs).toBe(ageMs);
+  });
+
+  it("stays in a snapshot as it was when the snapshot began", () => {
+    const fixture = new StoreFixture();
+    const checkpoint = (elapsedMs: number) => {
+      fixture.timeMs += 5_000;
+      fixture.apply({ type: "checkpoint", sinceIndex: fixture.index, elapsedMs, availableAtMs: 0 });
+    };
+    fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+    checkpoint(1_000);
+    fixture.apply({ type: "grant", id: 8n, ttl: 5 });
+    const recordedAtMs = fixture.timeMs;
+    const parts = encodeSnapshot(fixture.store.contents());
+    checkpoint(500);
+    fixture.load(parts);
+    expect([7n, 8n].map((id) => fixture.store.leaseAge(id))).toEqual([
+      { ageMs: 1_000, outageMs: 4_000, recordedAtMs },
+      { ageMs: 0, outageMs: 0, recordedAtMs },
+    ]);
   });
 });
