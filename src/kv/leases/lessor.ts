@@ -7,6 +7,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import type { Steps } from "../../base/steps.ts";
 import type { LogIndex, Term, WallMs } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import type { StoreCommand } from "../../formats/kv/commands.ts";
@@ -17,7 +18,7 @@ import { longestOutageMs, type StoreLease } from "../store/lease-registry.ts";
 import type { Store, StoreChange } from "../store/store.ts";
 import { nextCheckpointMs } from "./checkpoints.ts";
 import { LeaseClock } from "./lease-clock.ts";
-import { LeaseTimers, TICK_MS } from "./lease-timers.ts";
+import { LeaseTimers, STEP_TIMERS, TICK_MS } from "./lease-timers.ts";
 
 /** The timeout of a command. It must allow for several syncs of a slow disk. */
 const WRITE_TIMEOUT_MS = 30_000;
@@ -48,6 +49,9 @@ const STALL_MS_PER_KEY = 0.01;
  */
 const KEYS_PER_GRACE_TICK = 100_000;
 
+/** The delay between two steps that start or examine timers. */
+const STEP_DELAY_MS = 1;
+
 /** The situation in which a service takes over the leases. */
 export interface Takeover {
   readonly term: Term;
@@ -64,13 +68,14 @@ export class Lessor {
   readonly #replica: StoreReplica;
   readonly #store: Store;
   readonly #takeover: Takeover;
+  /** The wall-clock time of the takeover. */
+  readonly #startedAtMs: WallMs;
   readonly #leaseClock: LeaseClock;
   readonly #timers = new LeaseTimers();
-  /**
-   * The leases whose next renewal must be a command, because the log may have a checkpoint or an
-   * expiry for them. They are the inherited leases, and those whose expiry has been proposed.
-   */
-  readonly #needCommand = new Set<LeaseId>();
+  /** The remaining steps that start the timers of the leases that existed at the takeover. */
+  readonly #startSteps: Steps<void>;
+  /** The leases whose expiry has been proposed, and has been neither applied nor voided. */
+  readonly #expiring = new Set<LeaseId>();
   /** The `renew` commands in flight, so that a client's retries append no further ones. */
   readonly #pendingRenewals = new Map<LeaseId, Promise<ReplicaError | null>>();
   /** The time on the lease clock up to which checkpoints have been proposed. */
@@ -79,12 +84,14 @@ export class Lessor {
   #stallEndMs = 0;
   /** The time on the lease clock until which holders may still be reconnecting after an outage. */
   #graceEndMs = 0;
+  /** False once no inherited lease is left. */
+  #mayHaveInherited = true;
   #isBusy = false;
   #hasWriteFailed = false;
   #hasConfirmationFailed = false;
   #isClosed = false;
 
-  /** Starts a timer for each lease. `replica` must have applied a read index of this term. */
+  /** Starts the first timers. `replica` must have applied a read index of this term. */
   constructor(clock: Clock, replica: StoreReplica, takeover: Takeover) {
     const { store } = replica;
     this.term = takeover.term;
@@ -93,18 +100,9 @@ export class Lessor {
     this.#store = store;
     this.#takeover = takeover;
     this.#leaseClock = new LeaseClock(clock);
-    const wallMs = clock.wallMs();
-    for (const lease of store.leases()) {
-      if (lease.renewalIndex > takeover.sinceIndex) {
-        this.#restart(lease);
-        continue;
-      }
-      const age = store.leaseAge(lease.id);
-      // A wrong wall clock can change only the grace period, so it cannot shorten the TTL.
-      const graceMs = graceAfter(longestOutageMs(age, takeover.availableAtMs, wallMs));
-      this.#timers.set(lease.id, lease.ttl * 1_000 - age.ageMs, lease.noGrace ? null : graceMs);
-      this.#needCommand.add(lease.id);
-    }
+    this.#startedAtMs = clock.wallMs();
+    this.#startSteps = this.#startTimers();
+    this.#startSteps.next();
   }
 
   /** False while the leases do not age, because this leader cannot serve their renewals. */
@@ -128,10 +126,6 @@ export class Lessor {
     for (const id of ids) {
       const lease = this.#store.lease(id);
       if (lease !== null) this.#restart(lease);
-      assert(
-        lease === null || lease.renewalIndex > this.#takeover.sinceIndex || this.needsCommand(id),
-        "an inherited lease was renewed without a command",
-      );
       if (this.needsCommand(id) && !this.#pendingRenewals.has(id)) unproposed.add(id);
     }
     if (unproposed.size > 0) {
@@ -146,11 +140,13 @@ export class Lessor {
 
   /** Reports whether the log may have a checkpoint or an expiry that only a command can void. */
   needsCommand(id: LeaseId): boolean {
-    return this.#needCommand.has(id);
+    const lease = this.#store.lease(id);
+    return lease !== null && (this.#isInherited(lease) || this.#expiring.has(id));
   }
 
   /** Returns the time until a lease expires, from 0 to its TTL. */
   remainingMs({ id, ttl }: StoreLease): number {
+    this.#maybeStartTimer(id);
     const remainingMs = this.#timers.deadlineMs(id) - this.#leaseClock.nowMs();
     return Math.max(0, Math.min(remainingMs, ttl * 1_000));
   }
@@ -161,28 +157,31 @@ export class Lessor {
     if (processedKeys >= LARGE_COMMAND_KEYS) this.#handleLargeCommand(processedKeys);
     if (renewedLease !== null) {
       this.#restart(renewedLease);
-      this.#needCommand.delete(renewedLease.id);
+      this.#expiring.delete(renewedLease.id);
     }
     if (removedLeaseId !== null) {
       this.#timers.cancel(removedLeaseId);
-      this.#needCommand.delete(removedLeaseId);
+      this.#expiring.delete(removedLeaseId);
     }
     if (revisionBeforeImport !== null)
       for (const lease of this.#store.leases()) this.#restart(lease);
   }
 
   /**
-   * Proposes the checkpoint and the expiries that are due.
+   * Takes one step of the work on the timers, and proposes the checkpoint and the expiries that are
+   * due.
    *
    * @returns The delay after which the caller must call this method again, in milliseconds.
    */
   tick(): number {
     const nowMs = this.#advance();
+    const isStarting = this.#startSteps.next().done !== true;
     const lastTickMs = Math.floor(nowMs / TICK_MS) * TICK_MS;
     if (!this.#isBusy) {
       this.#isBusy = true;
       void this.#proposeDueCommands(lastTickMs).finally(() => (this.#isBusy = false));
     }
+    if (isStarting || this.#timers.isBehind) return STEP_DELAY_MS;
     return this.#leaseClock.isRunning ? lastTickMs + TICK_MS - nowMs : TICK_MS;
   }
 
@@ -191,13 +190,41 @@ export class Lessor {
     this.#isClosed = true;
   }
 
+  #isInherited({ renewalIndex }: StoreLease): boolean {
+    return renewalIndex <= this.#takeover.sinceIndex;
+  }
+
+  *#startTimers(): Steps<void> {
+    let count = 0;
+    for (const { id } of this.#store.leases()) {
+      this.#maybeStartTimer(id);
+      if (++count % STEP_TIMERS === 0) yield;
+    }
+  }
+
+  /** Starts the timer of a lease that existed at the takeover, unless it has one or is gone. */
+  #maybeStartTimer(id: LeaseId): void {
+    const lease = this.#timers.has(id) ? null : this.#store.lease(id);
+    if (lease === null) return;
+    // The lease was also affected by every outage since the takeover.
+    const { longestGraceMs } = this.#timers;
+    if (!this.#isInherited(lease)) return this.#restart(lease, longestGraceMs);
+    const age = this.#store.leaseAge(id);
+    // A wrong wall clock can change only the grace period, so it cannot shorten the TTL.
+    const outageMs = longestOutageMs(age, this.#takeover.availableAtMs, this.#startedAtMs);
+    const graceMs = Math.max(graceAfter(outageMs), longestGraceMs);
+    // Count from now and not from the takeover, because the age may include our own checkpoints.
+    const ttlEndMs = this.#leaseClock.nowMs() + lease.ttl * 1_000 - age.ageMs;
+    this.#timers.set(id, ttlEndMs, lease.noGrace ? null : graceMs);
+  }
+
   /** Starts the timer of a lease with its full TTL. */
-  #restart({ id, ttl, noGrace }: StoreLease): void {
+  #restart({ id, ttl, noGrace }: StoreLease, minGraceMs = 0): void {
     const nowMs = this.#leaseClock.nowMs();
     const pauseMs = TICK_MS * Math.floor(this.#store.usage().keys / KEYS_PER_GRACE_TICK);
     // Allow extra time if a large command may still be stalling another server, because that server
     // cannot forward the lease's next renewal until it has finished.
-    const graceMs = Math.max(pauseMs, this.#stallEndMs - nowMs);
+    const graceMs = Math.max(minGraceMs, pauseMs, this.#stallEndMs - nowMs);
     this.#timers.set(id, nowMs + ttl * 1_000, noGrace ? null : graceMs);
   }
 
@@ -228,18 +255,22 @@ export class Lessor {
   }
 
   #hasExpiries(): boolean {
-    return !this.#isClosed && this.#leaseClock.isRunning && this.#timers.ended.size > 0;
+    return !this.#isClosed && this.#leaseClock.isRunning && this.#timers.hasEnded;
   }
 
   async #proposeDueCommands(nowMs: number): Promise<void> {
-    const isCheckpointDue =
-      this.#needCommand.size > 0 && nowMs >= nextCheckpointMs(this.#checkpointMs);
+    const isCheckpointDue = nowMs >= nextCheckpointMs(this.#checkpointMs) && this.#hasInherited();
     // After a failure, only a successful write starts the lease clock again.
     if ((isCheckpointDue || this.#hasWriteFailed) && (await this.#checkpoint(nowMs)) !== null)
       return;
     // The same holds for a confirmation.
     if (this.#hasConfirmationFailed) await this.#confirmAvailability();
     await this.#expire();
+  }
+
+  #hasInherited(): boolean {
+    this.#mayHaveInherited &&= this.#store.leases().some((lease) => this.#isInherited(lease));
+    return this.#mayHaveInherited;
   }
 
   /** Records the time since the last checkpoint. After a failure, that time stays unrecorded. */
@@ -256,7 +287,7 @@ export class Lessor {
     while (this.#hasExpiries() && (await this.#confirmAvailability()) && this.#hasExpiries()) {
       const batch: StoreCommand[] = [];
       const nowMs = this.#leaseClock.nowMs();
-      for (const id of this.#timers.ended) {
+      for (const id of this.#timers.ended()) {
         const lease = this.#store.lease(id);
         assert(lease !== null, "a lease that was removed still has a timer");
         assert(
@@ -264,7 +295,7 @@ export class Lessor {
           "a lease was about to expire early",
         );
         const { renewalIndex } = lease;
-        this.#needCommand.add(id);
+        this.#expiring.add(id);
         if (batch.push({ type: "expire", id, renewalIndex }) === MAX_EXPIRY_BATCH) break;
       }
       if ((await this.#write(batch)) !== null) return;
