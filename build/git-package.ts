@@ -1,6 +1,6 @@
 /**
- * Turns npm's temporary clone of the repository into the package `raft-lan`, with the `raft` command
- * and an executable for this machine. It is the `prepare` script of package.json.
+ * Turns npm's temporary clone of the repository into the package `raft-lan`, with the `raft`
+ * command and an executable for this machine. It is the `prepare` script of package.json.
  *
  * npm also runs that script after `npm ci`, and for an installation from a folder. It then does
  * nothing, because it would overwrite files that Git tracks.

@@ -9,13 +9,13 @@ import { isError } from "./realm.ts";
 const CONTROL_CHARACTER = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/u;
 /**
  * Matches the characters that are never printed: the control characters, and the invisible
- * byte-order mark. Other invisible characters, such as joiners, belong to ordinary text.
+ * byte order mark. Other invisible characters, such as joiners, belong to ordinary text.
  */
 const UNSAFE_CHARACTERS = new RegExp(`${CONTROL_CHARACTER.source}|\\ufeff`, "gu");
 const ESCAPES: Readonly<Record<string, string>> = { "\n": "\\n", "\t": "\\t", "\r": "\\r" };
 
 /**
- * Replaces the characters that could control a terminal, and the byte-order mark, with escapes such
+ * Replaces the characters that could control a terminal, and the byte order mark, with escapes such
  * as "\x1b". Decoders apply this function to received text, so that it cannot forge a line.
  */
 export function printable(text: string): string {

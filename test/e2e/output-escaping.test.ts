@@ -113,7 +113,7 @@ describe.skipIf(process.platform === "win32")("a path with escape sequences", ()
   });
 });
 
-describe("a byte-order mark", () => {
+describe("a byte order mark", () => {
   it("is escaped in a list of keys, but stays in a value and in the name of a lock", async () => {
     const fixture = await startCluster(1);
     const client = await fixture.client();

@@ -54,7 +54,7 @@ function chooseCommandName(executable: string): string {
   const directories = PATH.split(delimiter).filter((path) => !/node_modules.\.bin$/.test(path));
   const commands = directories.flatMap((path) => realPath(join(path, "raft")) ?? []);
   if (commands[0] === realPath(process.argv[1]!)) return "raft";
-  // After `npx --package FILE` or an installation from Git, npx would not find the server's package.
+  // After `npx --package FILE` or an installation from Git, npx would not find that package.
   const hasServer = !chosen && executable !== OWN_EXECUTABLE;
   return agent.startsWith("npm/") && hasServer ? NPX_COMMAND : executable;
 }
