@@ -5,7 +5,6 @@
  */
 
 import { spawn } from "node:child_process";
-import { existsSync } from "node:fs";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -76,7 +75,7 @@ function fail({ message }: StartError): void {
 }
 
 try {
-  launch(existsSync(OWN_EXECUTABLE) ? OWN_EXECUTABLE : findExecutable());
+  launch(realPath(OWN_EXECUTABLE) === null ? findExecutable() : OWN_EXECUTABLE);
 } catch (error) {
   if (!(error instanceof StartError)) throw error;
   fail(error);
