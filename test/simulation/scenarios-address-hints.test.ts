@@ -74,8 +74,9 @@ async function expectFailover(
 function forgeHints(machine: FaultyMachine, fromHost: string, addresses: readonly Address[]): void {
   const { process, node } = machine;
   const hints: AddressHint[] = addresses.map((address) => ({ bootId: "ab".repeat(16), address }));
+  const identity = { id: 1, bootId: "cd".repeat(16) };
   const sender = stub<Connection>({
-    remote: { kind: "node", address: { host: fromHost, port: 1 } },
+    remote: { kind: "node", identity, address: { host: fromHost, port: 1 } },
   });
   node!.dispatcher.handleFrame(
     sender,
