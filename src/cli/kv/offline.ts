@@ -84,10 +84,14 @@ function readKeys(
   const query = toRangeQuery(range, revision, Number.MAX_SAFE_INTEGER, range.keysOnly);
   const [first] = readPage(store, { ...query, limit: 1 }).kvs;
   if (first === undefined) return { first: null, pages: [{ revision, entries: [], count: 0 }] };
+  // The store selects up to `limit` keys before it cuts the page, which is slow for large values.
+  let limit = 1;
   const pages = readListPages(query, async (next) => {
     // Let Ctrl-C end the command, because a write to a file completes without yielding.
     await new Promise<void>((resolve) => clock.defer(resolve));
-    return readPage(store, next);
+    const page = readPage(store, { ...next, limit: Math.min(next.limit, limit) });
+    limit = 2 * page.kvs.length;
+    return page;
   });
   return { first: toEntry(first), pages };
 }
