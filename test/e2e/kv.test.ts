@@ -94,7 +94,7 @@ describe("raft kv", () => {
     const text = await listSlowly("cut/", compact);
     const count = text.stdout.split("\n").length - 1;
     expect(text.stderr).toContain(`warning: the list is incomplete, and ends after ${count} keys`);
-    expect(text.stderr).toMatch(/compacted[^]*exit code 8\n$/);
+    expect(text.stderr).toMatch(/compacted[^]*Run the command again[^]*exit code 8\n$/);
     const { stdout, stderr } = await listSlowly("cut/ --json", compact);
     const [list, error] = stdout.split("\n");
     expect(() => JSON.parse(list!)).toThrow(SyntaxError);

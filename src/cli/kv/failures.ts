@@ -48,7 +48,7 @@ function conditionFailedError(key: string, current: KvEntry | null): CommandErro
 /** Returns the advice that replaces the library's, or null to keep the library's. */
 function formatRemedy(
   { code }: RaftError,
-  { action, key, isPrefix }: KvRequest,
+  { action, key, isPrefix, revision }: KvRequest,
   suggestions: CommandSuggestions,
 ): string | null {
   if (action === "quota" && code === "OUTCOME_UNKNOWN")
@@ -69,6 +69,8 @@ function formatRemedy(
     );
   if (action === "watch" && ["COMPACTED", "CLUSTER_REPLACED"].includes(code))
     return advice("Read the current keys, then start a new watch:", read);
+  if (code === "COMPACTED" && isPrefix && revision === null)
+    return "The store was compacted during the list. Run the command again. If another program reads its output, save the list to a file first.";
   if (code === "COMPACTED" || code === "FUTURE_REVISION")
     return lines(
       code === "COMPACTED" &&
