@@ -138,7 +138,8 @@ function parseEnvFile(text: string, path: string, machine: HostEnvironment): Map
     const isPath = isPathVariable(name) && value !== "" && value !== OFF;
     if (isPath && !platformPath(machine).isAbsolute(value))
       throw invalid(`${name} needs an absolute path, without ~ or variables`);
-    const earlier = variables.get(name) ?? value;
+    // An empty value counts as unset, so a later line may fill it in.
+    const earlier = variables.get(name) || value;
     if (earlier !== value)
       throw invalid(
         `${name} is set to ${quoted(value)}, but an earlier line sets it to ${quoted(earlier)}\nDelete one of the two lines.`,

@@ -69,6 +69,11 @@ describe("withEnvFile", () => {
     expect(read).toThrow(/line 2 .*but an earlier line sets it to "g4"/);
   });
 
+  it("lets a later line fill in an empty variable", () => {
+    const { read } = createMachine("RAFT_CLUSTER=\nRAFT_CLUSTER=g5");
+    expect(read().environment["RAFT_CLUSTER"]).toBe("g5");
+  });
+
   it.each(["HOME", "XDG_STATE_HOME"])("rejects a carriage return at the end of %s", (name) => {
     const { read } = createMachine("", { [name]: "/srv\r", RAFT_ENV_FILE: "off" });
     expect(read).toThrow(`"/srv\\r" in ${name}, because a name in it ends with a carriage return`);
