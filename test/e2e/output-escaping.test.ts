@@ -104,6 +104,15 @@ describe.skipIf(process.platform === "win32")("a path with escape sequences", ()
     await node.waitForLine(/data-é.*\\x1b\[31m\\ufeff/);
   });
 
+  it("cannot add a line to a result", async () => {
+    const fixture = await startCluster(1);
+    const [backup, data] = ["backup", "data"].map((name) => join(fixture.directory, `${name}\nx`));
+    await fixture.mustRun(["backup", backup!]);
+    expect(await fixture.mustRun(["verify", backup!])).toContain("backup\\nx");
+    const restore = ["restore", backup!, "--id", "1", "--cluster", "restored", "--data-dir", data!];
+    expect(await fixture.mustRun(restore)).toMatch(/^The data is in .*data\\nx\.$/m);
+  });
+
   it("stays unchanged in a pipe if it is the result of the command", async () => {
     const fixture = createFixture();
     mkdirSync(join(fixture.directory, NAME));
