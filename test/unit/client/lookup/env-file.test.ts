@@ -71,7 +71,7 @@ describe("withEnvFile", () => {
 
   it("lets a later line fill in an empty variable", () => {
     const { read } = createMachine("RAFT_CLUSTER=\nRAFT_CLUSTER=g5");
-    expect(read().environment["RAFT_CLUSTER"]).toBe("g5");
+    expect(read()["RAFT_CLUSTER"]).toBe("g5");
   });
 
   it.each(["HOME", "XDG_STATE_HOME"])("rejects a carriage return at the end of %s", (name) => {
