@@ -89,6 +89,8 @@ describe("a node that has lost data", () => {
     await fixture.mustRun(["send", "three", "four"]);
     await fixture.restart(third).ready();
     await fixture.node(id).kill();
+    // A whole disk that is rolled back has no newer note of the commit index either.
+    rmSync(join(fixture.dataDirOf(id), ".commit"), { force: true });
     for (const name of readdirSync(olderCopy))
       cpSync(join(olderCopy, name), join(fixture.dataDirOf(id), name));
 
