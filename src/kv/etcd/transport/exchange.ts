@@ -8,8 +8,15 @@ import type {
 } from "node:http";
 import { constants, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
+import type { Clock } from "../../../base/os/clock.ts";
 import type { Channel } from "./call.ts";
-import { isClosed, sendTrailers, stopRequests } from "./http2-stream.ts";
+import { isClosed, stopRequests } from "./http2-stream.ts";
+
+/**
+ * How long the rest of a request is discarded after its response, before its stream is reset. curl
+ * drops a response that arrives together with a reset.
+ */
+const RESET_DELAY_MS = 2_000;
 
 /** One HTTP request and its response. `Channel` describes the members that both have. */
 export interface Exchange extends Pick<
@@ -49,8 +56,20 @@ export function toHttp1Exchange(request: IncomingMessage, response: ServerRespon
 }
 
 /** Adapts a stream of HTTP/2. */
-export function toHttp2Exchange(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Exchange {
+export function toHttp2Exchange(
+  stream: ServerHttp2Stream,
+  headers: IncomingHttpHeaders,
+  clock: Clock,
+): Exchange {
   const method = headers[":method"]?.toString();
+  const discardRequest = (): void => {
+    if (stream.readableEnded) return;
+    stream.resume();
+    stream.on(
+      "close",
+      clock.after(RESET_DELAY_MS, () => stopRequests(stream)),
+    );
+  };
   return {
     method,
     url: headers[":path"]?.toString() ?? "",
@@ -66,9 +85,13 @@ export function toHttp2Exchange(stream: ServerHttp2Stream, headers: IncomingHttp
       const isHead = method === "HEAD";
       const options = { endStream: isHead, waitForTrailers: !isHead };
       stream.respond({ ":status": status, ...fields }, options);
-      if (isHead) return stopRequests(stream);
+      if (isHead) return discardRequest();
       // There are no trailers, but only this event shows that the whole body has been sent.
-      stream.on("wantTrailers", () => sendTrailers(stream, {}));
+      stream.on("wantTrailers", () => {
+        if (isClosed(stream)) return;
+        stream.sendTrailers({});
+        discardRequest();
+      });
     },
     write(bytes, onWritten) {
       if (!isClosed(stream)) stream.write(bytes, onWritten);

@@ -1,13 +1,6 @@
 /** Ends the HTTP/2 streams of gRPC and JSON. */
 
-import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from "node:http2";
-
-/** Ends a response after its `wantTrailers` event. */
-export function sendTrailers(stream: ServerHttp2Stream, trailers: OutgoingHttpHeaders): void {
-  if (isClosed(stream)) return;
-  stream.sendTrailers(trailers);
-  stopRequests(stream);
-}
+import { constants, type ServerHttp2Stream } from "node:http2";
 
 /** Tells a client that is still sending to stop, after a complete response (RFC 9113 §8.1). */
 export function stopRequests(stream: ServerHttp2Stream): void {

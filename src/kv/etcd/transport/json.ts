@@ -75,7 +75,8 @@ export function createJsonStreamHandler(
     const count = uncounted.get(session) ?? 0;
     // This code tells the client that it may safely send the request again (RFC 9113 §8.7).
     if (count >= MAX_UNCOUNTED_REQUESTS) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
-    if (handleRequest(registry, checkAccess, toHttp2Exchange(stream, headers))) return;
+    if (handleRequest(registry, checkAccess, toHttp2Exchange(stream, headers, registry.clock)))
+      return;
     uncounted.set(session, count + 1);
     stream.on("close", () => uncounted.set(session, uncounted.get(session)! - 1));
   };
