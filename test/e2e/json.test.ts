@@ -20,7 +20,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   simulate: [],
   // This program exits without an answer, which gives a story of one step.
   test: ["--", "true"],
-  bench: ["--seconds", "0.3"],
+  bench: ["--seconds", "0.3", "--yes"],
   lock: [],
   kv: ["get", "color"],
   key: ["cert", "app", "--key-file", "other.key"],
