@@ -107,7 +107,12 @@ async function scan(prefix: Buffer, from: Uint8Array, revision: number, kv: KvCl
   for (let folders = 1, bytes = 0; ; folders++) {
     const freeRows = PAGE_ROWS - items.length;
     const limit = freeRows + MAX_INLINE_KEYS;
-    const { entries, count } = await kv.listPage(prefix, { from, revision, limit, keysOnly: true });
+    const { entries, count } = await kv.listPage(prefix, {
+      start: from,
+      revision,
+      limit,
+      keysOnly: true,
+    });
     remaining ??= count;
     bytes += sizeOf(entries);
     const folderOf = entries.map(({ keyBytes }) =>
@@ -124,7 +129,7 @@ async function scan(prefix: Buffer, from: Uint8Array, revision: number, kv: KvCl
       return { items, remaining, next };
     }
     const folder = folderOf[start]!;
-    const inFolder = await kv.listPage(folder, { from, revision, limit: 0 });
+    const inFolder = await kv.listPage(folder, { start: from, revision, limit: 0 });
     items.push({ prefix: encode(folder), count: inFolder.count });
     if (listed.length + inFolder.count === count) return { items, remaining, next: null };
     // This is the smallest key after all those in the folder.
@@ -140,7 +145,7 @@ async function readPreviews({ keys }: RequestOf<"previews">, kv: KvClient) {
   let bytes = 0;
   // The keys are mostly neighbors, so one read usually returns all of them.
   for (const first of unread) {
-    const { entries } = await kv.listPage("", { from: decode(first), limit: unread.size });
+    const { entries } = await kv.listPage("", { start: decode(first), limit: unread.size });
     for (const entry of entries) {
       const key = encode(entry.keyBytes);
       if (unread.delete(key)) previews.push({ key, ...toVersion(entry, PREVIEW_BYTES) });
@@ -187,7 +192,7 @@ async function write(request: RequestOf<"write">, kv: KvClient): Promise<KeysRes
 
 /** Reads a key without its value. */
 async function lookUp(key: Buffer, kv: KvClient) {
-  const { entries } = await kv.listPage("", { from: key, limit: 1, keysOnly: true });
+  const { entries } = await kv.listPage("", { start: key, limit: 1, keysOnly: true });
   return entries.find(({ keyBytes }) => key.equals(keyBytes)) ?? null;
 }
 

@@ -46,6 +46,54 @@ describe("client.kv", () => {
     expect(await list(255)).toEqual(keys.slice(4));
   });
 
+  it("lists the keys of a prefix between any bounds, and names the first that a limit leaves out", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    const toBytes = (hex: string) => Buffer.from(hex, "hex");
+    const toHex = (bytes?: Uint8Array) => bytes && Buffer.from(bytes).toString("hex");
+    const keys = ["00", "0000", "01", "01ff", "01ff00", "02", "ff", "ffff"];
+    await sim.wait(Promise.all(keys.map((key) => kv.put(toBytes(key), "value"))));
+    const bounds = [undefined, "", "0180", ...keys];
+    const check = async (prefix: string, start?: string, end?: string, limit = 9) => {
+      const all = keys.filter(
+        (key) => key.startsWith(prefix) && key >= (start ?? "") && key < (end ?? "z"),
+      );
+      const [from, to] = [start, end].map((hex) => (hex === undefined ? hex : toBytes(hex)));
+      const list = await kv.list({ prefix: toBytes(prefix) }, { start: from, end: to, limit });
+      expect(
+        [list.entries.map(({ keyBytes }) => toHex(keyBytes)), list.count, toHex(list.nextBytes)],
+        JSON.stringify({ prefix, start, end, limit }),
+      ).toEqual([all.slice(0, limit), all.length, all[limit]]);
+    };
+    for (const prefix of ["", "00", "01", "ff"])
+      for (const limit of [1, 2, undefined])
+        await sim.wait(
+          Promise.all(
+            bounds.flatMap((start) => bounds.map((end) => check(prefix, start, end, limit))),
+          ),
+        );
+  });
+
+  it("continues a list at its revision, wherever the limit falls within a page", async () => {
+    const { sim, kv } = await SimulatedKvFixture.start();
+    // Two of these values fill a page.
+    const value = "x".repeat(140_000);
+    const keys = ["a", "b", "c", "d", "é"];
+    for (const key of keys) await sim.wait(kv.put(key, value));
+    const { revision } = await sim.wait(kv.list({ prefix: "" }, { limit: 0 }));
+    await sim.wait(kv.delete({ prefix: "" }));
+    for (let limit = 1; limit <= keys.length; limit++) {
+      const first = await sim.wait(kv.list({ prefix: "" }, { limit, revision }));
+      expect(first).toMatchObject({ revision, count: keys.length });
+      expect(first.entries.map((entry) => entry.value === value && entry.key)).toEqual(
+        keys.slice(0, limit),
+      );
+      expect(first.next).toBe(keys[limit]);
+      if (first.next === undefined) continue;
+      const rest = await sim.wait(kv.list({ prefix: "" }, { start: first.next, revision }));
+      expect(rest.entries.map(({ key }) => key)).toEqual(keys.slice(limit));
+    }
+  });
+
   it("applies concurrent writes in call order, and batches concurrent calls", async () => {
     const { sim, kv, relayedBy } = await SimulatedKvFixture.start();
     const keys = numbered(500);

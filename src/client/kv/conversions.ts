@@ -10,7 +10,7 @@ import {
   encodeCommand,
   type StoreCommand,
 } from "../../formats/kv/commands.ts";
-import { NO_BYTES } from "../../formats/kv/keys.ts";
+import { compareBytes, isUnbounded, NO_BYTES, withSuffix } from "../../formats/kv/keys.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import {
   type Compare,
@@ -55,6 +55,7 @@ import type {
   KvData,
   KvEntry,
   KvEvent,
+  KvListOptions,
   KvOperation,
   KvPrefix,
   KvPutOptions,
@@ -179,11 +180,25 @@ function checkSelector(keys: KvSelector, rule: Rule): void {
   checkArgument("keys", keys, rule);
 }
 
-/** Returns the range of a list. */
-export function toListRange(keys: KvPrefix): KeyRange {
+/** Returns the query for a whole list. The caller has checked the options. */
+export function toListQuery(keys: KvPrefix, options: KvListOptions): StoreQuery<"range"> {
   if (typeof keys === "string") throw barePrefixError(keys);
   checkSelector(keys, PREFIX);
-  return toPrefixRange(keys.prefix);
+  const { limit = Number.MAX_SAFE_INTEGER, revision = 0, keysOnly } = options;
+  return toRangeQuery(narrowRange(toPrefixRange(keys.prefix), options), revision, limit, keysOnly);
+}
+
+/** Returns the part of the range of a prefix that lies from `start` on and before `end`. */
+function narrowRange(range: KeyRange, { start = "", end }: KvListOptions): KeyRange {
+  const lower = toBytes("start", start, DATA);
+  const key = compareBytes(lower, range.key) > 0 ? lower : range.key;
+  if (end === undefined) return { ...range, key };
+  const upper = toBytes("end", end, DATA);
+  // An empty `rangeEnd` and a single zero byte have special meanings, so use neither as a bound.
+  if (compareBytes(upper, key) <= 0)
+    return { key: withSuffix(key, "\0"), rangeEnd: withSuffix(key, "\0") };
+  const endsEarlier = isUnbounded(range.rangeEnd) || compareBytes(upper, range.rangeEnd) < 0;
+  return { key, rangeEnd: endsEarlier ? upper : range.rangeEnd };
 }
 
 /** Returns the range of a key or a prefix. */

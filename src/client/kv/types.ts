@@ -40,6 +40,10 @@ export interface KvGetOptions extends KvCallOptions {
 
 /** The options of `KvClient.list`. The timeout applies to each page, unless it is arriving. */
 export interface KvListOptions extends KvGetOptions {
+  /** The smallest key to list. It is a whole key, with the prefix. Default: no lower bound. */
+  readonly start?: KvData | undefined;
+  /** The key before which the list ends. It is a whole key too. Default: no upper bound. */
+  readonly end?: KvData | undefined;
   /** The maximum number of entries. With 0, the call only counts the keys. Default: no limit. */
   readonly limit?: number | undefined;
   /** If true, the entries have empty values. */
@@ -52,8 +56,15 @@ export interface KvList {
   readonly revision: number;
   /** The entries, in the byte order of their keys. */
   readonly entries: readonly KvEntry[];
-  /** The number of keys with the prefix, whatever the limit. */
+  /** The number of keys with the prefix between `start` and `end`, whatever the limit. */
   readonly count: number;
+  /**
+   * The first key that `limit` has left out, decoded as UTF-8. For binary data, use `nextBytes`.
+   * Absent if the list is complete, or if `limit` is 0.
+   */
+  readonly next?: string;
+  /** The bytes of `next`. To continue the list, pass them as `start`, with the same `revision`. */
+  readonly nextBytes?: Uint8Array;
 }
 
 /** The options of every call that writes keys. */
@@ -253,7 +264,7 @@ export interface KvClient {
 
   /**
    * Reads the keys with a prefix, by default all keys. A long list is fetched in pages, all at
-   * the same revision.
+   * the same revision. The options `start`, `end` and `limit` select a part of those keys.
    *
    * @throws {RaftError} `FUTURE_REVISION`, or `COMPACTED` if the revision is compacted before the
    *   last page has been read.
@@ -265,23 +276,20 @@ export interface KvClient {
   list(keys?: KvPrefix, options?: KvListOptions): Promise<KvList>;
 
   /**
-   * Yields the result of `list` in pages, so that the caller need not hold all of it.
+   * Yields the result of `list` in pages, so that the caller need not hold all of it. Only the
+   * last page can have `next`, and that page may have no entries.
    *
    * @internal
    */
   listPages(keys: KvPrefix, options: KvListOptions): AsyncGenerator<KvList, void>;
 
   /**
-   * Reads only the first page of a list, which ends with the entry that reaches 256 KiB. Keys
-   * before `from` are neither returned nor counted.
+   * Reads only the first page of a list, which ends with the entry that reaches 256 KiB. The page
+   * has no `next`.
    *
-   * @returns The page, and the ID of the store, which is 0 if the cluster has none.
    * @internal
    */
-  listPage(
-    prefix: KvData,
-    options: KvListOptions & { readonly from?: Uint8Array },
-  ): Promise<KvList>;
+  listPage(prefix: KvData, options: KvListOptions): Promise<KvList>;
 
   /**
    * Writes one key. The key and the value together must be smaller than 1.5 MiB.
