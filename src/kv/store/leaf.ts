@@ -33,6 +33,8 @@ export class Leaf {
   readonly #records: RecordReader;
   /** The number of entries. */
   length = 0;
+  /** An upper bound on the last revision that has added or ended an entry. */
+  lastChange: Revision = 0;
   /** A copy of the first entry's key. */
   #firstKey = NO_BYTES;
   /** A number of leading bytes that all keys share. They may share more. */
@@ -139,6 +141,7 @@ export class Leaf {
     this.#isNewest[position] = 1;
     this.#heads[position] = this.#headOf(key);
     this.length++;
+    this.#recordChange(this.#records.modRevision(address));
     this.#existingKeys++;
     this.#retainedKeys++;
     if (this.length === 1 || !this.#hasPrefix(key)) this.computeHeads();
@@ -152,6 +155,7 @@ export class Leaf {
     this.ends[position] = end;
     this.#isNewest[position] = 1;
     this.#retainedKeys++;
+    this.#recordChange(this.#records.modRevision(address));
     if (end === Infinity) this.#existingKeys++;
     else this.#recordEnd(end, true);
   }
@@ -171,6 +175,7 @@ export class Leaf {
   /** Moves the entries from `start` on to the end of another leaf, which must have room. */
   moveTail(start: number, target: Leaf): void {
     if (start === this.length) return;
+    target.#recordChange(this.lastChange);
     for (let position = start; position < this.length; position++) this.#copyTo(target, position);
     this.#clear();
     for (let position = 0; position < start; position++) this.#copyTo(this, position);
@@ -218,6 +223,11 @@ export class Leaf {
   #recordEnd(end: Revision, mayBeDeletion: boolean): void {
     if (end < this.#firstEnd) this.#firstEnd = end;
     if (mayBeDeletion && end > this.#lastDeletion) this.#lastDeletion = end;
+    this.#recordChange(end);
+  }
+
+  #recordChange(revision: Revision): void {
+    if (revision > this.lastChange) this.lastChange = revision;
   }
 
   /** Returns the last position before `end` that has the same key as `position`. */

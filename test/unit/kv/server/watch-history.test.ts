@@ -1,0 +1,259 @@
+/** Compares the watches of both protocols with plain scans of the history, and counts their work. */
+
+import * as fc from "fast-check";
+import { describe, expect, it, vi } from "vitest";
+import {
+  EVENT_TYPE,
+  type KeyValue,
+  WATCH_FILTER,
+  type WatchCreateRequest,
+  type WatchEvent,
+  type WatchResponse,
+} from "../../../../src/formats/kv/messages.ts";
+import { SIZE_LIMITS } from "../../../../src/formats/kv/limits.ts";
+import type { StoreCommand } from "../../../../src/formats/kv/commands.ts";
+import { WatchHub } from "../../../../src/kv/etcd/server/watch-hub.ts";
+import { WatchStream } from "../../../../src/kv/etcd/server/watch-stream.ts";
+import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
+import { WatchPolls } from "../../../../src/kv/server/watch-polls.ts";
+import type { Store } from "../../../../src/kv/store/store.ts";
+import { FakeTime } from "../../../support/client/fake-time.ts";
+import { createWatch, FakeResponseStream } from "../../../support/etcd/fake-response-stream.ts";
+import {
+  formatKvs,
+  op,
+  StoreFixture,
+  TINY_LAYOUT,
+  txnRequest,
+} from "../../../support/etcd/store-fixture.ts";
+import { StoreModel } from "../../../support/etcd/store-model.ts";
+
+type Operations = Parameters<typeof txnRequest>[0];
+
+/** The watches of etcd's protocol on one store. Each has a stream of its own. */
+class EtcdWatches {
+  readonly time = new FakeTime();
+  readonly hub: WatchHub;
+
+  constructor(store: Store) {
+    const headerAt = (revision: number) => ({ clusterId: 1n, memberId: 1n, revision, raftTerm: 1 });
+    this.hub = new WatchHub(store, this.time.clock, headerAt);
+  }
+
+  add(createRequest: WatchCreateRequest) {
+    const client = new FakeResponseStream<WatchResponse>();
+    const stream = new WatchStream(this.hub, client);
+    stream.handleRequest({ createRequest });
+    return { client, stream };
+  }
+
+  runDeferred(): void {
+    while (this.time.nextEventMs() <= this.time.nowMs) this.time.step();
+  }
+}
+
+async function readWithEtcd(store: Store, request: WatchCreateRequest): Promise<KeyValue[]> {
+  const watches = new EtcdWatches(store);
+  const { client } = watches.add(request);
+  watches.runDeferred();
+  return client.responses.flatMap(({ events }) => events.map(({ kv }) => kv));
+}
+
+/** Polls like `client.kv.watch`, up to the end of the history. */
+async function readWithPolls(store: Store, request: WatchCreateRequest): Promise<KeyValue[]> {
+  const { clock } = new FakeTime();
+  const expireAtOnce = (_: number, run: () => void) => (queueMicrotask(run), () => {});
+  const budget = new TurnBudget({ defer: queueMicrotask });
+  const polls = new WatchPolls(store, { ...clock, after: expireAtOnce }, budget);
+  const { key, rangeEnd, startRevision } = request;
+  const kvs: KeyValue[] = [];
+  for (let from = startRevision, skip = 0; from <= store.revision;) {
+    const page = await polls.poll({ type: "watch", key, rangeEnd, from, skip });
+    if (page === "compacted") throw new Error("a retained revision counts as compacted");
+    kvs.push(...page.kvs);
+    ({ from, skip } = page);
+  }
+  return kvs;
+}
+
+const requestOf = (...args: Parameters<typeof createWatch>): WatchCreateRequest =>
+  createWatch(...args).createRequest!;
+
+/** Returns the events that a watch must report, given all events of the store. */
+function scan(events: readonly WatchEvent[], request: WatchCreateRequest): WatchEvent[] {
+  const [start, end] = [request.key, request.rangeEnd].map((key) => String.fromCharCode(...key));
+  return events
+    .filter(({ type, kv }) => {
+      const key = String.fromCharCode(...kv.key);
+      const isInRange = end === "" ? key === start : key >= start! && (end === "\0" || key < end!);
+      const filter = type === EVENT_TYPE.put ? WATCH_FILTER.noPut : WATCH_FILTER.noDelete;
+      return (
+        isInRange && kv.modRevision >= request.startRevision && !request.filters.includes(filter)
+      );
+    })
+    .map((event) => (request.prevKv ? event : { ...event, prevKv: null }));
+}
+
+const randomKey = fc.constantFrom(..."abcdefghij");
+const randomRange = fc.oneof(
+  fc.tuple(randomKey, fc.constantFrom("", "", "\0")),
+  fc.uniqueArray(randomKey, { minLength: 2, maxLength: 2 }).map((keys) => keys.toSorted()),
+);
+/** A run of writes to one key, or to many next to it, is what a watch of other keys may skip. */
+const randomWrites: fc.Arbitrary<Operations[]> = fc.oneof(
+  // Large values end a batch or a page early.
+  fc
+    .tuple(fc.uniqueArray(randomKey, { minLength: 1, maxLength: 3 }), fc.constantFrom(1, 1, 9_000))
+    .map(([keys, size]) => [keys.map((key) => op.put(key, "v".repeat(size)))]),
+  randomRange.map(([key, end]) => [[op.delete(key!, end)]]),
+  fc
+    .tuple(randomKey, fc.integer({ min: 1, max: 25 }), fc.boolean())
+    .map(([key, length, isOneRevision]) =>
+      isOneRevision
+        ? [Array.from({ length }, (_, at) => op.put(`${key}${at}`))]
+        : Array.from({ length }, (_, at) => [op.put(key, `${at}`)]),
+    ),
+);
+const randomWatch = fc.record({
+  range: randomRange,
+  /** The start, as a percentage of the retained history. */
+  percent: fc.constantFrom(0, 0, 30, 70, 100),
+  prevKv: fc.boolean(),
+  filters: fc.constantFrom<number[]>([], [], [WATCH_FILTER.noPut], [WATCH_FILTER.noDelete]),
+});
+const randomCompaction = fc.record({ compactAt: fc.constantFrom(10, 50, 100) });
+
+/** A store and its model, which receive the same commands. */
+class History {
+  readonly fixture = new StoreFixture({}, TINY_LAYOUT);
+  readonly model = new StoreModel(SIZE_LIMITS);
+
+  write(operations: Operations): void {
+    this.#apply({ type: "txn", request: txnRequest(operations) });
+  }
+
+  compact(percent: number): void {
+    this.#apply({ type: "compact", revision: this.#revisionAt(percent) });
+  }
+
+  toRequest(watch: typeof randomWatch extends fc.Arbitrary<infer Value> ? Value : never) {
+    const { range, percent, prevKv, filters } = watch;
+    const startRevision = this.#revisionAt(percent);
+    return requestOf(range[0]!, range[1], { startRevision, prevKv, filters });
+  }
+
+  #revisionAt(percent: number): number {
+    const first = Math.max(1, this.model.compactRevision);
+    return first + Math.floor(((this.model.revision - first) * percent) / 100);
+  }
+
+  #apply(command: StoreCommand): void {
+    this.model.apply(command, this.fixture.index + 1);
+    this.fixture.apply(command);
+  }
+}
+
+/** Formats events, because comparing thousands of byte arrays is slow. */
+function formatEvents(events: readonly WatchEvent[]): string[] {
+  return events.map(
+    ({ type, kv, prevKv }) => `${type} ${formatKv(kv)} ${prevKv && formatKv(prevKv)}`,
+  );
+}
+
+function formatKv(kv: KeyValue): string {
+  const { modRevision, version, value } = kv;
+  return `${String.fromCharCode(...kv.key)} (${value.length}) v${version} @${modRevision}`;
+}
+
+describe("a watch of past events", () => {
+  it("reports what a plain scan finds in both protocols, after any writes, compactions and restarts", async () => {
+    const step = fc.oneof(
+      { arbitrary: randomWrites, weight: 8 },
+      randomCompaction,
+      fc.constant("restart" as const),
+    );
+    const steps = fc.array(step, { maxLength: 25, size: "max" });
+    const watches = fc.array(randomWatch, { minLength: 12, maxLength: 12 });
+    const property = fc.asyncProperty(steps, watches, async (allSteps, allWatches) => {
+      const history = new History();
+      for (const each of allSteps)
+        if (each === "restart") history.fixture.reload();
+        else if ("compactAt" in each) history.compact(each.compactAt);
+        else for (const operations of each) history.write(operations);
+      const { store } = history.fixture;
+      const events = history.model.eventsFrom(store.compactRevision);
+      const requests = allWatches.map((watch) => history.toRequest(watch));
+      const etcd = new EtcdWatches(store);
+      const clients = requests.map((request) => etcd.add(request).client);
+      etcd.runDeferred();
+      for (const [at, request] of requests.entries()) {
+        const received = clients[at]!.responses.flatMap((response) => response.events);
+        expect(formatEvents(received)).toEqual(formatEvents(scan(events, request)));
+        expect((await readWithPolls(store, request)).map(formatKv)).toEqual(
+          scan(events, { ...request, filters: [] }).map(({ kv }) => formatKv(kv)),
+        );
+      }
+    });
+    await fc.assert(property, { numRuns: 100 });
+  });
+});
+
+describe.each([
+  ["etcd's protocol", readWithEtcd],
+  ["client.kv", readWithPolls],
+])("a resuming watch of %s", (_, read) => {
+  function fill(fixture: StoreFixture, prefix: string, count: number): void {
+    for (let first = 0; first < count; first += 100)
+      fixture.txn(Array.from({ length: 100 }, (__, at) => op.put(`${prefix}${first + at}`)));
+  }
+
+  /** Returns the keys that a watch reports, and the number of events that it has examined. */
+  async function resume({ store }: StoreFixture, request: WatchCreateRequest) {
+    const eventsFrom = store.eventsFrom.bind(store);
+    let examined = 0;
+    vi.spyOn(store, "eventsFrom").mockImplementation(function* (...args) {
+      for (const event of eventsFrom(...args)) {
+        examined++;
+        yield event;
+      }
+    });
+    return { keys: formatKvs(await read(store, request)), examined };
+  }
+
+  it.each([
+    ["one key", "quiet/7", ""],
+    ["a prefix of 50,000 keys", "quiet/", "quiet0"],
+  ])("skips the writes to other keys if it has %s", async (__, key, rangeEnd) => {
+    const fixture = new StoreFixture();
+    fill(fixture, "quiet/", 50_000);
+    const startRevision = fixture.store.revision + 1;
+    fill(fixture, "busy/", 10_000);
+    fixture.put("quiet/7", "new");
+    fixture.delete("busy/", "busy0");
+    fixture.delete("quiet/7");
+    fill(fixture, "rest/", 10_000);
+    const { keys, examined } = await resume(fixture, requestOf(key, rangeEnd, { startRevision }));
+    expect(keys).toEqual(["quiet/7=new", "quiet/7="]);
+    expect(examined).toBeLessThan(200);
+  });
+
+  it("skips the rest of a large revision that has only other keys", async () => {
+    const fixture = new StoreFixture();
+    fill(fixture, "busy/", 5_000);
+    const startRevision = fixture.delete("busy/", "busy0").header.revision;
+    fixture.put("quiet");
+    const { keys, examined } = await resume(fixture, requestOf("quiet", "", { startRevision }));
+    expect(keys).toEqual(["quiet="]);
+    expect(examined).toBeLessThan(200);
+  });
+
+  it("reports a deletion at the compaction revision, which the index has forgotten", async () => {
+    const fixture = new StoreFixture();
+    fill(fixture, "busy/", 100);
+    fixture.put("quiet");
+    const startRevision = fixture.delete("a", "z").header.revision;
+    fixture.apply({ type: "compact", revision: startRevision });
+    const { keys } = await resume(fixture, requestOf("quiet", "", { startRevision }));
+    expect(keys).toEqual(["quiet="]);
+  });
+});
