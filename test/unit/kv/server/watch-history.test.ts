@@ -198,6 +198,110 @@ describe("a watch of past events", () => {
   });
 });
 
+describe("the watches of etcd's protocol", () => {
+  it("report what a plain scan finds, or end as compacted, whenever their clients read", () => {
+    const step = fc.oneof(
+      { arbitrary: randomWrites, weight: 4 },
+      {
+        arbitrary: fc.record({ watch: randomWatch, copies: fc.integer({ min: 1, max: 3 }) }),
+        weight: 3,
+      },
+      {
+        arbitrary: fc.record({ reader: fc.nat(), room: fc.integer({ min: 1, max: 3 }) }),
+        weight: 2,
+      },
+      { arbitrary: fc.constant("catch up" as const), weight: 2 },
+      randomCompaction,
+    );
+    const property = fc.property(fc.array(step, { maxLength: 30, size: "max" }), (steps) => {
+      const history = new History();
+      const { store } = history.fixture;
+      const etcd = new EtcdWatches(store);
+      const watches: (ReturnType<EtcdWatches["add"]> & { request: WatchCreateRequest })[] = [];
+      /** All events, with the previous versions that they had before any compaction. */
+      const events: WatchEvent[] = [];
+      const compactions = new Set<number>();
+      const drain = ({ client, stream }: (typeof watches)[number], room: number): void => {
+        client.room = room;
+        stream.handleDrain();
+      };
+      for (const each of steps)
+        if (each === "catch up") etcd.runDeferred();
+        else if ("compactAt" in each) {
+          history.compact(each.compactAt);
+          compactions.add(store.compactRevision);
+        } else if ("reader" in each) {
+          if (watches.length > 0) drain(watches[each.reader % watches.length]!, each.room);
+        } else if ("watch" in each) {
+          const request = history.toRequest(each.watch);
+          for (let copy = 0; copy < each.copies; copy++)
+            watches.push({ ...etcd.add(request), request });
+        } else
+          for (const operations of each) {
+            const { revision } = store;
+            history.write(operations);
+            events.push(...history.model.eventsFrom(revision + 1));
+            etcd.hub.publish(history.fixture.change.events);
+          }
+      for (const watch of watches) drain(watch, Infinity);
+      etcd.runDeferred();
+      // The events of a compaction revision lose their previous versions, even for a running watch.
+      const format = (list: readonly WatchEvent[]): string[] =>
+        formatEvents(
+          list.map((event) =>
+            compactions.has(event.kv.modRevision) ? { ...event, prevKv: null } : event,
+          ),
+        );
+      for (const { client, request } of watches) {
+        const received = format(client.responses.flatMap((response) => response.events));
+        const expected = scan(events, request);
+        const isCanceled = client.responses.at(-1)!.canceled;
+        expect(received).toEqual(
+          format(isCanceled ? expected.slice(0, received.length) : expected),
+        );
+        const covered = Math.max(
+          0,
+          ...client.responses
+            .filter((response) => response.events.length > 0)
+            .map(({ header }) => header.revision),
+        );
+        expect(expected[received.length]?.kv.modRevision ?? Infinity).toBeGreaterThan(covered);
+        expect(isCanceled && request.startRevision >= store.compactRevision).toBe(false);
+      }
+    });
+    fc.assert(property);
+  });
+
+  it.each(["new", "past"])(
+    "share one array of %s events only if they are equal, in any order",
+    (age) => {
+      const fixture = new StoreFixture();
+      const etcd = new EtcdWatches(fixture.store);
+      const write = (): void => {
+        fixture.put("b");
+        etcd.hub.publish(fixture.change.events);
+      };
+      if (age === "past") write();
+      const startRevision = 2;
+      const requests = [
+        requestOf("b", "", { startRevision }),
+        requestOf("b", "c", { startRevision }),
+        requestOf("a", "c", { startRevision }),
+        requestOf("b", "c", { startRevision, prevKv: true }),
+        requestOf("b", "c", { startRevision, fragment: true }),
+        requestOf("b", "c", { startRevision, filters: [WATCH_FILTER.noDelete] }),
+      ];
+      const clients = [...requests, ...requests].map((request) => etcd.add(request).client);
+      etcd.runDeferred();
+      if (age === "new") write();
+      const arrays = clients.map(({ responses }) => responses[1]!.events);
+      expect(arrays.map((events) => arrays.indexOf(events))).toEqual([
+        0, 1, 2, 3, 4, 5, 0, 1, 2, 3, 4, 5,
+      ]);
+    },
+  );
+});
+
 describe.each([
   ["etcd's protocol", readWithEtcd],
   ["client.kv", readWithPolls],
