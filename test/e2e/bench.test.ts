@@ -50,6 +50,12 @@ describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, (
     const { runs } = await runBenchmark<BenchReport>(name, ...flags);
     expect(runs.map(({ scenario }) => scenario)).toEqual([name]);
     expect(runs[0]!.measurements.filter(({ value }) => value > 0)).not.toEqual([]);
+    if (name !== "kv-reads") return;
+    const ratios = runs[0]!.measurements.filter(({ unit }) => unit === "times");
+    expect(ratios.map((ratio) => ratio.name)).toEqual([
+      ...["snapshot CPU, raft / etcd", "resume CPU, raft / etcd", "range rate, raft / etcd"],
+      ...["pages CPU, raft / etcd", "watchers rate, raft / etcd", "list CPU, raft / etcd"],
+    ]);
   });
 
   it.skipIf(noComparisonReason !== null)("compares raft with etcd and NATS", async () => {

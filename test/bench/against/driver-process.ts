@@ -16,15 +16,19 @@ import type { Load, Setup } from "./plan.ts";
 /**
  * The client to use. raft's own clients are imported from the file `library`, and find their
  * cluster through the environment. They run in Bun, or in Node.js if `inNode` is true. The Go
- * client spreads its connections over `endpoints`.
+ * client spreads its connections over `endpoints`, and its keys start with `prefix`, by default
+ * "/key/".
  */
 export type DriverOptions = Setup &
   (
     | { readonly client: "log" | "kv"; readonly library: string; readonly inNode?: boolean }
-    | { readonly client: "go"; readonly endpoints: readonly string[] }
+    | { readonly client: "go"; readonly endpoints: readonly string[]; readonly prefix?: string }
     | (Address & { readonly client: "nats" | "etcd over HTTP" })
     | (Address & { readonly client: "raft over HTTP"; readonly token: string })
   );
+
+/** A long operation, which driver.go repeats for the duration of a load. */
+export type LongCall = "list" | "pages" | "resume" | "snapshot";
 
 /** One step of a client process. */
 export interface DriverRequest extends Omit<Load, "call"> {
@@ -32,7 +36,7 @@ export interface DriverRequest extends Omit<Load, "call"> {
    * The step. "prepare" precedes each load of puts or gets, and "verify" follows it, so that
    * neither is measured. "fill" creates the keys and the watchers, and only driver.go supports it.
    */
-  readonly call: Load["call"] | "prepare" | "verify" | "fill";
+  readonly call: Load["call"] | LongCall | "prepare" | "verify" | "fill";
   /** The time after which a load starts no further operation. */
   readonly seconds: number;
 }

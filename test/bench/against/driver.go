@@ -3,10 +3,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math/rand"
 	"os"
 	"sort"
@@ -23,6 +26,10 @@ const (
 	maxTxnBytes = 200_000
 	// The number of keys that a range reads, if the store has that many.
 	rangeKeys = 100
+	// The number of keys in each page of "pages".
+	pageKeys = 500
+	// The number of watches that "resume" starts.
+	resumedWatches = 300
 )
 
 type request struct {
@@ -42,11 +49,14 @@ var (
 	ctx     = context.Background()
 	options struct {
 		Endpoints                      []string
+		Prefix                         string
 		Keys, Versions, Size, Watchers int
 	}
 	clients []*clientv3.Client
 	// The revision that results if each put since `prepare` took effect once.
 	expectedRevision int64
+	// The revisions of the store before the fill, and after it has written each key once.
+	initialRevision, filledRevision int64
 	// The number of keys that puts have created, if the store started without keys.
 	newKeys uint32
 	// The number of watchers of each key.
@@ -56,7 +66,7 @@ var (
 )
 
 func main() {
-	options.Versions = 1
+	options.Prefix, options.Versions = "/key/", 1
 	check(json.Unmarshal([]byte(os.Args[1]), &options))
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var next request
@@ -65,6 +75,8 @@ func main() {
 		handle := map[string]func(request) result{
 			"fill": fill, "prepare": prepare, "verify": verify,
 			"put": runLoad, "get": runLoad, "range": runLoad,
+			"list": repeat(list), "pages": repeat(readOldPages),
+			"resume": repeat(resumeWatches), "snapshot": repeat(saveSnapshot),
 		}
 		check(json.NewEncoder(os.Stdout).Encode(handle[next.Call](next)))
 	}
@@ -87,7 +99,7 @@ func connect(connections int) {
 }
 
 func keyOf(number int) string {
-	return fmt.Sprintf("/key/%07d", number)
+	return fmt.Sprintf("%s%07d", options.Prefix, number)
 }
 
 // Returns a random key of the store. If the store started without keys, returns a new one. New keys
@@ -96,7 +108,7 @@ func nextKey() string {
 	if options.Keys > 0 {
 		return keyOf(rand.Intn(options.Keys))
 	}
-	return fmt.Sprintf("/key/%010d", atomic.AddUint32(&newKeys, 1)*0x9e3779b1)
+	return fmt.Sprintf("%s%010d", options.Prefix, atomic.AddUint32(&newKeys, 1)*0x9e3779b1)
 }
 
 // Returns a value that starts with the number of the worker, so that a watcher can notify it.
@@ -109,7 +121,10 @@ func valueOf(worker int) string {
 
 // Creates all keys with their history, and then starts the watchers.
 func fill(load request) result {
-	for version := 0; version < options.Versions; version++ {
+	initialRevision = readRevision(clients[0])
+	putAllKeys(load)
+	filledRevision = readRevision(clients[0])
+	for version := 1; version < options.Versions; version++ {
 		putAllKeys(load)
 	}
 	for i := 0; i < options.Watchers; i++ {
@@ -212,6 +227,93 @@ func runLoad(load request) result {
 		}
 		return true
 	})
+}
+
+// Returns a load that runs a long operation at least once, and again until the time is over.
+func repeat(operate func()) func(request) result {
+	return func(load request) result {
+		end := time.Now().Add(time.Duration(load.Seconds * float64(time.Second)))
+		return runWorkers(1, func(_, step int) bool {
+			if step > 0 && time.Now().After(end) {
+				return false
+			}
+			operate()
+			return true
+		})
+	}
+}
+
+// Reads all keys with one request, as `etcdctl get --prefix` does.
+func list() {
+	readAllKeys(0, expectedRevision)
+}
+
+// Reads all keys in pages, at the revision at which the fill had written each of them once.
+func readOldPages() {
+	readAllKeys(pageKeys, filledRevision)
+}
+
+// Reads and checks all keys at a revision. A `limit` of 0 reads them as one page.
+func readAllKeys(limit, revision int64) {
+	end := clientv3.WithRange(clientv3.GetPrefixRangeEnd(options.Prefix))
+	read := 0
+	for more := true; more; {
+		page, err := clients[0].Get(ctx, keyOf(read), end, clientv3.WithLimit(limit), clientv3.WithRev(revision))
+		check(err)
+		if page.Count != int64(options.Keys-read) {
+			panic(fmt.Sprintf("the page from %s has the count %d", keyOf(read), page.Count))
+		}
+		for _, kv := range page.Kvs {
+			if string(kv.Key) != keyOf(read) || len(kv.Value) != options.Size || kv.ModRevision > revision {
+				panic(keyOf(read) + " is missing, or has the wrong size or revision")
+			}
+			read++
+		}
+		more = page.More
+	}
+	if read != options.Keys {
+		panic(fmt.Sprintf("the pages have %d keys instead of %d", read, options.Keys))
+	}
+}
+
+// Starts watches from the revision before the fill, as a client does after a long disconnection.
+// Each has its own range, whose only change is the latest put. Its event proves that the watch has
+// caught up.
+func resumeWatches() {
+	key := fmt.Sprintf("/quiet/%d/", expectedRevision)
+	_, err := clients[0].Put(ctx, key, "")
+	check(err)
+	expectedRevision++
+	watching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	runWorkers(resumedWatches, func(worker, step int) bool {
+		if step > 0 {
+			return false
+		}
+		end := clientv3.WithRange(fmt.Sprint(key, worker))
+		response := <-clients[0].Watch(watching, key, end, clientv3.WithRev(initialRevision))
+		check(response.Err())
+		if len(response.Events) != 1 || response.Events[0].Kv.ModRevision != expectedRevision {
+			panic(fmt.Sprintf("a watch of %s has received %v", key, response.Events))
+		}
+		return true
+	})
+}
+
+// Downloads a snapshot with the call of `etcdctl snapshot save`, and checks the hash at its end.
+func saveSnapshot() {
+	stream, err := clients[0].Snapshot(ctx)
+	check(err)
+	defer stream.Close()
+	file, err := io.ReadAll(stream)
+	check(err)
+	size := len(file) - sha256.Size
+	if size < options.Keys*options.Size {
+		panic(fmt.Sprintf("the snapshot has only %d bytes", len(file)))
+	}
+	if hash := sha256.Sum256(file[:size]); !bytes.Equal(hash[:], file[size:]) {
+		panic("the snapshot has the wrong hash")
+	}
 }
 
 // Calls `operate` in a loop in each worker, until it returns false because no work is left.

@@ -1,7 +1,9 @@
 /** The scenarios for the key-value store. Their parts are in `../kv/`. */
+import { noGoClientReason } from "../../support/etcd/go-build.ts";
 import { noEtcdReason } from "../../support/etcd/real-etcd.ts";
 import { FRESH_SETTINGS, measureFreshPuts } from "../kv/fresh.ts";
 import { IDLE_STORE_SETTINGS, measureIdleStore } from "../kv/idle-store.ts";
+import { measureReads, READ_STAGES } from "../kv/reads.ts";
 import { KEYS, measureKvSize } from "../kv/size.ts";
 import { measureSlowLink, SLOW_LINK_SETTINGS } from "../kv/slow-link.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
@@ -20,6 +22,14 @@ export const kvScenarios: readonly Scenario[] = [
     settings: { ...FRESH_SETTINGS, outstanding },
     run: (context, round) => measureFreshPuts(context, outstanding, round),
   })),
+  {
+    name: "kv-reads",
+    description: "ranges, pages, lists, watches and snapshots, beside a real etcd",
+    isDefault: false,
+    skipReason: () => noEtcdReason() ?? noGoClientReason(),
+    settings: { stages: READ_STAGES },
+    run: measureReads,
+  },
   {
     name: "kv-idle",
     description: "the CPU time that an idle store adds to log appends",
