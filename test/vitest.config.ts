@@ -39,7 +39,7 @@ export const GATE_FILES = [
   "test/e2e/http-failures.test.ts",
   "test/e2e/ipv6-guards.test.ts",
   "test/e2e/json.test.ts",
-  "test/e2e/kv.test.ts",
+  "test/e2e/kv{,-import-list}.test.ts",
   "test/e2e/limited-certificates{,-model}.test.ts",
   "test/e2e/local-users.test.ts",
   "test/e2e/lock{,-processes}.test.ts",

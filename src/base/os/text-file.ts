@@ -1,6 +1,6 @@
 /** Turns the bytes of a file that a person has saved, on any system, into text. */
 
-import { getBOMEncoding, legacyHookDecode } from "@exodus/bytes/encoding-lite.js";
+import { getBOMEncoding, legacyHookDecode, TextDecoder } from "@exodus/bytes/encoding-lite.js";
 
 /** The length of the longest byte order mark, which is that of UTF-8. */
 export const UTF8_MARK_BYTES = 3;
@@ -11,6 +11,19 @@ export const UTF8_MARK_BYTES = 3;
  */
 export function decodeTextFile(bytes: Uint8Array): string {
   return legacyHookDecode(bytes).replaceAll(/\r\n?/g, "\n");
+}
+
+/**
+ * Decodes a text file whose contents will be stored, so that no character may be replaced.
+ *
+ * @returns Null if the file is not valid UTF-8, or not valid UTF-16 after a mark that says so.
+ */
+export function decodeTextFileStrictly(bytes: Uint8Array): string | null {
+  try {
+    return new TextDecoder(getBOMEncoding(bytes) ?? "utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    return null;
+  }
 }
 
 /**

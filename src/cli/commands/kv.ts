@@ -10,7 +10,6 @@ import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
 import type { RaftCommand } from "../command.ts";
 import { clearStore } from "../kv/clear.ts";
 import { explainKvError } from "../kv/failures.ts";
-import { importSnapshot } from "../kv/import.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
 import { showOrSetQuota } from "../kv/quota.ts";
 import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
@@ -38,10 +37,11 @@ export const kvCommand: RaftCommand = {
     "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped. On a terminal, list and watch shorten a large value.",
     "With --offline, get and list read a backup or a stopped node, whose log may end with uncommitted writes. They load the whole store into memory. --revision then also reaches compacted revisions, as far back as the files go. If the key has been deleted, the error names the revision and the time of the deletion.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
-    "Under `raft lock`, put and delete take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
+    "Under `raft lock`, put, delete and the import of a list take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
-    "`kv import FILE` loads a file from `etcdctl snapshot save` into a store that has no keys. It needs the cluster key. See `raft help etcd move-from-etcd`.",
+    "`kv import FILE` writes the keys from the output of `kv list --json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
+    "FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `\`kv clear\` permanently deletes all keys, leases and history, after confirmation. ${STATE_MACHINES_WARNING} Revisions continue at a higher number. The command needs the cluster key, and works even if the store has stopped or the disks are full.`,
     "`kv clear` leaves the old writes in the log, where `raft log --all` shows them. See `raft help operations deleting-is-not-erasing`.",
@@ -103,7 +103,10 @@ export const kvCommand: RaftCommand = {
       ["put", "Prints {key, revision, lease}"],
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
       ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
-      ["import", "Prints {keys, leases, dataBytes, revision, oldestRevision}"],
+      [
+        "import",
+        "Prints {keys, skipped: {leased, snapshots}, transactions, revision} for a list, and {keys, leases, dataBytes, revision, oldestRevision} for a snapshot",
+      ],
       ["defrag", "Prints {snapshot}, which is false if the store has never been used"],
       ["clear", "Prints {revision} of the empty store, which is null if it has never been used"],
       [
@@ -144,7 +147,7 @@ export const kvCommand: RaftCommand = {
       options: ["prefix", "from", "count"],
     },
     { usage: "quota [SIZE]", summary: "Show or change the limit on the store's size" },
-    { usage: "import FILE", summary: "Load a snapshot of etcd" },
+    { usage: "import FILE", summary: "Load a list of keys, or a snapshot of etcd" },
     { usage: "defrag", summary: "Write a snapshot of the store now" },
     {
       usage: "clear",
@@ -165,6 +168,7 @@ export const kvCommand: RaftCommand = {
     ["kv get color --offline /mnt/nas/raft", "Read the value from a backup"],
     ["kv delete --prefix app/", 'Delete all keys that start with "app/"'],
     ["kv quota 1GB", "Let the store hold up to 1 GB"],
+    ["kv import app.json", 'Write the keys that "kv list app/ --json" has printed'],
     ["kv import etcd.db", "Load the keys of an etcd snapshot"],
     ["kv defrag", "Write a snapshot, for example before a trim"],
     ["kv clear", "Delete everything in the store, after confirmation"],
@@ -183,7 +187,8 @@ export const kvCommand: RaftCommand = {
       return getKeysOffline(request, offlineDirectory, context);
     }
     if (action === "import") {
-      return withClient(args, context, (client) => importSnapshot(request, client, context), {
+      const { importFile } = await import("../kv/import.ts");
+      return withClient(args, context, (client) => importFile(request, client, context), {
         defaultTimeoutMs: IMPORT_TIMEOUT_MS,
         reportsLongWait: false,
       });

@@ -1,121 +1,53 @@
-/** Implements `raft kv import`. */
+/** Opens the input of `raft kv import`, which is either a list of keys or a snapshot of etcd. */
 
-import { dirname } from "node:path";
-import { printableJson, shellQuote } from "../../base/text.ts";
-import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
-import { randomSenderId } from "../../base/os/entropy.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
-import type { ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";
-import type { ImportPhase } from "../../kv/etcd/snapshot-file/importer.ts";
-import type { SnapshotSummary } from "../../kv/etcd/snapshot-file/reader.ts";
-import { absolutePath } from "../../client/lookup/paths.ts";
 import type { DiskFile } from "../../base/os/disk.ts";
-import { systemEntropy } from "../../base/os/entropy.ts";
-import { isDirectory, isRegularFile, realPath, checkAccess } from "../../base/os/file-system.ts";
+import { checkAccess, isDirectory, isRegularFile, realPath } from "../../base/os/file-system.ts";
 import { openInputFile } from "../../base/os/real-disk.ts";
-import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
-import { requiredQuotaBytes, type RevisionRange } from "../../formats/kv/import.ts";
-import { MAX_QUOTA_BYTES } from "../../formats/kv/limits.ts";
+import { decodeTextFile } from "../../base/os/text-file.ts";
+import { absolutePath } from "../../client/lookup/paths.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { tryInspect } from "../host/local-nodes.ts";
+import { importList } from "./import-list.ts";
+import { formatInputAdvice, formatRestoreAdvice, importSnapshot } from "./import-snapshot.ts";
+import { MAX_LIST_BYTES } from "./key-list.ts";
+import { readInput } from "./operations.ts";
 import type { KvRequest } from "./request.ts";
 
-/** The interval between lines of progress if standard error is not a terminal. */
-const PROGRESS_LINE_INTERVAL_MS = 2_000;
-/** The factor by which a suggested quota exceeds the need, so that the store can still grow. */
-const QUOTA_MARGIN = 1.25;
-const SAVE_COMMAND = "etcdctl snapshot save FILE";
+/** The number of bytes at the start of the input in which a list must begin. */
+const START_BYTES = 4_096;
 
-const PHASE_LABELS: Readonly<Record<ImportPhase, string>> = {
-  checksum: "Verifying the checksum",
-  check: "Checking the keys",
-  send: "Importing",
-  commit: "Committing",
-};
+const NOT_A_FILE = "a snapshot must be a regular file, because it is read more than once";
 
-/** Imports the snapshot file that `request.key` names into the empty store. */
-export async function importSnapshot(
+/** Imports the file that `request.key` names, or standard input if that is "-". */
+export async function importFile(
   request: KvRequest,
   commandClient: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { client, suggestions } = commandClient;
-  // Load this code only now, so that the other subcommands start quickly.
-  const { ImportError } = await import("../../kv/etcd/snapshot-file/errors.ts");
-  const { Importer } = await import("../../kv/etcd/snapshot-file/importer.ts");
-  const { SnapshotFile } = await import("../../kv/etcd/snapshot-file/reader.ts");
-  const { clock, signal, terminal } = context;
-  const path = request.key;
-  const file = openFile(path, commandClient.suggestions, context);
-  const progress = new Progress(context);
-  let summary: SnapshotSummary | null = null;
-  let revisions: RevisionRange;
+  const { suggestions } = commandClient;
+  if (request.key === "-") {
+    const bytes = await readInput(context, "the list", MAX_LIST_BYTES);
+    if (bytes === null || startsAsJson(bytes))
+      return importList(request, bytes, commandClient, context);
+    const reason = bytes.length === 0 ? "it is empty" : `it is not JSON, and ${NOT_A_FILE}`;
+    throw inputError("standard input", reason, formatInputAdvice(suggestions));
+  }
+  const file = openFile(request.key, suggestions, context);
   try {
-    const id = randomSenderId(systemEntropy);
-    const onProgress = progress.show.bind(progress);
-    const importer = new Importer(new SnapshotFile(file), {
-      kv: client.kv,
-      clock,
-      id,
-      signal,
-      onProgress,
-    });
-    summary = await importer.check();
-    revisions = await importer.run(summary);
-  } catch (error) {
-    if (!(error instanceof ImportError))
-      throw explainInterruption(error, progress.phase, commandClient, signal);
-    const { code } = error;
-    const remedy =
-      (code === "NOT_A_SNAPSHOT"
-        ? formatRestoreAdvice(dirname(path), suggestions, context)
-        : null) ?? formatRemedy(code, summary, suggestions);
-    const exitCode =
-      code === "SNAPSHOT_CORRUPT"
-        ? EXIT.corrupt
-        : code === "IMPORT_CANCELED"
-          ? EXIT.notApplied
-          : EXIT.rejected;
-    throw new CommandError(
-      `cannot import ${path}: ${error.message}\nNothing was imported. ${remedy}`,
-      exitCode,
-      { code },
-    );
+    if (!startsAsJson(file.readSync(0, START_BYTES)))
+      return await importSnapshot(request, file, commandClient, context);
+    const bytes = file.size() > MAX_LIST_BYTES ? null : file.readSync(0, file.size());
+    return await importList(request, bytes, commandClient, context);
   } finally {
-    terminal.showProgress("");
     file.close();
   }
-  await printResult(request, summary, revisions, context);
-  return EXIT.success;
 }
 
-/** Shows the progress in one line on a terminal, and elsewhere in a new line every few seconds. */
-class Progress {
-  phase: ImportPhase = "checksum";
-  readonly #context: CommandContext;
-  #lastLineMs: number;
-
-  constructor(context: CommandContext) {
-    this.#context = context;
-    this.#lastLineMs = context.clock.monotonicMs();
-  }
-
-  show(phase: ImportPhase, fraction: number): void {
-    const { terminal, clock } = this.#context;
-    const text = `${PHASE_LABELS[phase]}${phase === "commit" ? "" : `: ${Math.floor(fraction * 100)}%`}`;
-    this.phase = phase;
-    terminal.showProgress(text);
-    if (
-      terminal.stderrIsTerminal ||
-      clock.monotonicMs() < this.#lastLineMs + PROGRESS_LINE_INTERVAL_MS
-    )
-      return;
-    this.#lastLineMs = clock.monotonicMs();
-    terminal.printMessage(text);
-  }
+/** Tells a list from a snapshot, whose first bytes are zero. */
+function startsAsJson(bytes: Uint8Array): boolean {
+  return /^\s*[{[]/.test(decodeTextFile(bytes.subarray(0, START_BYTES)));
 }
 
 function openFile(
@@ -126,127 +58,17 @@ function openFile(
   const absolute = absolutePath(context.machine, path);
   checkAccess(absolute, false);
   if (isRegularFile(absolute)) return openInputFile(absolute);
-  const isMissing = path !== "-" && !path.startsWith("/dev/") && realPath(absolute) === null;
+  const isMissing = !path.startsWith("/dev/") && realPath(absolute) === null;
   const reason = isDirectory(absolute)
-    ? "it is a directory, and not a snapshot file"
+    ? "it is a directory, and not a file"
     : isMissing
       ? "the file does not exist"
-      : "the snapshot must be a regular file, because it is read more than once";
-  const remedy =
-    formatRestoreAdvice(path, suggestions, context) ??
-    advice("To save a snapshot of etcd:", SAVE_COMMAND);
-  throw new CommandError(`cannot import ${path}: ${reason}\n${remedy}`, EXIT.usage, {
-    code: "NOT_A_SNAPSHOT",
-  });
+      : `${NOT_A_FILE}\nTo read a list from a pipe, give - as the file.`;
+  const remedy = formatRestoreAdvice(path, suggestions, context) ?? formatInputAdvice(suggestions);
+  throw inputError(path, reason, remedy);
 }
 
-/** Returns advice if `directory` is a backup of raft, and otherwise null. */
-function formatRestoreAdvice(
-  directory: string,
-  suggestions: CommandSuggestions,
-  { machine }: CommandContext,
-): string | null {
-  if (tryInspect(absolutePath(machine, directory))?.isBackup !== true) return null;
-  return advice(
-    "This is a backup of raft. To create a cluster from it:",
-    suggestions.command(`restore ${shellQuote(directory)} --id 1`),
-  );
-}
-
-function formatRemedy(
-  code: ImportErrorCode,
-  summary: SnapshotSummary | null,
-  suggestions: CommandSuggestions,
-): string {
-  switch (code) {
-    case "NOT_A_SNAPSHOT":
-      return advice(
-        "If the file is compressed, unpack it. To save a snapshot of etcd:",
-        SAVE_COMMAND,
-      );
-    case "SNAPSHOT_CORRUPT":
-      return advice("Copy the file again, or save a new snapshot:", SAVE_COMMAND);
-    case "CHECKSUM_MISSING":
-      return advice("Start etcd on its data directory, and save a snapshot:", SAVE_COMMAND);
-    case "AUTH_ENABLED":
-      return advice(
-        `Give each of its users a certificate from '${suggestions.command("key cert NAME --prefix PREFIX")}' instead. Then disable authentication in etcd, and save a new snapshot:`,
-        "etcdctl --user root auth disable",
-        SAVE_COMMAND,
-      );
-    case "TOO_LARGE":
-      return "In etcd, delete or shorten the value, compact the history, and save a new snapshot.";
-    case "REVISION_TOO_HIGH":
-      return "To copy the keys without their revisions, use 'etcdctl make-mirror'.";
-    case "STORE_FULL":
-      return formatQuotaAdvice(summary!, suggestions);
-    case "STORE_NOT_EMPTY":
-      return advice(
-        `The second command below deletes all keys. ${STATE_MACHINES_WARNING} List the keys first:`,
-        suggestions.command("kv list --keys-only"),
-        `${suggestions.command("kv delete")} --prefix ""`,
-      );
-    case "IMPORT_CANCELED":
-      return "Stop the store's other clients, and then retry.";
-  }
-}
-
-function formatQuotaAdvice(summary: SnapshotSummary, suggestions: CommandSuggestions): string {
-  const requiredBytes = requiredQuotaBytes(summary);
-  const sizes = `The file has ${formatSize(summary.dataBytes)} of keys and ${formatSize(summary.historyBytes)} of history.`;
-  if (requiredBytes > MAX_QUOTA_BYTES)
-    return `${sizes} That exceeds the largest quota, 2 GiB. In etcd, delete keys or compact the history, and save a new snapshot.`;
-  const megabytes = Math.ceil((requiredBytes * QUOTA_MARGIN) / 1e6);
-  const quota = megabytes * 1e6 > MAX_QUOTA_BYTES ? "2GiB" : `${megabytes}MB`;
-  return advice(`${sizes} To raise the quota:`, suggestions.command(`kv quota ${quota}`));
-}
-
-/** Explains Ctrl-C or a failure of the cluster. Returns other errors unchanged. */
-function explainInterruption(
-  error: unknown,
-  phase: ImportPhase,
-  { explain, suggestions }: CommandClient,
-  signal: AbortSignal,
-): unknown {
-  if (phase === "commit" && isRaftError(error))
-    return new CommandError(
-      `outcome unknown: the cluster has not confirmed the commit of the import\n${advice("The store gets either all of the keys or none. To check:", suggestions.command("kv list --keys-only"))}`,
-      EXIT.outcomeUnknown,
-      { code: "OUTCOME_UNKNOWN" },
-    );
-  if (signal.aborted)
-    return new CommandError("the import was interrupted\nNothing was imported.", EXIT.interrupted, {
-      code: "ABORTED",
-    });
-  if (!isRaftError(error)) return error;
-  // The import failed before its final commit step, so the store's keys are unchanged whether or
-  // not the last request was applied. Report that a retry is safe.
-  if (error.code === "OUTCOME_UNKNOWN")
-    return new CommandError(
-      `the store stopped responding during the import\n${SAFE_TO_RETRY}`,
-      EXIT.notApplied,
-      { code: "NO_RESPONSE" },
-    );
-  const { message, exitCode, details } = explain(error) as CommandError;
-  return new CommandError(message, exitCode, { ...details, code: error.code });
-}
-
-async function printResult(
-  { format }: KvRequest,
-  summary: SnapshotSummary,
-  { revision, compactRevision }: RevisionRange,
-  { terminal }: CommandContext,
-): Promise<void> {
-  const { keys, leases, dataBytes } = summary;
-  const oldestRevision = Math.max(1, compactRevision);
-  if (compactRevision > summary.compactRevision)
-    terminal.printMessage(
-      labeled(
-        "warning",
-        `the history before revision ${oldestRevision} was left out, because this store had already used those revisions\nEvery key still has the revision at which etcd wrote it.`,
-      ),
-    );
-  const text = `Imported ${formatCount(keys, "key")} and ${formatCount(leases, "lease")} (${formatSize(dataBytes)}).\nThe store is at revision ${revision}, and has the history from revision ${oldestRevision}.`;
-  const json = { keys, leases, dataBytes, revision, oldestRevision };
-  await terminal.writeOutput(`${format === "json" ? printableJson(json) : text}\n`);
+function inputError(source: string, reason: string, remedy: string): CommandError {
+  const message = `cannot import ${source}: ${reason}\n${remedy}`;
+  return new CommandError(message, EXIT.usage, { code: "NOT_A_SNAPSHOT" });
 }

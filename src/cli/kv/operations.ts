@@ -25,7 +25,7 @@ export async function putKey(
   lock: HeldLock | undefined,
 ): Promise<ExitCode> {
   const { key, condition, ttlSeconds } = request;
-  const value = request.value ?? (await readInput(context));
+  const value = request.value ?? (await readValue(context));
   const ttlMs = ttlSeconds === null ? undefined : ttlSeconds * 1_000;
   const options = { ...condition, ttlMs, lock, signal: context.signal };
   const { revision, lease = null } = await kv.put(key, value, options);
@@ -157,29 +157,44 @@ export function keyNotFoundError(request: KvRequest): CommandError {
 }
 
 /**
- * Reads the value from standard input. An input that is too long is not read to its end.
+ * Reads all of standard input. Returns null, without reading to the end, if it exceeds `maxBytes`.
  *
- * @throws {UsageError} If the input is empty, as it is if the command before a pipe has failed.
+ * @param subject - What a user at a terminal is asked to enter, such as "the value".
  */
-async function readInput({ terminal }: CommandContext): Promise<Uint8Array> {
-  if (terminal.stdinIsTerminal) terminal.printMessage("Enter the value, then press Ctrl-D.");
+export async function readInput(
+  { terminal }: CommandContext,
+  subject: string,
+  maxBytes: number,
+): Promise<Uint8Array | null> {
+  if (terminal.stdinIsTerminal) terminal.printMessage(`Enter ${subject}, then press Ctrl-D.`);
   const chunks: Uint8Array[] = [];
   let bytes = 0;
   for await (const chunk of terminal.input) {
     bytes += chunk.length;
-    if (bytes > MAX_REQUEST_BYTES)
-      throw new CommandError(
-        `the value is too large: a request is limited to ${MAX_REQUEST_BYTES} bytes, including the key and a few bytes of encoding\nNothing was changed. Split the value among several keys.`,
-        EXIT.rejected,
-        { code: "TOO_LARGE" },
-      );
+    if (bytes > maxBytes) return null;
     chunks.push(chunk);
   }
-  if (bytes === 0) {
+  return Buffer.concat(chunks);
+}
+
+/**
+ * Reads the value from standard input.
+ *
+ * @throws {UsageError} If the input is empty, as it is if the command before a pipe has failed.
+ */
+async function readValue(context: CommandContext): Promise<Uint8Array> {
+  const value = await readInput(context, "the value", MAX_REQUEST_BYTES);
+  if (value === null)
+    throw new CommandError(
+      `the value is too large: a request is limited to ${MAX_REQUEST_BYTES} bytes, including the key and a few bytes of encoding\nNothing was changed. Split the value among several keys.`,
+      EXIT.rejected,
+      { code: "TOO_LARGE" },
+    );
+  if (value.length === 0) {
     const nextStep = 'Nothing was changed. To store an empty value, give "" in place of -.';
     throw new UsageError(`standard input is empty\n${nextStep}`, false);
   }
-  return Buffer.concat(chunks);
+  return value;
 }
 
 async function print(

@@ -1,0 +1,165 @@
+/** Imports the output of `raft kv list --json`, with ordinary transactions. */
+
+import { decodeTextFileStrictly } from "../../base/os/text-file.ts";
+import { printableJson } from "../../base/text.ts";
+import { isRaftError, type RaftError } from "../../client/errors.ts";
+import type { KvClient, KvWriteOptions } from "../../client/kv/types.ts";
+import { advice, formatCount, formatSize, lines } from "../../diagnostics/format.ts";
+import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
+import { inheritedFence } from "../cluster/inherited-cluster.ts";
+import type { CommandClient } from "../cluster/with-client.ts";
+import type { CommandContext } from "../command.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { ImportProgress } from "./import-progress.ts";
+import {
+  type KeyList,
+  KeyListError,
+  MAX_LIST_BYTES,
+  parseKeyList,
+  type Put,
+  toTransactions,
+} from "./key-list.ts";
+import type { KvRequest } from "./request.ts";
+
+/** The number of transactions in flight. Together they have at most 12 MiB. */
+const MAX_IN_FLIGHT = 8;
+
+/** What the transactions of an import have achieved. */
+interface Outcome {
+  /** The number of keys whose transactions the store has confirmed. */
+  keys: number;
+  /** The revision of the last of those transactions, or null if there was none. */
+  revision: number | null;
+  /** The errors of the failed transactions. No transaction starts after the first failure. */
+  readonly errors: RaftError[];
+}
+
+/**
+ * Checks a whole list, and then writes its keys.
+ *
+ * @param bytes - The list, or null if it exceeds {@link MAX_LIST_BYTES}.
+ */
+export async function importList(
+  request: KvRequest,
+  bytes: Uint8Array | null,
+  commandClient: CommandClient,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const { terminal, signal, machine } = context;
+  const lock = inheritedFence(commandClient.cluster, machine.environment);
+  let list: KeyList;
+  let transactions: Put[][];
+  try {
+    list = parseKeyList(decodeList(bytes));
+    transactions = toTransactions(list.puts, lock);
+  } catch (error) {
+    if (!(error instanceof KeyListError)) throw error;
+    const source = request.key === "-" ? "standard input" : request.key;
+    const message = `cannot import ${source}: ${error.message}\nNothing was imported. ${error.remedy}`;
+    throw new CommandError(message, EXIT.rejected, { code: error.code });
+  }
+  const total = list.puts.length;
+  if (transactions.length > 1)
+    terminal.printMessage(
+      `The ${formatCount(total, "key")} need ${transactions.length} transactions, so the import is not atomic. If it stops early, run it again.`,
+    );
+  const progress = new ImportProgress(context);
+  const outcome = await write(commandClient.client.kv, transactions, { lock, signal }, (keys) =>
+    progress.show("Importing", keys / total),
+  ).finally(() => progress.clear());
+  if (outcome.errors.length > 0)
+    throw explainFailure(outcome, total, transactions.length === 1, commandClient, signal);
+  const { keys, revision } = outcome;
+  const json = { keys, skipped: list.skipped, transactions: transactions.length, revision };
+  const text = formatResult(outcome, list);
+  await terminal.writeOutput(`${request.format === "json" ? printableJson(json) : text}\n`);
+  return EXIT.success;
+}
+
+function decodeList(bytes: Uint8Array | null): string {
+  if (bytes === null)
+    throw new KeyListError(
+      `the list is larger than ${formatSize(MAX_LIST_BYTES)}`,
+      "Import it in parts, from lists of longer prefixes, or from lists with --start and --end.",
+      "TOO_LARGE",
+    );
+  const text = decodeTextFileStrictly(bytes);
+  if (text === null) throw new KeyListError("the list is not valid UTF-8", "Save it as UTF-8.");
+  return text;
+}
+
+/** Runs the transactions, several at a time, and returns when none is in flight any more. */
+async function write(
+  kv: KvClient,
+  transactions: readonly (readonly Put[])[],
+  options: KvWriteOptions,
+  onProgress: (keys: number) => void,
+): Promise<Outcome> {
+  const outcome: Outcome = { keys: 0, revision: null, errors: [] };
+  let next = 0;
+  const writeRemaining = async (): Promise<void> => {
+    while (next < transactions.length && outcome.errors.length === 0) {
+      const success = transactions[next++]!;
+      try {
+        const { revision } = await kv.transaction({ success }, options);
+        outcome.keys += success.length;
+        outcome.revision = Math.max(outcome.revision ?? 0, revision);
+        onProgress(outcome.keys);
+      } catch (error) {
+        if (!isRaftError(error)) throw error;
+        outcome.errors.push(error);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: MAX_IN_FLIGHT }, writeRemaining));
+  return outcome;
+}
+
+/** Returns the error that says why the import stopped, and which part of it has taken effect. */
+function explainFailure(
+  { keys, errors }: Outcome,
+  total: number,
+  isAtomic: boolean,
+  { explain, suggestions }: CommandClient,
+  signal: AbortSignal,
+): CommandError {
+  const { code } = errors[0]!;
+  const isUncertain = errors.some((error) => error.code === "OUTCOME_UNKNOWN");
+  const cause = explain(errors[0], false) as CommandError;
+  const imported = `${keys} of ${formatCount(total, "key")}`;
+  const effect = !isUncertain
+    ? keys === 0
+      ? "Nothing was imported."
+      : `Only ${imported} were imported.`
+    : isAtomic
+      ? "The store gets either all of the keys or none."
+      : `At least ${imported} were imported.`;
+  const remedy =
+    code === "STORE_FULL"
+      ? advice(
+          `Delete keys or raise the quota${suggestions.adminPlace}, and then run the import again:`,
+          `${suggestions.command("kv quota")} SIZE`,
+        )
+      : cause.exitCode !== EXIT.rejected && "It is safe to run the import again.";
+  const message = lines(
+    signal.aborted ? "the import was interrupted" : cause.message,
+    [effect, remedy].filter(Boolean).join(" "),
+  );
+  // The exit codes 3 and 4 would promise that nothing has changed.
+  const isPartial = isUncertain || (keys > 0 && cause.exitCode !== EXIT.rejected);
+  return isPartial
+    ? new CommandError(message, EXIT.outcomeUnknown, { code: "OUTCOME_UNKNOWN", keys })
+    : new CommandError(message, cause.exitCode, { ...cause.details, code, keys });
+}
+
+function formatResult({ keys, revision }: Outcome, { skipped }: KeyList): string {
+  return lines(
+    revision === null
+      ? "Imported no keys."
+      : `Imported ${formatCount(keys, "key")}. The store is at revision ${revision}.`,
+    skipped.leased > 0 &&
+      `Skipped ${formatCount(skipped.leased, "key")} with a lease, because an imported key would never expire.`,
+    skipped.snapshots > 0 &&
+      `Skipped ${formatCount(skipped.snapshots, "key")} below ${SNAPSHOTS_PREFIX}, because the snapshot of a state machine fits only its own log.`,
+  );
+}
