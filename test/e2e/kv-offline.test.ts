@@ -40,6 +40,8 @@ describe("raft kv --offline", () => {
       ["get", "app/", "--prefix", "--revision", "3", "--json"],
       ["list"],
       ["list", "none/", "--json"],
+      ["list", "--start", "app/d", "--end", "other"],
+      ["list", "app/", "--limit", "1", "--json"],
       ["list", "app/", "--keys-only", "--json"],
     ];
     const runAll = (...flags: string[]) =>

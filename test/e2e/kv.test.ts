@@ -110,6 +110,57 @@ describe("raft kv", () => {
     );
   });
 
+  it("lists the keys from --start up to --end, within the prefix", async () => {
+    await Promise.all(["due", "due/1", "due/2", "due/3", "due0"].map((key) => put(key, "x")));
+    const list = (...args: string[]) => mustKv("list", "due/", "--keys-only", ...args);
+    expect(await list("--start", "due/2")).toBe("due/2\ndue/3\n");
+    expect(await list("--start", "a", "--end", "due/2")).toBe("due/1\n");
+    expect(await list("--start", "due/3", "--end", "due/1")).toBe("");
+    expect(await json("list", "due/", "--limit", "3")).not.toHaveProperty("nextBase64");
+    expect(await json("list", "due/", "--limit", "2")).toMatchObject({ next: "due/3" });
+  });
+
+  it("continues a list that --limit has cut, at its revision and at any key", async () => {
+    const suffixes = ["", "\0", "\n", " $'", "\xef\xbf\xbd", "\xfe", "\xff"];
+    const keys = suffixes.map((suffix) => Buffer.from(`-cut/${suffix}`, "latin1"));
+    const values = keys.map((_, number) => `${number}`);
+    const putAll = () => Promise.all(keys.map((key, number) => store.put(key, `${number}`)));
+    const removeAll = () => store.delete({ prefix: "-cut/" });
+
+    await putAll();
+    const fromJson: string[] = [];
+    for (let options: string[] | null = []; options !== null; await removeAll()) {
+      const {
+        revision,
+        keys: page,
+        nextBase64,
+      } = JSON.parse(await mustKv("list", "--json", "--limit", "2", ...options, "--", "-cut/")) as {
+        revision: number;
+        keys: { value: string }[];
+        nextBase64?: string;
+      };
+      fromJson.push(...page.map(({ value }) => value));
+      options = nextBase64 ? ["--revision", `${revision}`, "--start-base64", nextBase64] : null;
+    }
+    expect(fromJson).toEqual(values);
+
+    await putAll();
+    let text = "";
+    for (let options: string | undefined = "--limit 1"; options !== undefined; await removeAll()) {
+      const { stdout, stderr } = await shell(`raft kv list ${options} -- -cut/`);
+      text += stdout;
+      options = /^ +(--revision .*)$/m.exec(stderr)?.[1];
+    }
+    expect(text.match(/(?<=\t).*/g)).toEqual(values);
+  });
+
+  it("prints valid JSON if --limit ends a list exactly at the end of a page", async () => {
+    const keys = await putLargeKeys("edge/");
+    // Three of these values fill a page.
+    const expected = { keys: keys.slice(0, 3).map((key) => ({ key })), next: keys[3] };
+    expect(await json("list", "edge/", "--limit", "3")).toMatchObject(expected);
+  });
+
   it("suggests --prefix for a key that ends with a slash", async () => {
     await expectFailure(fixture, ["kv", "get", "folder/"], 9, "add --prefix");
     const from = `--from=${await put("folder/", "x")}`;

@@ -285,6 +285,10 @@ export const FLAGS = {
     "the current revision",
   ),
   "keys-only": booleanFlag("For list: print the keys without their values"),
+  start: valueFlag("KEY", "For list: print only this key and those after it", "none"),
+  "start-base64": valueFlag("BASE64", "For list: like --start, with the key in base64", "none"),
+  end: valueFlag("KEY", "For list: print only the keys before this one", "none"),
+  limit: valueFlag("N", "For list: print at most this many keys", "unlimited"),
   "if-absent": booleanFlag("For put: store the value only if the key does not exist"),
   "if-value": valueFlag(
     "VALUE",

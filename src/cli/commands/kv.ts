@@ -35,6 +35,7 @@ export const kvCommand: RaftCommand = {
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, which must not be empty. A put without --ttl makes an expiring key permanent. To renew a key, put it again with --ttl and --if-value.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal.",
     "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped. On a terminal, list and watch shorten a large value.",
+    "--start and --end take whole keys, with the prefix. If --limit cuts the list, a note on standard error gives the options that continue it at the same revision.",
     "With --offline, get and list read a backup or a stopped node, whose log may end with uncommitted writes. They load the whole store into memory. --revision then also reaches compacted revisions, as far back as the files go. If the key has been deleted, the error names the revision and the time of the deletion.",
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "Under `raft lock`, put, delete and the import of a list take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
@@ -56,7 +57,7 @@ export const kvCommand: RaftCommand = {
     dashAdvice: DASH_ADVICE,
   },
   args: {
-    ...pickFlags("prefix", "revision", "keys-only"),
+    ...pickFlags("prefix", "revision", "keys-only", "start", "start-base64", "end", "limit"),
     offline: customFlag(
       "offline",
       "For get and list: read from a backup or from the data directory of a stopped node, instead of from a running cluster",
@@ -99,6 +100,10 @@ export const kvCommand: RaftCommand = {
         "list, get --prefix",
         "Prints {revision, keys}: the store's revision and a list of such objects",
       ],
+      [
+        "next, nextBase64",
+        "In a list that --limit has cut: the first key left out, for --start or --start-base64. next is absent if the key is not valid UTF-8",
+      ],
       ["watch", 'Adds type, which is "put" or "delete"; a delete has only key and revision'],
       ["put", "Prints {key, revision, lease}"],
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
@@ -134,7 +139,7 @@ export const kvCommand: RaftCommand = {
     {
       usage: "list [PREFIX]",
       summary: "Print keys and their values",
-      options: ["keys-only", "revision", "offline"],
+      options: ["keys-only", "start", "start-base64", "end", "limit", "revision", "offline"],
     },
     {
       usage: "delete KEY",
@@ -160,6 +165,7 @@ export const kvCommand: RaftCommand = {
     ["kv put color blue", 'Store "blue" under the key "color"'],
     ["kv get color", "Print the value"],
     ["kv list app/ --keys-only", 'List only the keys that start with "app/", without values'],
+    ["kv list app/ --start app/m --limit 100", 'List up to 100 of those keys, from "app/m" on'],
     ["kv watch --prefix app/", 'Print every change to the keys that start with "app/"'],
     ["kv delete color", 'Delete the key "color"'],
     ["kv put color red --if-value blue", "Change the value only if it is still blue"],

@@ -10,7 +10,7 @@ import type { CommandClient } from "../cluster/with-client.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
 import { keyValueJson } from "./keys.ts";
-import type { KvRequest } from "./request.ts";
+import { formatRangeOptions, type KvRequest } from "./request.ts";
 
 /** The maximum number of terminal columns of a value that an error message repeats. */
 const MAX_ECHO_COLUMNS = 60;
@@ -48,9 +48,10 @@ function conditionFailedError(key: string, current: KvEntry | null): CommandErro
 /** Returns the advice that replaces the library's, or null to keep the library's. */
 function formatRemedy(
   { code }: RaftError,
-  { action, key, isPrefix, revision }: KvRequest,
+  request: KvRequest,
   suggestions: CommandSuggestions,
 ): string | null {
+  const { action, key, isPrefix, revision } = request;
   if (action === "quota" && code === "OUTCOME_UNKNOWN")
     return advice("The quota may have been changed. To check:", suggestions.command("kv quota"));
   if (action === "quota" && code === "STORE_FULL")
@@ -61,7 +62,7 @@ function formatRemedy(
   if (action === "clear" && code === "OUTCOME_UNKNOWN")
     return advice("The store may have been emptied. To check:", suggestions.command("kv quota"));
   const command = suggestions.command(isPrefix ? "kv list" : "kv get");
-  const read = `${command}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
+  const read = `${command}${formatRangeOptions(request)}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
   if (code === "OUTCOME_UNKNOWN" && action !== "defrag")
     return advice(
       "The change may have been applied, or may still be applied later. To check:",

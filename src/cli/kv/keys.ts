@@ -25,7 +25,10 @@ export function formatListedValue(bytes: Uint8Array, { stdoutIsTerminal }: Termi
 }
 
 /** Returns the field `name` with the text, or `nameBase64` if the bytes are not valid UTF-8. */
-export function fieldJson(name: "key" | "value", bytes: Uint8Array): Record<string, string> {
+export function fieldJson(
+  name: "key" | "value" | "next",
+  bytes: Uint8Array,
+): Record<string, string> {
   const text = decodeUtf8(bytes);
   return text === null
     ? { [`${name}Base64`]: Buffer.from(bytes).toString("base64") }

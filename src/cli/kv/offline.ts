@@ -2,7 +2,7 @@
 
 import { formatList } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
-import { toEntry, toRange, toRangeQuery } from "../../client/kv/conversions.ts";
+import { toEntry, toKeyRange, toListQuery, toRangeQuery } from "../../client/kv/conversions.ts";
 import { readListPages } from "../../client/kv/list-pages.ts";
 import type { KvEntry, KvList } from "../../client/kv/types.ts";
 import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
@@ -12,6 +12,7 @@ import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import type { RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
+import type { StoreQuery } from "../../formats/kv/queries.ts";
 import { incompleteReasonOf } from "../../formats/store-log.ts";
 import { findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import {
@@ -30,7 +31,7 @@ import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { type OfflineSource, openOfflineLog, runLogSteps } from "../host/offline-log.ts";
 import { formatUnfinishedRun } from "../output/log-defects.ts";
 import { keyNotFoundError, printKeys, printValue } from "./operations.ts";
-import { type KvRequest, selectorOf } from "./request.ts";
+import { formatRangeOptions, type KvRequest, listOptionsOf } from "./request.ts";
 
 /**
  * The latest evidence of a key that no longer exists: its deletion, or the end of an earlier
@@ -45,12 +46,15 @@ export async function getKeysOffline(
   context: CommandContext,
 ): Promise<ExitCode> {
   const source = openOfflineLog(path, context);
-  const { keysOnly, revision } = request;
-  const range = { ...EMPTY_RANGE, ...toRange(selectorOf(request)), keysOnly };
+  const { revision, start, end } = request;
+  const query = request.isPrefix
+    ? toListQuery({ prefix: request.key }, listOptionsOf(request))
+    : toRangeQuery(toKeyRange(request.key), 0, 1);
+  const range = { ...EMPTY_RANGE, key: query.key, rangeEnd: query.rangeEnd };
   const command = (at: Revision): string => formatCommand(request, path, at, context.executable);
   const load = revision === null ? loadLatest(source, command) : loadEarlier(source, revision);
   const result = await runLogSteps(load, "Loading the store", source, context).then(
-    (store) => readKeys(store, range, revision ?? store.revision, context),
+    (store) => readKeys(store, { ...query, revision: revision ?? store.revision }, context),
     (error: unknown) => {
       throw error instanceof UnusableEntryError ? unusableError(error, path, context) : error;
     },
@@ -63,7 +67,8 @@ export async function getKeysOffline(
     const trace = await runLogSteps(search, "Searching for a deletion", source, context);
     if (!request.isPrefix) throw deletedKeyError(request, trace, command);
     if (trace !== null) {
-      const hint = formatTrace("the last key with this prefix", trace, command);
+      const scope = start === null && end === null ? "with this prefix" : "in this range";
+      const hint = formatTrace(`the last key ${scope}`, trace, command);
       context.terminal.printMessage(labeled("note", `no key was found\n${hint}`));
     }
   }
@@ -77,11 +82,10 @@ export async function getKeysOffline(
  */
 function readKeys(
   store: Store,
-  range: RangeRequest,
-  revision: Revision,
+  query: StoreQuery<"range">,
   { clock }: CommandContext,
 ): { readonly first: KvEntry | null; readonly pages: AsyncIterable<KvList> | readonly KvList[] } {
-  const query = toRangeQuery(range, revision, Number.MAX_SAFE_INTEGER, range.keysOnly);
+  const { revision } = query;
   const [first] = readPage(store, { ...query, limit: 1 }).kvs;
   if (first === undefined) return { first: null, pages: [{ revision, entries: [], count: 0 }] };
   // The store selects up to `limit` keys before it cuts the page, which is slow for large values.
@@ -244,13 +248,14 @@ function formatTrace(
 
 /** Returns the command that makes the same request at another revision. */
 function formatCommand(
-  { key, isPrefix, keysOnly, format }: KvRequest,
+  request: KvRequest,
   path: string,
   revision: Revision,
   executable: string,
 ): string {
+  const { key, isPrefix, keysOnly, format } = request;
   const output = `${keysOnly ? " --keys-only" : ""}${format === "text" ? "" : ` --${format}`}`;
-  const options = `--offline ${shellQuote(path)} --revision ${revision}${output}`;
+  const options = `--offline ${shellQuote(path)} --revision ${revision}${formatRangeOptions(request)}${output}`;
   const argument = key === "" ? "" : `${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
   return `${executable} kv ${isPrefix ? "list" : "get"} ${options}${argument}`;
 }

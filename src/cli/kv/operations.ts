@@ -3,7 +3,7 @@
 import { printableJson, quoted } from "../../base/text.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock/keys.ts";
-import { formatCount, labeled } from "../../diagnostics/format.ts";
+import { advice, formatCount, labeled } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -11,8 +11,14 @@ import type { CommandContext } from "../command.ts";
 import { confirmAction, reportCluster } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
-import { formatListedValue, keyValueJson } from "./keys.ts";
-import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
+import { fieldJson, formatListedValue, keyValueJson } from "./keys.ts";
+import {
+  formatPrefixHint,
+  formatRangeOptions,
+  type KvRequest,
+  listOptionsOf,
+  selectorOf,
+} from "./request.ts";
 
 /** The prefixes that an unset shell variable produces, and that usually select every key. */
 const DANGEROUS_PREFIXES = ["", "/"];
@@ -40,11 +46,10 @@ export async function getKeys(
   kv: KvClient,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const { key, isPrefix, keysOnly } = request;
-  const options = { revision: request.revision ?? undefined };
+  const { key, isPrefix } = request;
   if (isPrefix)
-    return printKeys(request, kv.listPages({ prefix: key }, { ...options, keysOnly }), context);
-  const entry = await kv.get(key, options);
+    return printKeys(request, kv.listPages({ prefix: key }, listOptionsOf(request)), context);
+  const entry = await kv.get(key, { revision: request.revision ?? undefined });
   if (entry === null) throw keyNotFoundError(request);
   return printValue(request, entry, context);
 }
@@ -54,7 +59,7 @@ export async function getKeys(
  * later page fails, the JSON stays unclosed, so that no program mistakes it for the whole list.
  */
 export async function printKeys(
-  { keysOnly, format }: KvRequest,
+  { keysOnly, format, end, limit }: KvRequest,
   pages: AsyncIterable<KvList> | readonly KvList[],
   { terminal }: CommandContext,
 ): Promise<ExitCode> {
@@ -66,8 +71,11 @@ export async function printKeys(
     `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatListedValue(valueBytes, terminal)}`}\n`;
   const isJson = format === "json";
   let printedCount = 0;
+  let last: KvList | undefined;
   try {
-    for await (const { revision, entries } of pages) {
+    for await (last of pages) {
+      const { revision, entries } = last;
+      if (printedCount > 0 && entries.length === 0) continue;
       const opening = printedCount === 0 ? `{"revision":${revision},"keys":[` : ",";
       await terminal.writeOutput(
         isJson
@@ -84,8 +92,24 @@ export async function printKeys(
     terminal.printMessage(labeled("warning", `the list is incomplete, and ends after ${printed}`));
     throw error;
   }
-  if (isJson) await terminal.writeOutput("]}\n");
+  const { revision, count, nextBytes: start } = last!;
+  if (isJson) await terminal.writeOutput(`]${formatLastFields(start)}\n`);
+  else if (start !== undefined) {
+    const omitted = `--limit has left out ${formatCount(count - printedCount, "key")}`;
+    const options = `--revision ${revision}${formatRangeOptions({ start, end, limit })}`;
+    terminal.printMessage(
+      labeled("note", advice(`${omitted}\nTo continue, list with these options:`, options)),
+    );
+  }
   return EXIT.success;
+}
+
+/** Returns the end of a list's JSON object, with the first key left out if there is one. */
+function formatLastFields(next: Uint8Array | undefined): string {
+  if (next === undefined) return "}";
+  // Unlike `next`, `nextBase64` is always present, so that one loop can page through any keys.
+  const fields = { ...fieldJson("next", next), nextBase64: Buffer.from(next).toString("base64") };
+  return `,${printableJson(fields).slice(1)}`;
 }
 
 /** Prints the result of `get`. */

@@ -2,8 +2,8 @@
 
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../base/parse.ts";
-import { quoted } from "../../base/text.ts";
-import type { KvPutOptions, KvSelector } from "../../client/kv/types.ts";
+import { printable, quoted, shellQuote } from "../../base/text.ts";
+import type { KvListOptions, KvPutOptions, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import {
   MAX_QUOTA_BYTES,
@@ -36,6 +36,10 @@ const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]
   ["revision", ["get", "list"]],
   ["offline", ["get", "list"]],
   ["keys-only", ["list"]],
+  ["start", ["list"]],
+  ["start-base64", ["list"]],
+  ["end", ["list"]],
+  ["limit", ["list"]],
   ["ttl", ["put"]],
   ["if-absent", ["put"]],
   ["if-value", ["put", "delete"]],
@@ -89,6 +93,12 @@ export interface KvRequest {
   readonly isPrefix: boolean;
   /** True if `list` omits the values. */
   readonly keysOnly: boolean;
+  /** The first key that `list` may print. Null for no lower bound. */
+  readonly start: Uint8Array | null;
+  /** The key before which `list` ends. Null for no upper bound. */
+  readonly end: string | null;
+  /** The most keys that `list` prints. Null for no limit. */
+  readonly limit: number | null;
   /** What must be true of the key for a put or a delete to take effect. */
   readonly condition: Pick<KvPutOptions, "ifAbsent" | "ifValue" | "ifRevision"> | null;
   readonly ttlSeconds: number | null;
@@ -124,6 +134,7 @@ export function readKvRequest(
     ["prefix", ...CONDITION_FLAGS],
     ["raw", "prefix"],
     ["raw", "json"],
+    ["start", "start-base64"],
   ] as const) {
     const [one, other] = exclusive.filter((flag) => args.isSpecified(flag));
     if (other !== undefined) args.problems.push(`--${one} cannot be used with --${other}`);
@@ -134,6 +145,9 @@ export function readKvRequest(
     value: value === "-" && literals.length === 0 ? null : value,
     isPrefix: action === "list" || args.isEnabled("prefix"),
     keysOnly: args.isEnabled("keys-only"),
+    start: readStart(args),
+    end: args.read("end", (text) => parseBound(text, "Use the library for binary keys."), null),
+    limit: args.readInteger("limit", "a number of keys", 1, Number.MAX_SAFE_INTEGER),
     condition: readCondition(args),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),
     revision: args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER),
@@ -148,6 +162,39 @@ export function readKvRequest(
 /** Returns the keys that a request selects. */
 export function selectorOf({ key, isPrefix }: KvRequest): KvSelector {
   return isPrefix ? { prefix: key } : { key };
+}
+
+/** Returns the options of `client.kv.list` that correspond to a request. */
+export function listOptionsOf({ start, end, limit, revision, keysOnly }: KvRequest): KvListOptions {
+  return {
+    start: start ?? undefined,
+    end: end ?? undefined,
+    limit: limit ?? undefined,
+    revision: revision ?? undefined,
+    keysOnly,
+  };
+}
+
+/** Returns the options that select the range and the limit of a list, each after a space. */
+export function formatRangeOptions({
+  start,
+  end,
+  limit,
+}: Pick<KvRequest, "start" | "end" | "limit">): string {
+  return [
+    start === null ? "" : ` ${formatStartOption(start)}`,
+    end === null ? "" : ` --end=${shellQuote(end)}`,
+    limit === null ? "" : ` --limit ${limit}`,
+  ].join("");
+}
+
+/** Returns the option that starts a list at `key`, in a form that any shell passes on unchanged. */
+function formatStartOption(key: Uint8Array): string {
+  const text = Buffer.from(key).toString();
+  // "=" keeps a key that starts with a dash from being read as an option.
+  return text.includes(REPLACEMENT_CHARACTER) || printable(text) !== text
+    ? `--start-base64 ${Buffer.from(key).toString("base64")}`
+    : `--start=${shellQuote(text)}`;
 }
 
 /** Returns a line to append to a message if the user has probably forgotten --prefix, or "". */
@@ -197,6 +244,24 @@ function checkPositionals(
     args.problems.push(
       "the value is not valid UTF-8\nTo store binary data, put it in a file, and give - < FILE as the value.",
     );
+}
+
+function readStart(args: ArgumentReader): Uint8Array | null {
+  const text = args.read("start", (key) => parseBound(key, "Use --start-base64."), null);
+  return text === null ? args.read("start-base64", parseBase64, null) : Buffer.from(text);
+}
+
+function parseBound(text: string, remedy: string): Parsed<string> {
+  if (text.includes(REPLACEMENT_CHARACTER))
+    return parseFailure(`the key is not valid UTF-8\n${remedy}`);
+  return { ok: true, value: text };
+}
+
+function parseBase64(text: string): Parsed<Uint8Array> {
+  const value = Buffer.from(text, "base64");
+  // The decoder skips invalid characters, which would start the list at another key.
+  if (value.toString("base64") === text) return { ok: true, value };
+  return parseFailure("expected base64, such as the field nextBase64 of --json");
 }
 
 function readQuotaBytes(args: ArgumentReader): number | null {

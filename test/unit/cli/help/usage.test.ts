@@ -188,7 +188,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
     });
 
     it("mentions only options that exist", () => {
-      for (const flag of help.match(/(?<=\s)--[a-z-]+/g) ?? [])
+      for (const flag of help.match(/(?<=\s)--[a-z][a-z\d-]*/g) ?? [])
         expect(["--help", "--version", ...Object.keys(FLAGS).map((name) => `--${name}`)]).toContain(
           flag,
         );
