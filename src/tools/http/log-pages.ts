@@ -44,20 +44,27 @@ export interface EntryBatch {
 }
 
 /**
- * Encodes as many entries from the start of a batch as fit within `limits`. The page contains at
- * least one entry unless the batch is empty.
+ * Encodes a batch as consecutive pages that fit within `limits`. Each page contains at least one
+ * entry, except that an empty batch gives one empty page.
  */
-export function encodePage({ entries, next }: EntryBatch, limits: PageLimits): EncodedPage {
+export function* encodePages(
+  { entries, next }: EntryBatch,
+  limits: PageLimits,
+): Generator<EncodedPage, void> {
   let lines = "";
   let count = 0;
   for (const entry of entries) {
     const line = `${printableJson(entryJson(entry, false))}\n`;
     const isFull = count === limits.entries || lines.length + line.length > limits.bytes;
-    if (count > 0 && isFull) return { lines: UTF8.encode(lines), next: entry.index };
+    if (count > 0 && isFull) {
+      yield { lines: UTF8.encode(lines), next: entry.index };
+      lines = "";
+      count = 0;
+    }
     lines += line;
     count += 1;
   }
-  return { lines: UTF8.encode(lines), next };
+  yield { lines: UTF8.encode(lines), next };
 }
 
 /**
@@ -73,7 +80,8 @@ export async function readPage(
   limits = RESPONSE_PAGE_LIMITS,
 ): Promise<EncodedPage> {
   const to = from === undefined ? Infinity : Math.min(from + limits.entries - 1, MAX_INDEX);
-  return encodePage(await readBatch(client, { from, to, signal }, limits), limits);
+  const [page] = encodePages(await readBatch(client, { from, to, signal }, limits), limits);
+  return page!;
 }
 
 /**

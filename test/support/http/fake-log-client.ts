@@ -29,6 +29,8 @@ export class FakeLogClient implements Client {
   readonly sendOptions: (SendOptions | undefined)[] = [];
   /** The number of reads that have been started with `pages`. */
   readCount = 0;
+  /** The index of each entry that `pages` has returned, in order. */
+  readonly returnedIndexes: number[] = [];
   /**
    * The error that the next call to `send`, `pages` or `leader` throws. Null if that call succeeds.
    */
@@ -36,6 +38,12 @@ export class FakeLogClient implements Client {
   /** False to make `pages` fail unless the read may be stale. */
   hasQuorum = true;
   #nextAppend = Promise.withResolvers<void>();
+  readonly #pageEntries: number;
+
+  /** @param pageEntries - The maximum number of entries in a page. */
+  constructor(pageEntries = MAX_PAGE_ENTRIES) {
+    this.#pageEntries = pageEntries;
+  }
 
   /** Appends one entry of the given kind per payload, and wakes the reads that wait for entries. */
   append(kind: LogEntry["kind"], ...payloads: readonly (string | Uint8Array)[]): void {
@@ -68,8 +76,9 @@ export class FakeLogClient implements Client {
       offset = (this.entries.filter(isIncluded).at(-options.last)?.index ?? 1) - 1;
     const end = Math.min(options.to ?? Infinity, isFollowing ? Infinity : this.entries.length);
     while (offset < end && options.signal?.aborted !== true) {
-      const page = this.entries.slice(offset, Math.min(end, offset + MAX_PAGE_ENTRIES));
+      const page = this.entries.slice(offset, Math.min(end, offset + this.#pageEntries));
       offset += page.length;
+      for (const { index } of page) this.returnedIndexes.push(index);
       if (page.length > 0) yield { ...pageOf(page.filter(isIncluded)), next: offset + 1 };
       else {
         const aborted = new Promise((resolve) =>

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../../src/base/random.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import { Semaphore } from "../../../../src/tools/http/concurrency.ts";
-import { LogFeed } from "../../../../src/tools/http/log-feed.ts";
+import { LogFeed, MAX_READ_AHEAD_BYTES } from "../../../../src/tools/http/log-feed.ts";
 import { FakeLogClient } from "../../../support/http/fake-log-client.ts";
 
 /** Waits for `count` iterations of the event loop. */
@@ -95,6 +95,53 @@ describe("LogFeed (streams the log to HTTP clients)", () => {
     const expected = Array.from({ length: 49 }, (_, offset) => offset + 2);
     for (const received of await Promise.all(subscribers)) expect(received).toEqual(expected);
     expect([readsBefore, log.readCount]).toEqual([1, 1]);
+  });
+});
+
+describe("LogFeed (streams the log to HTTP clients) with subscribers that lag behind", () => {
+  /** Returns a log whose pages have about 256 kB, like those of the real client. */
+  function createLog(count: number, entryBytes: number) {
+    const log = new FakeLogClient(Math.ceil(256_000 / entryBytes));
+    const payload = new Uint8Array(entryBytes).fill(120);
+    for (let index = 0; index < count; index++) log.append("entry", payload);
+    return log;
+  }
+
+  it("reads small entries in large ranges", async () => {
+    const log = createLog(20_000, 100);
+    const feed = new LogFeed(log, new Semaphore(4));
+    expect(await collectIndexes(feed, 1, 20_000, () => 0)).toHaveLength(20_000);
+    expect(log.readCount).toBeLessThan(10);
+  });
+
+  it("reads each entry once for 32 subscribers at different positions", async () => {
+    const log = createLog(32 * 300, 10_000);
+    const feed = new LogFeed(log, new Semaphore(4));
+    const subscribers = Array.from({ length: 32 }, (_, at) => ({
+      pages: feed.subscribe(1 + 300 * at, new AbortController().signal),
+      next: 0,
+      end: 300 * at + 90,
+    }));
+    // The subscribers take turns, so the others fill the cache between two pages of one subscriber.
+    while (subscribers.some(({ next, end }) => next < end))
+      for (const subscriber of subscribers)
+        if (subscriber.next < subscriber.end)
+          subscriber.next = (await subscriber.pages.next()).value!.next;
+    expect(log.returnedIndexes.length).toBe(new Set(log.returnedIndexes).size);
+  });
+
+  it("bounds the pages of stalled subscribers, serves another one, and frees them at the end", async () => {
+    const log = createLog(150 * 30, 50_000);
+    const feed = new LogFeed(log, new Semaphore(4));
+    const { signal } = new AbortController();
+    const stalled = Array.from({ length: 150 }, (_, at) => feed.subscribe(1 + 30 * at, signal));
+    for (const pages of stalled) await pages.next();
+    expect(feed.readAheadBytes).toBeGreaterThan(MAX_READ_AHEAD_BYTES / 2);
+    expect(feed.readAheadBytes).toBeLessThanOrEqual(MAX_READ_AHEAD_BYTES);
+    const indexes = Array.from({ length: 50 }, (_, at) => at + 1);
+    expect(await collectIndexes(feed, 1, 50, () => 0)).toEqual(indexes);
+    for (const pages of stalled) await pages.return();
+    expect(feed.readAheadBytes).toBe(0);
   });
 });
 
