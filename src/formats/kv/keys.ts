@@ -45,6 +45,14 @@ export function toInterval({ key, rangeEnd }: KeyRange): KeyInterval {
   return { start, end: isUnbounded(rangeEnd) ? AFTER_ALL_KEYS : toKeyString(rangeEnd) };
 }
 
+/** Returns the range that selects the keys of an interval. Its end must not be "" or "\0". */
+export function fromInterval({ start, end }: KeyInterval): KeyRange {
+  return {
+    key: fromKeyString(start),
+    rangeEnd: fromKeyString(end === AFTER_ALL_KEYS ? "\0" : end),
+  };
+}
+
 /** Returns true if a range selects `key`. */
 export function rangeContains(range: KeyRange, key: Uint8Array): boolean {
   const order = compareBytes(key, range.key);

@@ -9,7 +9,7 @@
 import { runToCompletion, type Steps } from "../../base/steps.ts";
 import {
   AFTER_ALL_KEYS,
-  fromKeyString,
+  fromInterval,
   type KeyInterval,
   toInterval,
   toKeyString,
@@ -106,7 +106,7 @@ export class DeferredReads {
       if (revision < keys.compactRevision) return false;
       const pieces = divide(toInterval(request), this.#writes.slice(0, writeCount));
       let count = 0;
-      for (const piece of pieces) count += piece.kv ? 1 : keys.count(toRange(piece), revision);
+      for (const piece of pieces) count += piece.kv ? 1 : keys.count(fromInterval(piece), revision);
       const selected = request.countOnly
         ? { kvs: [], more: false }
         : yield* selectKeys(viewOf(keys, pieces), request, revision);
@@ -207,16 +207,9 @@ function viewOf(
     *scan(range, revision, isDescending) {
       const inside = clip(pieces, toInterval(range));
       for (const piece of isDescending ? inside.toReversed() : inside) {
-        if (piece.kv === null) yield* keys.scan(toRange(piece), revision, isDescending);
+        if (piece.kv === null) yield* keys.scan(fromInterval(piece), revision, isDescending);
         else yield piece.kv;
       }
     },
-  };
-}
-
-function toRange({ start, end }: KeyInterval): KeyRange {
-  return {
-    key: fromKeyString(start),
-    rangeEnd: fromKeyString(end === AFTER_ALL_KEYS ? "\0" : end),
   };
 }
