@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { assert, describe, expect, it, onTestFinished, vi } from "vitest";
 import { kvCommand } from "../../src/cli/commands/kv.ts";
 import { encodeCommand } from "../../src/formats/kv/commands.ts";
-import { MAX_PAGE_KEYS } from "../../src/kv/store/page.ts";
 import { Store } from "../../src/kv/store/store.ts";
 import { fakeCommandContext, fakeHost } from "../support/cli/fake-command-context.ts";
 import { parseLine, runCommand } from "../support/cli/run-command.ts";
@@ -74,14 +73,14 @@ describe("raft kv --offline", () => {
     assert(line.type === "ok");
     const context = fakeCommandContext(fakeHost(), args, []);
     const writes = vi.spyOn(context.terminal, "writeOutput");
-    const reads = vi.spyOn(Store.prototype, "range");
+    const reads = vi.spyOn(Store.prototype, "readPage");
     onTestFinished(() => reads.mockRestore());
     expect(await runCommand(kvCommand, line.args, context)).toBe(0);
     const texts = writes.mock.calls.map(([text]) => text);
     expect(texts.join("")).toBe(online);
     expect(Math.max(...texts.map(({ length }) => length))).toBeLessThan(400_000);
-    for (const [{ limit }] of reads.mock.calls)
-      expect(limit || Infinity).toBeLessThanOrEqual(MAX_PAGE_KEYS);
+    // A single read of all keys would need as much memory again as the store.
+    expect(reads.mock.calls.length).toBeGreaterThan(keys.length / 3);
   });
 
   it("leads to the last value of a deleted key that the store has compacted", async () => {

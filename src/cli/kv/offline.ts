@@ -12,7 +12,7 @@ import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import type { RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
-import type { StoreQuery } from "../../formats/kv/queries.ts";
+import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import { incompleteReasonOf } from "../../formats/store-log.ts";
 import { findUnfinishedRun } from "../../tools/recovery/completeness.ts";
 import {
@@ -22,7 +22,6 @@ import {
   loadStore,
   type LogSteps,
   mergeIntervals,
-  readPage,
   type RevisionInterval,
 } from "../../tools/recovery/offline-store.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
@@ -86,16 +85,13 @@ function readKeys(
   { clock }: CommandContext,
 ): { readonly first: KvEntry | null; readonly pages: AsyncIterable<KvList> | readonly KvList[] } {
   const { revision } = query;
-  const [first] = readPage(store, { ...query, limit: 1 }).kvs;
+  const readPage = (page: StoreQuery<"range">) => store.readPage(page) as StoreReply<"range">;
+  const [first] = readPage({ ...query, limit: 1 }).kvs;
   if (first === undefined) return { first: null, pages: [{ revision, entries: [], count: 0 }] };
-  // The store selects up to `limit` keys before it cuts the page, which is slow for large values.
-  let limit = 1;
   const pages = readListPages(query, async (next) => {
     // Let Ctrl-C end the command, because a write to a file completes without yielding.
     await new Promise<void>((resolve) => clock.defer(resolve));
-    const page = readPage(store, { ...next, limit: Math.min(next.limit, limit) });
-    limit = 2 * page.kvs.length;
-    return page;
+    return readPage(next);
   });
   return { first: toEntry(first), pages };
 }

@@ -233,16 +233,15 @@ export class NativeQueries {
     }
   }
 
-  #range({ key, rangeEnd, revision, keysOnly, limit: wanted }: StoreQuery<"range">): StoreReply {
-    const limit = Math.min(wanted, MAX_PAGE_KEYS);
+  #range(query: StoreQuery<"range">): StoreReply {
+    const { key, rangeEnd, revision } = query;
+    const limit = Math.min(query.limit, MAX_PAGE_KEYS);
     const countOnly = limit === 0;
-    const request = { ...EMPTY_RANGE, key, rangeEnd, revision, keysOnly, limit, countOnly };
+    const request = { ...EMPTY_RANGE, key, rangeEnd, revision, limit, countOnly };
     if (rangeEnd.length > 0)
       this.#spendOn({ compare: [], success: [{ requestRange: request }], failure: [] });
-    const response = validateRange(request) ?? this.#deps.store.range(request);
-    if (typeof response === "string") return this.#error(response);
-    const { header, count, kvs } = response;
-    return { type: "range", revision: revision || header.revision, count, kvs: pageOf(kvs, 0) };
+    const reply = validateRange(request) ?? this.#deps.store.readPage(query);
+    return typeof reply === "string" ? this.#error(reply) : reply;
   }
 
   #readTxn(encoded: Uint8Array): StoreReply {

@@ -14,13 +14,10 @@
 import type { LogIndex, WallMs } from "../../base/types.ts";
 import { StoreApplier } from "../../kv/replica/applier.ts";
 import { UnusableEntryError } from "../../kv/replica/errors.ts";
-import { MAX_PAGE_KEYS, pageOf } from "../../kv/store/page.ts";
 import type { Store, StoreChange } from "../../kv/store/store.ts";
-import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import { rangeContains, toInterval } from "../../formats/kv/keys.ts";
 import { SIZE_LIMITS } from "../../formats/kv/limits.ts";
-import type { KeyRange, RangeResponse, Revision } from "../../formats/kv/messages.ts";
-import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
+import type { KeyRange, Revision } from "../../formats/kv/messages.ts";
 import { recordHeadersOf } from "../../formats/record.ts";
 import {
   applyStoreRecord,
@@ -114,13 +111,6 @@ export function* loadRevision(log: OfflineLog, revision: Revision): LogSteps<Loa
   if (found !== undefined) return { type: "found", store: found };
   if (unusable !== null) throw unusable;
   return { type: "not held", held: mergeIntervals(held) };
-}
-
-/** Returns the page that a store service would return. The store must have the query's revision. */
-export function readPage(store: Store, query: StoreQuery<"range">): StoreReply<"range"> {
-  const request = { ...EMPTY_RANGE, ...query, limit: Math.min(query.limit, MAX_PAGE_KEYS) };
-  const { count, kvs } = store.range(request) as RangeResponse;
-  return { type: "range", revision: query.revision, count, kvs: pageOf(kvs, 0) };
 }
 
 /** Finds the latest deletion of any key in `range`, up to `maxRevision`. */
