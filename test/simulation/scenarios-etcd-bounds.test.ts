@@ -26,6 +26,7 @@ import {
   deleteRequest,
   formatKvs,
   op,
+  putRequest,
   rangeRequest,
   StoreFixture,
   txnRequest,
@@ -139,6 +140,8 @@ describe("a read of many items", () => {
       api.leaseGrant(each, DEFAULT_CALL),
     );
     await sim.wait(Promise.all(grants));
+    const puts = Array.from({ length: 200 }, (_, at) => putRequest(`a${at}`, "", { lease: id }));
+    await sim.wait(Promise.all(puts.map((each) => api.put(each, DEFAULT_CALL))));
     const { call, waiting, admitAll } = queuedCall();
     const reads = Promise.all([
       api.range(rangeRequest("k", "l", { limit: 500 }), call).then(({ kvs }) => kvs.length),
@@ -148,7 +151,18 @@ describe("a read of many items", () => {
     await sim.runFor(500);
     expect(waiting).toHaveLength(3);
     admitAll();
-    expect(await sim.wait(reads)).toEqual([500, 201, 0]);
+    expect(await sim.wait(reads)).toEqual([500, 201, 200]);
+  });
+
+  it("does not delay the keys of a small lease in a large store", async () => {
+    const { etcd, sim, server, api } = await startWithKeys();
+    const id = await etcd.grant(server, 60);
+    await sim.wait(api.put(putRequest("a", "", { lease: id }), DEFAULT_CALL));
+    const { call, waiting } = queuedCall();
+    const read = api.leaseTimeToLive({ id, keys: true }, call);
+    await sim.runFor(500);
+    expect(waiting).toHaveLength(0);
+    expect((await sim.wait(read)).keys).toEqual([bytes("a")]);
   });
 });
 

@@ -10,8 +10,8 @@ export interface Layout {
   /** The number of versions that fit into a leaf of the index. It is even, and at least 2. */
   readonly leafEntries: number;
   /**
-   * The number of keys up to which the keys of a lease are put in order by sorting. For a larger
-   * lease, it is faster to filter the whole index.
+   * The number of keys up to which a revocation always sorts the keys of its lease. For a larger
+   * lease that has a large share of all keys, it is faster to filter the whole index.
    */
   readonly maxSortedLeaseKeys: number;
 }

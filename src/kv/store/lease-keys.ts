@@ -37,14 +37,20 @@ export class LeaseKeys {
     this.#heads.delete(id);
   }
 
-  /** Returns the current versions of a lease in key order, or null if there are over `limit`. */
-  sorted(id: LeaseId, limit: number): RecordAddress[] | null {
-    const records = this.#records;
+  /** Returns the current versions of a lease in no particular order, but at most `limit`. */
+  list(id: LeaseId, limit = Infinity): RecordAddress[] {
     const addresses: RecordAddress[] = [];
     let address = this.#heads.get(id) ?? NO_ADDRESS;
-    for (; address !== NO_ADDRESS; address = records.link(address, LINK.next))
-      if (addresses.push(address) > limit) return null;
-    return addresses.sort((a, b) => records.compareKeys(a, b));
+    for (; address !== NO_ADDRESS; address = this.#records.link(address, LINK.next))
+      if (addresses.push(address) >= limit) break;
+    return addresses;
+  }
+
+  /** Returns the current versions of a lease in key order, or null if there are over `limit`. */
+  sorted(id: LeaseId, limit: number): RecordAddress[] | null {
+    const addresses = this.list(id, limit + 1);
+    if (addresses.length > limit) return null;
+    return addresses.sort((a, b) => this.#records.compareKeys(a, b));
   }
 
   /** Returns true if the keys of all current versions of a lease pass a test. */

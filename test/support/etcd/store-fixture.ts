@@ -55,6 +55,11 @@ export function putRequest(key: string, value = "", fields: Partial<PutRequest> 
   return { key: bytes(key), value: bytes(value), lease: 0n, ...flags, ...fields };
 }
 
+/** Returns the keys of a lease in byte order, because a store's own order is unspecified. */
+export function sortedLeaseKeys(store: Pick<Store, "leaseKeys">, id: bigint): Uint8Array[] {
+  return store.leaseKeys(id).toSorted((a, b) => Buffer.compare(a, b));
+}
+
 /** Returns a DeleteRange request. */
 export function deleteRequest(key: string, rangeEnd = "", prevKv = false): DeleteRangeRequest {
   return { key: bytes(key), rangeEnd: bytes(rangeEnd), prevKv };

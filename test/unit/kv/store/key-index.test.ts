@@ -1,12 +1,13 @@
 /** Tests the store with an index of many leaves, which the other tests rarely build. */
 
 import * as fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { KeySpace } from "../../../../src/kv/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
+import { RecordReader } from "../../../../src/kv/store/records.ts";
 import { NO_BYTES, toInterval, toKeyString } from "../../../../src/formats/kv/keys.ts";
 import type { KeyValue } from "../../../../src/formats/kv/messages.ts";
-import { bytes, deleteRequest } from "../../../support/etcd/store-fixture.ts";
+import { bytes, deleteRequest, TINY_LAYOUT } from "../../../support/etcd/store-fixture.ts";
 
 const KEY_COUNT = 3_000;
 const nameOf = (number: number) => String(number).padStart(5, "0");
@@ -61,6 +62,36 @@ describe("a key space with many keys", () => {
       }),
       { numRuns: 10 },
     );
+  });
+
+  describe("and a lease that has few of them", () => {
+    const LEASED = [5, 700, 20, 2_999, 1_500];
+
+    /** Returns the key space, and a function that counts the later calls of a method of records. */
+    function setUp(method: "lease" | "compareKeys") {
+      const keys = new KeySpace(TINY_LAYOUT);
+      for (let i = 0; i < KEY_COUNT; i++) keys.put(2, bytes(nameOf(i)), NO_BYTES, 0n);
+      for (const i of LEASED) keys.put(3, bytes(nameOf(i)), NO_BYTES, 7n);
+      const spy = vi.spyOn(RecordReader.prototype, method);
+      onTestFinished(() => spy.mockRestore());
+      return { keys, countCalls: () => spy.mock.calls.length };
+    }
+
+    it.for(["lease", "compareKeys"] as const)("lists the lease without calling %s", (method) => {
+      const { keys, countCalls } = setUp(method);
+      expect(new Set(keys.attachedTo(7n).map((key) => toKeyString(key)))).toEqual(
+        new Set(LEASED.map(nameOf)),
+      );
+      expect(countCalls()).toBe(0);
+    });
+
+    it("deletes the lease's keys in key order, without examining the others", () => {
+      const { keys, countCalls } = setUp("lease");
+      expect(keys.delete(4, 7n)).toBe(LEASED.length);
+      expect(countCalls()).toBeLessThanOrEqual(3 * LEASED.length);
+      const deleted = namesOf(Array.from(keys.eventsFrom(4), ({ kv }) => kv));
+      expect(deleted).toEqual(LEASED.map(nameOf).toSorted());
+    });
   });
 
   it("deletes exactly the keys of a large lease, and reports them in key order", () => {

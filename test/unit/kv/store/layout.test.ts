@@ -17,6 +17,7 @@ import {
   op,
   putRequest,
   rangeRequest,
+  sortedLeaseKeys,
   StoreFixture,
   succeeded,
   TINY_LAYOUT,
@@ -87,7 +88,7 @@ describe("a store with tiny buffers and leaves", () => {
         const events = [...store.eventsAt(store.revision)];
         // Both the results and these lazy values are read only after all commands.
         const snapshot = step % 50 === 0 ? encodeSnapshot(store.contents()) : [];
-        const leaseKeys = store.leaseKeys(LEASES[step % LEASES.length]!);
+        const leaseKeys = sortedLeaseKeys(store, LEASES[step % LEASES.length]!);
         return [snapshot, result, events, store.range(range), leaseKeys, store.totalBytes];
       };
       expected.push(observe(plain));

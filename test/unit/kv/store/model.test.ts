@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { SIZE_LIMITS } from "../../../../src/formats/kv/limits.ts";
 import { isReadOnlyTxn } from "../../../../src/formats/kv/validation.ts";
 import { randomCommand, randomRange } from "../../../support/etcd/store-commands.ts";
-import { StoreFixture, TINY_LAYOUT } from "../../../support/etcd/store-fixture.ts";
+import { sortedLeaseKeys, StoreFixture, TINY_LAYOUT } from "../../../support/etcd/store-fixture.ts";
 import { StoreModel } from "../../../support/etcd/store-model.ts";
 
 /** Limits that a few commands reach. */
@@ -37,7 +37,7 @@ describe("the store", () => {
             ...[fixture.apply(command) ?? result, store.range(range)],
             ...[[...fixture.change.events], store.compactRevision],
             ...[store.dataBytes, store.historyBytes],
-            store.leases().map((lease) => [lease, store.leaseKeys(lease.id)]),
+            store.leases().map((lease) => [lease, sortedLeaseKeys(store, lease.id)]),
           ]);
           expected.push([
             ...[result, model.range(range), model.eventsFrom(revision + 1)],
@@ -74,7 +74,7 @@ describe("the store", () => {
                 [...store.eventsFrom(0)],
               ],
               ...[store.dataBytes, store.historyBytes, fixture.snapshot()],
-              store.leases().map(({ id }) => store.leaseKeys(id)),
+              store.leases().map(({ id }) => sortedLeaseKeys(store, id)),
             ];
           });
         });
