@@ -12,7 +12,7 @@ import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { ImportProgress } from "./import-progress.ts";
 import {
-  type KeyList,
+  type CheckedList,
   KeyListError,
   MAX_LIST_BYTES,
   parseKeyList,
@@ -47,7 +47,7 @@ export async function importList(
 ): Promise<ExitCode> {
   const { terminal, signal, machine } = context;
   const lock = inheritedFence(commandClient.cluster, machine.environment);
-  let list: KeyList;
+  let list: CheckedList;
   let transactions: Put[][];
   try {
     list = parseKeyList(decodeList(bytes));
@@ -152,7 +152,7 @@ function explainFailure(
     : new CommandError(message, cause.exitCode, { ...cause.details, code, keys });
 }
 
-function formatResult({ keys, revision }: Outcome, { skipped }: KeyList): string {
+function formatResult({ keys, revision }: Outcome, { skipped }: CheckedList): string {
   return lines(
     revision === null
       ? "Imported no keys."

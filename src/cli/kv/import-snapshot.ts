@@ -6,9 +6,9 @@ import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
 import { randomSenderId } from "../../base/os/entropy.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
-import { ImportError, type ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";
-import { Importer, type ImportPhase } from "../../kv/etcd/snapshot-file/importer.ts";
-import { SnapshotFile, type SnapshotSummary } from "../../kv/etcd/snapshot-file/reader.ts";
+import type { ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";
+import type { ImportPhase } from "../../kv/etcd/snapshot-file/importer.ts";
+import type { SnapshotSummary } from "../../kv/etcd/snapshot-file/reader.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
 import type { DiskFile } from "../../base/os/disk.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
@@ -41,6 +41,10 @@ export async function importSnapshot(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { client, suggestions } = commandClient;
+  // Load this code only now, because the import of a list does not need it.
+  const { ImportError } = await import("../../kv/etcd/snapshot-file/errors.ts");
+  const { Importer } = await import("../../kv/etcd/snapshot-file/importer.ts");
+  const { SnapshotFile } = await import("../../kv/etcd/snapshot-file/reader.ts");
   const { clock, signal } = context;
   const path = request.key;
   const progress = new ImportProgress(context);

@@ -36,7 +36,7 @@ export interface Put {
 }
 
 /** The checked contents of a list. */
-export interface KeyList {
+export interface CheckedList {
   /** The keys to write, in the order of the list. No key occurs twice. */
   readonly puts: readonly Put[];
   /** The numbers of keys that are left out. */
@@ -66,7 +66,7 @@ export class KeyListError extends Error {
  *
  * @throws {KeyListError} At the first mistake.
  */
-export function parseKeyList(text: string): KeyList {
+export function parseKeyList(text: string): CheckedList {
   const puts: Put[] = [];
   const skipped = { leased: 0, snapshots: 0 };
   const values = new Map<KeyString, Buffer>();
