@@ -7,6 +7,7 @@ import { formatAddress } from "../base/hosts.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
 import { formatCommand } from "../formats/command-text/command.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
+import type { KvEntry, KvEvent } from "./kv/types.ts";
 import { listMemberKeys } from "./status/keys.ts";
 import { memberReports } from "./status/reports.ts";
 import { clusterStoreUsage, listServices } from "./status/services.ts";
@@ -54,6 +55,36 @@ export function decodeUtf8(bytes: Uint8Array): string | null {
 
 function encodeBase64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64");
+}
+
+/** Returns the field `name` with the text, or `nameBase64` if the bytes are not valid UTF-8. */
+export function fieldJson(
+  name: "key" | "value" | "next",
+  bytes: Uint8Array,
+): Record<string, string> {
+  const text = decodeUtf8(bytes);
+  return text === null ? { [`${name}Base64`]: encodeBase64(bytes) } : { [name]: text };
+}
+
+/** Returns the JSON form of one version of a key. */
+export function keyValueJson(entry: KvEntry): Record<string, unknown> {
+  const { keyBytes, valueBytes, revision, createRevision, version, lease } = entry;
+  return {
+    ...fieldJson("key", keyBytes),
+    ...fieldJson("value", valueBytes),
+    revision,
+    createRevision,
+    version,
+    lease,
+  };
+}
+
+/** Returns the JSON form of a change to a key. */
+export function eventJson(event: KvEvent): Record<string, unknown> {
+  const { type, keyBytes, revision } = event;
+  return type === "delete"
+    ? { type, ...fieldJson("key", keyBytes), revision }
+    : { type, ...keyValueJson(event) };
 }
 
 /** Returns the object that `raft leader --json` prints. */

@@ -76,9 +76,15 @@ describe("the examples in `raft help http`", () => {
 
   it.skipIf(!hasCurl)("show the actual output of every curl command for the gateway", async () => {
     const fresh = createFixture();
-    const { api } = await startWithGateway(fresh);
+    const { api } = await startWithGateway(fresh, "--http-kv");
     // The next test runs the remaining example.
     expect(expectShownOutput(fresh, 8080, api.port)).toBe(examples.length - 1);
+    const follow = programOf("Follow keys").replace(`:${port}/`, `:${api.port}/`);
+    const curl = fresh.start(["-c", `exec ${follow}`], { program: "sh" });
+    await curl.waitForLine(/"put"/);
+    const shown = text.toString().match(/^\{"type".*/gm)!;
+    const starts = shown.map((line) => expect.stringContaining(line.split("...")[0]!) as string);
+    expect(curl.stdoutLines).toEqual(starts);
   });
 
   it.skipIf(!hasCurl)("show how curl reads a key through the etcd port", async () => {

@@ -154,6 +154,46 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     await waitForText(node.process, /"monitor" .* was denied access to the log/);
   });
 
+  it("keeps its limits in the key-value store over HTTP", async () => {
+    const httpPort = await freePort();
+    const flags = ["--http", `0.0.0.0:${httpPort}`, "--http-tls", "--http-kv"];
+    const node = await SecureCluster.startOneNode(...flags);
+    const root = clientOf(node, await node.issue("root"));
+    const shop = clientOf(node, await node.issue("shop", "--prefix", "shop/"));
+    const monitor = clientOf(node, await node.issue("monitor", "--read-only"));
+    const url = `https://127.0.0.1:${httpPort}`;
+    await node.process.waitForLine(new RegExp(url.replace("127.0.0.1", ".*")));
+    const put = ["-X", "PUT", "-d", "changed"];
+    const remove = ["-X", "DELETE"];
+    await root.curl(`${url}/kv/secret`, "-X", "PUT", "-d", "original");
+    expect(await shop.curl(`${url}/kv/shop%2Fa?ttl=1d`, ...put)).toMatch(/200\n$/);
+    expect(await shop.curl(`${url}/kv?prefix=shop/&start=a&end=z`)).toMatch(
+      /"keys":\[\{"key":"shop\/a"[^{]*200\n$/,
+    );
+    const follow = await shop.curl(`${url}/kv?prefix=shop/&follow=1`, "--head");
+    expect(follow).toMatch(/200\n$/);
+    for (const [client, path, ...args] of [
+      [shop, "/kv/secret"],
+      [shop, "/kv/secret", ...put],
+      [shop, "/kv/secret", ...put, "-H", "If-None-Match: *"],
+      [shop, "/kv/secret", ...remove],
+      [shop, "/kv/shop/../secret", "--path-as-is"],
+      [shop, "/kv/../log", "--path-as-is"],
+      [shop, "/kv"],
+      [shop, "/kv?prefix=shop"],
+      [shop, "/kv?prefix=s&follow=1&from=1"],
+      [monitor, "/kv/secret", ...put],
+      [monitor, "/kv/secret", ...remove],
+    ] as const)
+      expect(await client.curl(url + path, "-m", "20", ...args), path).toMatch(
+        /Permission denied.*\n403\n$/s,
+      );
+    expect(await monitor.curl(`${url}/kv/secret`)).toBe("original\n200\n");
+    expect(await shop.curl(`${url}/kv/shop%2Fa`, ...remove)).toMatch(/200\n$/);
+    await waitForText(node.process, /"shop" .* was denied .* may not read .*secret/);
+    await waitForText(node.process, /"shop" .* asked to delete .*shop\/a/);
+  });
+
   it.each(["-tls1_2", "-tls1_3"])(
     "keeps its limits in a resumed session with %s",
     async (version) => {

@@ -23,8 +23,9 @@ describe.skipIf(!hasAccounts)("the plain ports of a cluster with a key", () => {
   it("serve the data only to the node's user and root, and the status to everyone", async () => {
     const { fixture, root, ana, ben, http, etcd, curl, readLog, readKey, start } =
       await createMachineWithKey();
-    const node = await start([...ONE_NODE, "--insecure"]);
+    const node = await start([...ONE_NODE, "--insecure", "--http-kv"]);
     expect(await readLog(ben)).toMatch(/"status":403.*key file.*--http-token-file/);
+    expect(await curl(ben, `http://127.0.0.1:${http}/kv/color`)).toMatch(NO_KEY);
     expect(await curl(ben, "-d", "forged", `http://127.0.0.1:${http}/log`)).toMatch(NO_KEY);
     expect(await readKey(ben)).toMatch(/key file.*raft key cert.*"code":7/);
     const deletion = ["-d", COLOR, `http://127.0.0.1:${etcd}/v3/kv/deleterange`];

@@ -173,6 +173,9 @@ export const FLAGS = {
   "http-tls": booleanFlag(
     "Serve the HTTP API with mutual TLS. A client certificate then gives access to the log from any machine",
   ),
+  "http-kv": booleanFlag(
+    "Also serve the key-value store over HTTP, at /kv. Every HTTP client that can access the log can then read and write all keys",
+  ),
   etcd: valueFlag(
     "[HOST:]PORT",
     `Open this port for etcd clients. Without a value, it is ${DEFAULT_ETCD_PORT}; 0 means any free port. Without HOST, only this machine can connect, in plain text. With a HOST such as 0.0.0.0, or [::] for both IPv6 and IPv4, the port requires mutual TLS`,

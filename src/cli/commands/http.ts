@@ -1,4 +1,4 @@
-/** `raft http PORT`: serves the log over HTTP. `raft up --http` runs this command as a child
+/** `raft http PORT`: serves the HTTP API. `raft up --http` runs this command as a child
  *  process (see up/services.ts). */
 
 import {
@@ -42,13 +42,15 @@ export const httpCommand: RaftCommand = {
   ],
   positionals: { usage: "[HOST:]PORT", min: 1, max: 1 },
   args: {
-    ...pickFlags("http-token-file", "http-tls", ...TLS_FILE_FLAGS, "log-level", "log-format"),
+    ...pickFlags("http-token-file", "http-tls", "http-kv", ...TLS_FILE_FLAGS),
+    ...pickFlags("log-level", "log-format"),
     ...CLIENT_FLAGS,
     timeout: SEND_TIMEOUT_FLAG,
   },
-  commonOptions: ["http-token-file", "http-tls", "cluster"],
+  commonOptions: ["http-token-file", "http-tls", "http-kv", "cluster"],
   examples: [
     ["http 8080", "Serve the log to this machine at http://127.0.0.1:8080/log"],
+    ["http 8080 --http-kv", "Also serve the key-value store, at http://127.0.0.1:8080/kv"],
     [
       "http 0.0.0.0:8080 --http-token-file http.token",
       "Serve the log to any machine that sends the token",
@@ -63,6 +65,7 @@ export const httpCommand: RaftCommand = {
     const { parent, context, openLog } = await prepareService(args, commandContext);
     const http = args.readPositional(args.positionals[0], parseHttpAddress);
     const address = readPorts(args, { etcd: null, http }, context).http;
+    const servesStore = args.isEnabled("http-kv");
     args.throwIfInvalid();
     if (address === null) return 2;
     const { signal, version, clock, machine } = context;
@@ -80,6 +83,7 @@ export const httpCommand: RaftCommand = {
       const users = createLocalUsers(target, demo, context, parent === null);
       const gateway = await openGateway(address, {
         client,
+        kv: servesStore ? client.kv : null,
         node,
         token,
         users,
@@ -93,7 +97,8 @@ export const httpCommand: RaftCommand = {
         tls === null
           ? formatAddresses(subject, address, token !== null, localHosts("both"))
           : tlsUrls().map((url) => `serving ${subject} at ${url}/log`);
-      for (const message of messages)
+      const storeMessages = servesStore ? ["also serving the key-value store, at /kv"] : [];
+      for (const message of [...messages, ...storeMessages])
         log({ event: "http.listening", message, fields: { address: formatAddress(address) } });
       const access = tls !== null ? "certificate" : token !== null ? "token" : "local";
       if (auth === "none" && access !== "local")

@@ -2,6 +2,7 @@
 
 import { quoted, shellQuote } from "../../base/text.ts";
 import { RaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
+import { keyValueJson } from "../../client/json.ts";
 import type { KvEntry } from "../../client/kv/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
@@ -9,7 +10,6 @@ import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
-import { keyValueJson } from "./keys.ts";
 import { formatRangeOptions, type KvRequest } from "./request.ts";
 
 /** The maximum number of terminal columns of a value that an error message repeats. */

@@ -1,7 +1,5 @@
-/** Formats keys and values for the output of `raft kv`, as text and as JSON. */
+/** Formats values for the text output of `raft kv`. */
 
-import { decodeUtf8 } from "../../client/json.ts";
-import type { KvEntry } from "../../client/kv/types.ts";
 import { formatSize } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { formatBytes } from "../output/entries.ts";
@@ -22,28 +20,4 @@ export function formatListedValue(bytes: Uint8Array, { stdoutIsTerminal }: Termi
   // Limit the length as well as the width, because some characters take no column.
   const start = truncateToWidth(text.slice(0, MAX_SHOWN_VALUE_BYTES), SHORTENED_VALUE_COLUMNS);
   return `${start} (shortened from ${formatSize(bytes.length)}; --json shows all)`;
-}
-
-/** Returns the field `name` with the text, or `nameBase64` if the bytes are not valid UTF-8. */
-export function fieldJson(
-  name: "key" | "value" | "next",
-  bytes: Uint8Array,
-): Record<string, string> {
-  const text = decodeUtf8(bytes);
-  return text === null
-    ? { [`${name}Base64`]: Buffer.from(bytes).toString("base64") }
-    : { [name]: text };
-}
-
-/** Returns the object that `--json` prints for one version of a key. */
-export function keyValueJson(entry: KvEntry): Record<string, unknown> {
-  const { keyBytes, valueBytes, revision, createRevision, version, lease } = entry;
-  return {
-    ...fieldJson("key", keyBytes),
-    ...fieldJson("value", valueBytes),
-    revision,
-    createRevision,
-    version,
-    lease,
-  };
 }

@@ -1,6 +1,7 @@
 /** Implements `raft kv put`, `get`, `list`, `delete` and `defrag`. */
 
 import { printableJson, quoted } from "../../base/text.ts";
+import { fieldJson, keyValueJson } from "../../client/json.ts";
 import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock/keys.ts";
 import { advice, formatCount, labeled } from "../../diagnostics/format.ts";
@@ -11,7 +12,7 @@ import type { CommandContext } from "../command.ts";
 import { confirmAction, reportCluster } from "../confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
-import { fieldJson, formatListedValue, keyValueJson } from "./keys.ts";
+import { formatListedValue } from "./keys.ts";
 import {
   formatPrefixHint,
   formatRangeOptions,

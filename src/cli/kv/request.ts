@@ -1,15 +1,12 @@
 /** Validates the command line of `raft kv`, and converts it to a request. Performs no I/O. */
 
 import { formatList } from "../../base/lists.ts";
-import { type Parsed, parseDuration, parseFailure, parseInteger } from "../../base/parse.ts";
+import { type Parsed, parseFailure, parseInteger } from "../../base/parse.ts";
 import { printable, quoted, shellQuote } from "../../base/text.ts";
 import type { KvListOptions, KvPutOptions, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
-import {
-  MAX_QUOTA_BYTES,
-  MIN_LEASE_TTL_SECONDS,
-  MIN_QUOTA_BYTES,
-} from "../../formats/kv/limits.ts";
+import { MAX_QUOTA_BYTES, MIN_QUOTA_BYTES } from "../../formats/kv/limits.ts";
+import { parseTtlSeconds } from "../../formats/kv/ttl.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { formatCommaHint } from "../args/parser.ts";
@@ -68,9 +65,6 @@ const EXTRA_ARGUMENT_HINTS: Readonly<Partial<Record<Action, string>>> = {
 
 const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 
-const MIN_TTL_MS = MIN_LEASE_TTL_SECONDS * 1_000;
-const MAX_TTL_MS = 365 * 24 * 3_600_000;
-const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { m: 60, h: 3_600, d: 86_400 };
 const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
   mb: 1e6,
   gb: 1e9,
@@ -291,17 +285,4 @@ function parseConditionRevision(text: string): Parsed<number> {
       "revisions start at 1\nTo put a key only if it does not exist, use --if-absent.",
     );
   return parseInteger(text, "a revision", 1, Number.MAX_SAFE_INTEGER);
-}
-
-function parseTtlSeconds(text: string): Parsed<number> {
-  // A number without a unit would be in milliseconds, whereas users of etcd expect seconds.
-  if (/^\d+$/.test(text)) return parseFailure(`add a unit, such as ${text}s for seconds`);
-  const [, amount, unit = ""] = /^(\d{1,12}(?:\.\d{1,6})?)(ms|[smhd])$/.exec(text) ?? [];
-  if (amount === undefined) return parseFailure("expected a duration such as 30s, 5m, 12h or 1d");
-  const factor = SECONDS_PER_UNIT[unit];
-  const normalized = factor === undefined ? text : `${(Number(amount) * factor).toFixed(3)}s`;
-  const duration = parseDuration(normalized, MIN_TTL_MS, MAX_TTL_MS);
-  if (!duration.ok) return duration;
-  if (duration.value % 1_000 !== 0) return parseFailure("expected a whole number of seconds");
-  return { ok: true, value: duration.value / 1_000 };
 }

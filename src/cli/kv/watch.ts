@@ -1,12 +1,13 @@
 /** Implements `raft kv watch`. */
 
 import { printableJson } from "../../base/text.ts";
+import { eventJson } from "../../client/json.ts";
 import type { KvClient, KvEvent } from "../../client/kv/types.ts";
 import type { CommandContext } from "../command.ts";
 import { EXIT, type ExitCode } from "../exit-codes.ts";
 import { formatBytes } from "../output/entries.ts";
 import type { Terminal } from "../output/terminal.ts";
-import { fieldJson, formatListedValue, keyValueJson } from "./keys.ts";
+import { formatListedValue } from "./keys.ts";
 import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 
 /**
@@ -45,11 +46,7 @@ export async function watchKeys(
 
 function formatEvent(event: KvEvent, { format }: KvRequest, terminal: Terminal): string {
   const { type, keyBytes, revision } = event;
-  if (type === "delete")
-    return format === "json"
-      ? printableJson({ type, ...fieldJson("key", keyBytes), revision })
-      : `${revision}\tdelete\t${formatBytes(keyBytes)}`;
-  return format === "json"
-    ? printableJson({ type, ...keyValueJson(event) })
-    : `${revision}\tput\t${formatBytes(keyBytes)}\t${formatListedValue(event.valueBytes, terminal)}`;
+  if (format === "json") return printableJson(eventJson(event));
+  if (type === "delete") return `${revision}\tdelete\t${formatBytes(keyBytes)}`;
+  return `${revision}\tput\t${formatBytes(keyBytes)}\t${formatListedValue(event.valueBytes, terminal)}`;
 }

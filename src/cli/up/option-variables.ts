@@ -35,7 +35,7 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   if (args.isSpecified("print-systemd-unit")) excluded.push("detach", "ui");
   const all = addVariables();
   if (excluded.includes("ui") || all.isOff("ui")) excluded.push("ui-port", "proxy-origin");
-  if (all.isOff("http")) excluded.push("http-token-file", "http-tls");
+  if (all.isOff("http")) excluded.push("http-token-file", "http-tls", "http-kv");
   if (all.isOff("etcd")) excluded.push("etcd-advertise", "etcd-insecure");
   // If the user has turned a port off and no TLS port remains, ignore certificate files from
   // environment variables instead of rejecting them as unused.

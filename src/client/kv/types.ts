@@ -223,6 +223,13 @@ export interface KvWatchOptions {
   /** Called once the watch has started, with the first revision that it can report. */
   readonly onStart?: (from: number) => void;
   /**
+   * Called about once a second or more often, when all changes before the revision `from` have
+   * been yielded.
+   *
+   * @internal
+   */
+  readonly onProgress?: (from: number) => void;
+  /**
    * Reports that the watch cannot reach the store. It is called with the error after each timeout,
    * and with null when the watch has resumed. `from` is the revision at which the watch continues.
    * If this callback throws, the watch ends.

@@ -29,7 +29,8 @@ export const OFF = "off";
 export const OPTIONS_WITH_VARIABLES: readonly string[] = [
   ...["id", "local", "size", "voters", "join-only"],
   ...["cluster", "peers", "data-dir", "key-file", "insecure", "listen"],
-  ...["port", "http", "http-token-file", "http-tls", "etcd", "etcd-advertise", "etcd-insecure"],
+  ...["port", "http", "http-token-file", "http-tls", "http-kv"],
+  ...["etcd", "etcd-advertise", "etcd-insecure"],
   ...["tls-cert", "tls-key", "tls-ca", "ui", "ui-port", "proxy-origin", "detach"],
   ...["print-systemd-unit", "verbose", "mtu", "heartbeat-interval", "election-timeout"],
   ...["log-level", "log-format", "timeout"],

@@ -2,15 +2,18 @@
  * Decides which requests the gateway accepts. The monitoring paths are public. All other paths need
  * the bearer token if there is one, and otherwise are limited to programs that run on this machine
  * or have a client certificate. With a key, and in a demo, the program's user matters too. A
- * limited certificate allows only the monitoring paths.
+ * limited certificate allows only the monitoring paths, and its own keys in the key-value store.
  */
 
 import type { SocketOwner } from "../../base/os/posix/socket-owner.ts";
 import { isSameSecret } from "../../base/os/secrets.ts";
+import type { KeyRange } from "../../formats/kv/messages.ts";
+import { authorize } from "../../kv/etcd/access.ts";
 import { bearerToken, checkLocalRequest, checkTlsRequest } from "../../service/access.ts";
 import type { LocalUsers } from "../../service/local-users.ts";
 import type { CertifiedClient } from "../../service/tls/clients.ts";
 import { Problem } from "./problem.ts";
+import type { HttpExchange } from "./transfer-budget.ts";
 
 /** The paths that need no authorization. Load balancers check `/` by default. */
 export const PUBLIC_PATHS: readonly string[] = ["/livez", "/readyz", "/metrics", "/status", "/"];
@@ -74,12 +77,32 @@ export async function checkUser(
 
 /** Returns the error for a request that a client's certificate does not allow, or else null. */
 export function checkCertificate(path: string, client: CertifiedClient): Problem | null {
-  // The log contains every key and value of the store.
   if (client.limits === null || PUBLIC_PATHS.includes(path)) return null;
+  // The routes of the store call `checkKeys`.
+  if (path === "/kv" || path.startsWith("/kv/")) return null;
+  // The log contains every key and value of the store.
   client.report("refused", "log", () => "was denied access to the log, because it is limited");
   return new Problem(
     403,
-    "Permission denied, because the client certificate is limited. It allows only its keys in the key-value store, through the etcd port. The log needs a certificate without --prefix and --read-only.",
+    "Permission denied, because the client certificate is limited. It allows only its keys in the key-value store. The log needs a certificate without --prefix and --read-only.",
+  );
+}
+
+/**
+ * Applies the etcd port's rules for certificates to a request for keys, and logs it likewise.
+ *
+ * @param method - The call of etcd's API that has the same effect as the request.
+ * @throws {Problem} 403 if the request exceeds the limits of the client's certificate.
+ */
+export function checkKeys(
+  { certified }: HttpExchange,
+  method: "KV/Range" | "KV/Put" | "KV/DeleteRange",
+  keys: KeyRange,
+): void {
+  if (certified === undefined || authorize(certified, method, keys)) return;
+  throw new Problem(
+    403,
+    "Permission denied, because the request exceeds the limits of the client certificate. The key or prefix must start with one of the certificate's prefixes, and a write needs a certificate without --read-only.",
   );
 }
 

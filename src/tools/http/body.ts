@@ -1,6 +1,7 @@
 /**
- * Turns the body of `POST /log` into entries. The log stores bytes and no headers, so a request is
- * rejected if its headers give the bytes a meaning that would be lost (RFC 9110).
+ * Turns the body of `POST /log` into entries, and that of `PUT /kv/KEY` into a value. The cluster
+ * stores bytes and no headers, so a request is rejected if its headers give the bytes a meaning
+ * that would be lost (RFC 9110).
  */
 
 import { MAX_ENTRIES_PER_RECORD, MAX_PAYLOADS_BYTES } from "../../base/limits.ts";
@@ -18,6 +19,43 @@ const LINE_MEDIA_TYPES: ReadonlySet<string> = new Set([
   "application/jsonl",
 ]);
 
+/** The words with which the errors describe a request. */
+interface BodyWording {
+  /** The start of each error, which says that the request had no effect. */
+  readonly noEffect: string;
+  /** The name of what the body becomes. */
+  readonly item: string;
+  /** The limits on the size, and the remedy. */
+  readonly limits: string;
+}
+
+const APPEND: BodyWording = {
+  noEffect: "Nothing was appended",
+  item: "entry",
+  limits:
+    "One entry can be at most 2 MiB, and one request can contain at most 16,384 entries of about 2 MiB in total. Split the data into several requests.",
+};
+const PUT: BodyWording = {
+  noEffect: "Nothing was changed",
+  item: "value",
+  limits:
+    "A key and its value together must be smaller than 1.5 MiB. Split the value among several keys.",
+};
+
+/**
+ * Reads the body of a request that puts a key. It may be empty.
+ *
+ * @throws {Problem} As {@link readEntries} does.
+ */
+export async function readValue(
+  request: Request,
+  exchange: HttpExchange,
+  budget: TransferBudget,
+): Promise<Uint8Array> {
+  checkHeaders(request.headers, PUT);
+  return readBody(request, exchange, budget, PUT);
+}
+
 /**
  * Reads the body of an append request and returns its entries.
  *
@@ -30,18 +68,13 @@ export async function readEntries(
   budget: TransferBudget,
 ): Promise<readonly Uint8Array[]> {
   const { headers } = request;
-  checkHeaders(headers);
+  checkHeaders(headers, APPEND);
+  checkNoConditions(headers);
   const contentType = headers.get("content-type")?.toLowerCase() ?? "";
   // A comma separates the values of a repeated header.
   const mediaType = contentType.split(/[;,]/, 1)[0]!.trim();
-  if (mediaType.startsWith("multipart/")) {
-    throw new Problem(
-      415,
-      "Nothing was appended, because multipart bodies are not supported. Send the entry itself as the request body, for example with 'curl --data-binary @FILE'.",
-    );
-  }
   const hasLines = LINE_MEDIA_TYPES.has(mediaType);
-  const bytes = await readBody(request, exchange, budget);
+  const bytes = await readBody(request, exchange, budget, APPEND);
   const body = hasLines ? skipByteOrderMark(bytes) : bytes;
   if (body === null)
     throw new Problem(
@@ -58,28 +91,38 @@ export async function readEntries(
   try {
     validateEntries(entries);
   } catch {
-    throw tooLargeProblem();
+    throw tooLargeProblem(APPEND);
   }
   return entries;
 }
 
-/** Rejects a request with a header whose meaning the gateway cannot honor, such as If-Match. */
-function checkHeaders(headers: Headers): void {
+/** Rejects a header whose meaning the gateway cannot honor, such as Content-Range. */
+function checkHeaders(headers: Headers, { noEffect, item }: BodyWording): void {
   const encoding = headers.get("content-encoding") ?? "";
   if (!/^(identity)?$/i.test(encoding)) {
-    const detail = `Nothing was appended, because the Content-Encoding "${encoding}" is not supported. Send the body uncompressed, or omit the header to store the compressed bytes as one entry.`;
+    const detail = `${noEffect}, because the Content-Encoding "${encoding}" is not supported. Send the body uncompressed, or omit the header to store the compressed bytes as one ${item}.`;
     throw new Problem(415, detail, {}, { "accept-encoding": "identity" });
   }
   if (headers.has("content-range"))
     throw new Problem(
       400,
-      "Nothing was appended, because the Content-Range header is not supported. Send the complete entry in one request.",
+      `${noEffect}, because the Content-Range header is not supported. Send the complete ${item} in one request.`,
     );
   if (!/^(100-continue)?$/i.test(headers.get("expect") ?? ""))
     throw new Problem(
       417,
-      "Nothing was appended, because the Expect header has an unsupported value. Omit the header, or send 'Expect: 100-continue'.",
+      `${noEffect}, because the Expect header has an unsupported value. Omit the header, or send 'Expect: 100-continue'.`,
     );
+  if (/^multipart\//i.test(headers.get("content-type") ?? "")) {
+    throw new Problem(
+      415,
+      `${noEffect}, because multipart bodies are not supported. Send the ${item} itself as the request body, for example with 'curl --data-binary @FILE'.`,
+    );
+  }
+}
+
+/** Rejects an append with a condition such as If-Match. */
+function checkNoConditions(headers: Headers): void {
   // Evaluate the HTTP preconditions for a resource that always exists, but has neither an entity
   // tag nor a modification date.
   const isConditionUnmet =
@@ -125,14 +168,15 @@ async function readBody(
   request: Request,
   exchange: HttpExchange,
   budget: TransferBudget,
+  wording: BodyWording,
 ): Promise<Uint8Array> {
   const declared = request.headers.get("content-length");
   try {
-    if (declared === null) return await readChunkedBody(request, exchange, budget);
+    if (declared === null) return await readChunkedBody(request, exchange, budget, wording);
     // A repeated Content-Length header arrives as "5, 5". Bun has checked that the values are
     // equal.
     const length = Number.parseInt(declared, 10);
-    if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLargeProblem();
+    if (!(length <= MAX_PAYLOADS_BYTES)) throw tooLargeProblem(wording);
     budget.reserve(exchange, length);
     // `request.bytes()` is several times as fast as reading the body as a stream.
     return await request.bytes();
@@ -147,6 +191,7 @@ async function readChunkedBody(
   request: Request,
   exchange: HttpExchange,
   budget: TransferBudget,
+  wording: BodyWording,
 ): Promise<Uint8Array> {
   // Copy all chunks into one buffer, because a list of a million one-byte chunks would occupy far
   // more memory than their total size.
@@ -154,7 +199,7 @@ async function readChunkedBody(
   let length = 0;
   for await (const chunk of request.body ?? []) {
     const end = length + chunk.length;
-    if (end > MAX_PAYLOADS_BYTES) throw tooLargeProblem();
+    if (end > MAX_PAYLOADS_BYTES) throw tooLargeProblem(wording);
     if (end > buffer.length) {
       const limit = end > SMALL_BODY_BYTES ? MAX_PAYLOADS_BYTES : SMALL_BODY_BYTES;
       const capacity = Math.min(2 * end, limit);
@@ -170,11 +215,8 @@ async function readChunkedBody(
   return buffer.subarray(0, length);
 }
 
-function tooLargeProblem(): Problem {
-  return new Problem(
-    413,
-    "Nothing was appended, because the request is too large. One entry can be at most 2 MiB, and one request can contain at most 16,384 entries of about 2 MiB in total. Split the data into several requests.",
-  );
+function tooLargeProblem({ noEffect, limits }: BodyWording): Problem {
+  return new Problem(413, `${noEffect}, because the request is too large. ${limits}`);
 }
 
 /** Splits a body into one entry per line. An empty line is an entry too, as in `raft send -`. */

@@ -1,4 +1,4 @@
-/** Produces the response body of `GET /log?follow=1`, which streams entries as they commit. */
+/** Produces the response bodies for `follow=1`, which stream entries or changes as they commit. */
 
 import type { Clock } from "../../base/os/clock.ts";
 import type { LogFeed } from "./log-feed.ts";
@@ -30,11 +30,28 @@ interface FollowStreamDependencies {
  */
 export function createFollowStream(
   firstPage: EncodedPage,
-  { feed, budget, clock }: FollowStreamDependencies,
+  deps: FollowStreamDependencies,
+  exchange: HttpExchange,
+): ReadableStream<Uint8Array> {
+  return createStream(
+    (signal) => generateChunks(firstPage, deps.feed, exchange, signal),
+    deps,
+    exchange,
+  );
+}
+
+/**
+ * Streams chunks no faster than the HTTP client reads, and keeps the connection alive between them.
+ *
+ * @param generate - Returns the chunks. Its signal is aborted when the client disconnects.
+ */
+export function createStream(
+  generate: (signal: AbortSignal) => AsyncGenerator<Uint8Array, void>,
+  { budget, clock }: Omit<FollowStreamDependencies, "feed">,
   exchange: HttpExchange,
 ): ReadableStream<Uint8Array> {
   const canceled = new AbortController();
-  const chunks = generateChunks(firstPage, feed, exchange, canceled.signal);
+  const chunks = generate(canceled.signal);
   return new ReadableStream(
     {
       async pull(controller) {
@@ -95,7 +112,7 @@ async function* generateChunks(
  * Splits a page that holds one large entry into smaller chunks, because Bun copies whatever part of
  * a chunk the socket does not accept.
  */
-function* slicePage({ lines }: EncodedPage): Generator<Uint8Array, void> {
+export function* slicePage({ lines }: Pick<EncodedPage, "lines">): Generator<Uint8Array, void> {
   for (let offset = 0; offset < lines.length; offset += STREAM_PAGE_LIMITS.bytes)
     yield lines.subarray(offset, offset + STREAM_PAGE_LIMITS.bytes);
 }

@@ -55,7 +55,7 @@ export interface GatewayOptions extends RouteDependencies {
   readonly client: RouteDependencies["client"] & Pick<RaftClient, "clusterId" | "close">;
   /**
    * The bearer token that clients must send. If null, the gateway needs no token, but serves the
-   * log only to programs on this machine or with a client certificate.
+   * data only to programs on this machine or with a client certificate.
    */
   readonly token: string | null;
   /** The check of the clients that need neither a token nor a certificate. */
@@ -99,9 +99,9 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       // Bun would reject a large body without an explanation, so body.ts enforces the limit.
       maxRequestBodySize: Number.MAX_SAFE_INTEGER,
       fetch(request, server) {
+        const peer = tls && server.requestIP(request);
+        const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
         if (tls) {
-          const peer = server.requestIP(request);
-          const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
           if (!certified)
             throw new Problem(403, `This port is internal. Use TLS on port ${address.port}.`);
           const denial = checkCertificate(pathOf(request), certified);
@@ -118,6 +118,7 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
         return handle(request, unmapIpv4(remoteHost), {
           isActive: () => server.requestIP(request) !== null,
           setIdleTimeout: (seconds) => server.timeout(request, seconds),
+          certified: certified ?? undefined,
           checkUser: hasCredential
             ? undefined
             : () => checkUser(pathOf(request), users, findOwners),

@@ -9,9 +9,10 @@ import {
   statusOfError,
   type RaftErrorCode,
 } from "../../client/errors.ts";
-import { failureJson } from "../../client/json.ts";
+import { failureJson, keyValueJson } from "../../client/json.ts";
 import { parseRequestId } from "../../client/request-id.ts";
 import { asParagraph, lines } from "../../diagnostics/format.ts";
+import { formatEntityTag } from "./responses.ts";
 
 /** The value of the Retry-After header in 429 and 503 responses, in seconds. */
 const RETRY_AFTER_S = "1";
@@ -54,9 +55,9 @@ const STATUS_BY_ERROR_CODE: Readonly<Record<RaftErrorCode, number>> = {
   APPLY_FAILED: 409,
   SNAPSHOT_UNUSABLE: 409,
   TRIM_BLOCKED: 409,
-  TOO_LARGE: 409,
+  TOO_LARGE: 413,
   STORE_FULL: 409,
-  COMPACTED: 409,
+  COMPACTED: 410,
   FUTURE_REVISION: 409,
   CLIENT_TOO_OLD: 409,
   PERMISSION_DENIED: 403,
@@ -119,6 +120,42 @@ export function toProblem(error: unknown): Problem {
     ...(requestId !== null && !isGeneratedId(requestId) && { requestId }),
   };
   return new Problem(STATUS_BY_ERROR_CODE[error.code], formatDetail(error), fields);
+}
+
+/** Converts an error as {@link toProblem} does, with the advice and fields for the store. */
+export function toStoreProblem(error: unknown): Problem {
+  if (!(error instanceof RaftError) || isClusterReplaced(error)) return toProblem(error);
+  const problem = (advice: string, fields = {}, headers = {}): Problem =>
+    new Problem(
+      STATUS_BY_ERROR_CODE[error.code],
+      `${formatCause(error)} ${advice}`,
+      fields,
+      headers,
+    );
+  switch (error.code) {
+    case "OUTCOME_UNKNOWN":
+      return problem(
+        "The write is applied at most once, possibly later. Read the key before you retry, or make the write conditional.",
+      );
+    case "CONDITION_FAILED": {
+      const { current } = error.details;
+      const headers = current === null ? {} : { etag: formatEntityTag(current.revision) };
+      return problem(
+        "Nothing was changed.",
+        { current: current && keyValueJson(current) },
+        headers,
+      );
+    }
+    case "COMPACTED":
+    case "FUTURE_REVISION":
+      return problem("Read the current keys, and continue from their revision.", error.details);
+    case "STORE_FULL":
+      return problem("Nothing was changed. Delete keys or raise the quota, and then retry.");
+    case "TOO_LARGE":
+      return problem("Nothing was changed. Split the value among several keys.");
+    default:
+      return toProblem(error);
+  }
 }
 
 /**

@@ -8,13 +8,17 @@ import type { LogFeed } from "./log-feed.ts";
 import { STREAM_PAGE_LIMITS, type EncodedPage, readPage } from "./log-pages.ts";
 import { Problem } from "./problem.ts";
 import { parseQuery, indexParser, parseFlag } from "./query.ts";
-import { bytesResponse } from "./responses.ts";
+import {
+  bytesResponse,
+  NDJSON_CONTENT_TYPE,
+  streamResponse,
+  storedBytesResponse,
+} from "./responses.ts";
 import type { RouteDependencies, RouteContext } from "./route-context.ts";
 import { IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
 /** The maximum number of requests that follow the log or wait for a new entry at the same time. */
 const MAX_SUBSCRIBERS = 4_096;
-const NDJSON_CONTENT_TYPE = "application/x-ndjson";
 
 interface ReadDependencies extends Pick<RouteDependencies, "client" | "clock"> {
   /** The source of new entries for requests that wait for them. */
@@ -57,12 +61,7 @@ export async function handleReadLog(
         `This HTTP gateway has reached its limit of ${MAX_SUBSCRIBERS} requests that wait for new entries (follow=1 or wait=). Retry later, or use another gateway.`,
       );
     budget.reserve(env, page.lines.length);
-    if (follow === true) {
-      // Disable buffering in nginx, which would otherwise hold back entries until its buffer is
-      // full.
-      const headers = { "content-type": NDJSON_CONTENT_TYPE, "x-accel-buffering": "no" };
-      return new Response(createFollowStream(page, deps, env), { headers });
-    }
+    if (follow === true) return streamResponse(createFollowStream(page, deps, env));
     if (mustWait) {
       page = await waitForEntries(feed, page, clock, wait, signal);
       await env.checkUser?.();
@@ -100,8 +99,7 @@ async function waitForEntries(
 }
 
 /**
- * Handles `GET /log/INDEX`. Responds with the exact bytes of one entry, and with headers that stop
- * a browser from interpreting those bytes as a web page or a script.
+ * Handles `GET /log/INDEX`. Responds with the exact bytes of one entry.
  *
  * @throws {Problem} 400 if the index is invalid, or 404 if it has no committed client entry.
  */
@@ -119,6 +117,5 @@ export async function handleReadEntry(
       `There is no client entry at index ${index.value}. Either no entry has been committed at that index, or it holds an internal entry, such as a membership change.`,
     );
   budget.reserve(env, entry.length);
-  const headers = { "x-content-type-options": "nosniff" };
-  return bytesResponse(entry, "application/octet-stream", headers);
+  return storedBytesResponse(entry);
 }

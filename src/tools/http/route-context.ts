@@ -2,6 +2,7 @@
 
 import type { Context, Hono } from "hono";
 import type { RaftClient } from "../../client/client.ts";
+import type { KvClient } from "../../client/kv/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import type { TlsTerminator } from "../../service/tls/terminator.ts";
 import type { ParentNode } from "./parent-node.ts";
@@ -10,6 +11,8 @@ import type { HttpExchange } from "./transfer-budget.ts";
 /** The objects and settings that the route handlers need. */
 export interface RouteDependencies {
   readonly client: Pick<RaftClient, "send" | "pages" | "entry" | "leader" | "status">;
+  /** The key-value store, or null without `--http-kv`. */
+  readonly kv: KvClient | null;
   /** The node that started this gateway. Null for `raft http` and `raft up --local`. */
   readonly node: ParentNode | null;
   /** The version of this executable, which `GET /metrics` reports if the gateway has no node. */

@@ -1,5 +1,6 @@
 /** Limits the memory that the bodies of HTTP requests and responses can occupy. */
 
+import type { CertifiedClient } from "../../service/tls/clients.ts";
 import { Problem } from "./problem.ts";
 
 /** The maximum total size of the request and response bodies that are in transit. */
@@ -28,6 +29,8 @@ export interface HttpExchange {
    * credential. A request that waits must call it again, because the cluster may have got a key.
    */
   readonly checkUser?: (() => Promise<void>) | undefined;
+  /** The client as its certificate describes it. Absent if the port has no TLS. */
+  readonly certified?: CertifiedClient | undefined;
 }
 
 /**
@@ -58,12 +61,13 @@ export class TransferBudget {
   }
 
   /**
-   * Counts `bytes` against the budget, even if that exceeds the limit. Use this method for the
-   * response to a request that has already been accepted.
+   * Counts further `bytes` against the budget, even if that exceeds the limit. Use this method for
+   * the response to a request that has already been accepted.
    */
   track(exchange: HttpExchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
-    this.#transfers.set(exchange, { bytes, hasStallTimeout: false });
+    const earlierBytes = this.#transfers.get(exchange)?.bytes ?? 0;
+    this.#transfers.set(exchange, { bytes: earlierBytes + bytes, hasStallTimeout: false });
     this.#bytes += bytes;
   }
 

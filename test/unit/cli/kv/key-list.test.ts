@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseKeyList, toTransactions } from "../../../../src/cli/kv/key-list.ts";
-import { fieldJson } from "../../../../src/cli/kv/keys.ts";
+import { fieldJson } from "../../../../src/client/json.ts";
 import { printableJson } from "../../../../src/base/text.ts";
 import { toCommand, toTxn } from "../../../../src/client/kv/conversions.ts";
 import { fence } from "../../../../src/client/kv/fencing.ts";

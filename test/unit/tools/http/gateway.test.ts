@@ -21,6 +21,7 @@ describe("openGateway", () => {
     };
     const options = {
       client: new FakeLogClient(),
+      kv: null,
       node: null,
       token: null,
       users: stub<LocalUsers>({}),

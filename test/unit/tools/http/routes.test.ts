@@ -12,7 +12,7 @@ import { FakeLogClient } from "../../../support/http/fake-log-client.ts";
 
 function createFixture(clock = systemClock) {
   const log = new FakeLogClient();
-  const options = { client: log, node: null, token: null, version: "1.0.0", clock };
+  const options = { client: log, kv: null, node: null, token: null, version: "1.0.0", clock };
   const handle = createHandler(options, new TransferBudget(), new AbortController().signal);
   const exchange = { isActive: () => true, setIdleTimeout: () => {} };
   const request = (path: string, init?: RequestInit): Promise<Response> =>
