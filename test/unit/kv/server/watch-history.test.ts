@@ -1,4 +1,4 @@
-/** Compares the watches of both protocols with plain scans of the history, and counts their work. */
+/** Compares the watches of both protocols with plain scans, and counts their work. */
 
 import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
@@ -12,6 +12,7 @@ import {
 } from "../../../../src/formats/kv/messages.ts";
 import { SIZE_LIMITS } from "../../../../src/formats/kv/limits.ts";
 import type { StoreCommand } from "../../../../src/formats/kv/commands.ts";
+import { BATCH_BYTES } from "../../../../src/formats/kv/queries.ts";
 import { WatchHub } from "../../../../src/kv/etcd/server/watch-hub.ts";
 import { WatchStream } from "../../../../src/kv/etcd/server/watch-stream.ts";
 import { TurnBudget } from "../../../../src/kv/server/turn-budget.ts";
@@ -94,18 +95,18 @@ function scan(events: readonly WatchEvent[], request: WatchCreateRequest): Watch
     .map((event) => (request.prevKv ? event : { ...event, prevKv: null }));
 }
 
-const randomKey = fc.constantFrom(..."abcdefghij");
+const randomKey = fc.constantFrom(..."abcdefghij".split(""));
 const randomRange = fc.oneof(
   fc.tuple(randomKey, fc.constantFrom("", "", "\0")),
   fc.uniqueArray(randomKey, { minLength: 2, maxLength: 2 }).map((keys) => keys.toSorted()),
 );
 /** A run of writes to one key, or to many next to it, is what a watch of other keys may skip. */
 const randomWrites: fc.Arbitrary<Operations[]> = fc.oneof(
-  // Large values end a batch or a page early.
+  // Large values end a batch early.
   fc
     .tuple(fc.uniqueArray(randomKey, { minLength: 1, maxLength: 3 }), fc.constantFrom(1, 1, 9_000))
     .map(([keys, size]) => [keys.map((key) => op.put(key, "v".repeat(size)))]),
-  randomRange.map(([key, end]) => [[op.delete(key!, end)]]),
+  randomRange.map(([key, end]) => [[op.delete(key, end)]]),
   fc
     .tuple(randomKey, fc.integer({ min: 1, max: 25 }), fc.boolean())
     .map(([key, length, isOneRevision]) =>
@@ -139,7 +140,7 @@ class History {
   toRequest(watch: typeof randomWatch extends fc.Arbitrary<infer Value> ? Value : never) {
     const { range, percent, prevKv, filters } = watch;
     const startRevision = this.#revisionAt(percent);
-    return requestOf(range[0]!, range[1], { startRevision, prevKv, filters });
+    return requestOf(range[0], range[1], { startRevision, prevKv, filters });
   }
 
   #revisionAt(percent: number): number {
@@ -195,6 +196,20 @@ describe("a watch of past events", () => {
       }
     });
     await fc.assert(property, { numRuns: 100 });
+  });
+
+  it("finds the only put of its key, wherever the leaves of the index have split", async () => {
+    const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
+    const randomOrder = fc.shuffledSubarray(keys, { minLength: keys.length });
+    const property = fc.asyncProperty(randomOrder, async (order) => {
+      const fixture = new StoreFixture({}, TINY_LAYOUT);
+      for (const key of order) fixture.put(key);
+      for (const key of keys) {
+        const kvs = await readWithEtcd(fixture.store, requestOf(key, "", { startRevision: 1 }));
+        expect(formatKvs(kvs)).toEqual([`${key}=`]);
+      }
+    });
+    await fc.assert(property, { numRuns: 10 });
   });
 });
 
@@ -300,6 +315,19 @@ describe("the watches of etcd's protocol", () => {
       ]);
     },
   );
+
+  it("do not retain a batch after its step, because it may pin the store's buffers", () => {
+    const fixture = new StoreFixture();
+    fixture.put("a");
+    const etcd = new EtcdWatches(fixture.store);
+    const [first, second] = [1, 2].map(() => {
+      const { client } = etcd.add(requestOf("a", "", { startRevision: 1 }));
+      etcd.runDeferred();
+      return client.responses[1]!.events;
+    });
+    expect(second).toEqual(first);
+    expect(second).not.toBe(first);
+  });
 });
 
 describe.each([
@@ -349,6 +377,19 @@ describe.each([
     const { keys, examined } = await resume(fixture, requestOf("quiet", "", { startRevision }));
     expect(keys).toEqual(["quiet="]);
     expect(examined).toBeLessThan(200);
+  });
+
+  it("reports each event once if a page ends inside a revision, between other keys", async () => {
+    const fixture = new StoreFixture();
+    const others = (name: string) => Array.from({ length: 30 }, (__, at) => op.put(`${name}${at}`));
+    for (const round of "12") {
+      fill(fixture, "busy/", 100);
+      const large = op.put(`quiet/${round}a`, "v".repeat(BATCH_BYTES));
+      fixture.txn([...others("a"), large, ...others("b"), op.put(`quiet/${round}b`)]);
+    }
+    const kvs = await read(fixture.store, requestOf("quiet/", "quiet0", { startRevision: 1 }));
+    const keys = kvs.map(({ key }) => String.fromCharCode(...key));
+    expect(keys).toEqual(["quiet/1a", "quiet/1b", "quiet/2a", "quiet/2b"]);
   });
 
   it("reports a deletion at the compaction revision, which the index has forgotten", async () => {
