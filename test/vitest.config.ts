@@ -130,7 +130,7 @@ const common = {
   // The files of one thread share their modules, which are then loaded and optimized only once. A
   // test must therefore leave no state behind in a module. Vitest restores spies after each file.
   isolate: false,
-  setupFiles: "test/runner/property-seed.ts",
+  setupFiles: ["test/runner/property-seed.ts", "test/runner/version-equality.ts"] as string[],
   // Tests that run in this environment must not read the developer's own raft.env.
   env: { RAFT_ENV_FILE: "off", PATH: searchPath },
   testTimeout: 180_000,

@@ -17,7 +17,6 @@ import {
 import type {
   DeleteRangeResponse,
   KeyRange,
-  KeyValue,
   RangeRequest,
   RangeResponse,
   Revision,
@@ -25,6 +24,7 @@ import type {
 } from "../../formats/kv/messages.ts";
 import { type KeySpace, sizeOf } from "./key-space.ts";
 import { selectKeys } from "./range.ts";
+import type { StoredVersion } from "./stored-version.ts";
 
 /** The response of a command that can have reads. */
 export type ReadingResponse = TxnResponse | DeleteRangeResponse;
@@ -34,7 +34,7 @@ type FoundKeys = Omit<RangeResponse, "header">;
 
 /** An interval of keys. If `kv` is set, the interval has only the key of that version. */
 interface Piece extends KeyInterval {
-  readonly kv: KeyValue | null;
+  readonly kv: StoredVersion | null;
 }
 
 interface Read {

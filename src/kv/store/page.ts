@@ -1,6 +1,5 @@
 /** Cuts the pages in which raft's own clients read many keys. */
 
-import { NO_BYTES } from "../../formats/kv/keys.ts";
 import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
 import type { KeyValue } from "../../formats/kv/messages.ts";
 import { BATCH_BYTES, type StoreQuery, type StoreReply } from "../../formats/kv/queries.ts";
@@ -22,7 +21,7 @@ export function readPage(keys: KeySpace, query: StoreQuery<"range">): StoreReply
   let bytes = 0;
   for (const found of keys.scan(query, revision)) {
     if (kvs.length >= query.limit || bytes >= BATCH_BYTES) return cutPage();
-    const kv = query.keysOnly ? { ...found, value: NO_BYTES } : found;
+    const kv = query.keysOnly ? found.withoutValue() : found;
     kvs.push(kv);
     bytes += sizeOf(kv);
   }

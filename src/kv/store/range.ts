@@ -11,12 +11,12 @@ import {
 } from "../../formats/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
 import { compareLongBytes } from "../../formats/bytes.ts";
-import { NO_BYTES } from "../../formats/kv/keys.ts";
 import {
   COMPARED_BYTES_PER_KEY,
   MAX_REQUEST_BYTES,
   MAX_TXN_OPERATIONS,
 } from "../../formats/kv/limits.ts";
+import type { StoredVersion } from "./stored-version.ts";
 import { unpinAll } from "./unpin.ts";
 
 /** The number of keys that a Range request examines before it pauses for other requests. */
@@ -123,12 +123,12 @@ export function* selectKeys(
   const needsAllKeys =
     comparator !== undefined && (request.sortOrder !== SORT_ORDER.none || hasFilter(request));
 
-  let kvs: KeyValue[] = [];
+  let kvs: StoredVersion[] = [];
   const isReversed = isDescending && comparator === undefined;
   for (let rest: KeyRange | null = request; rest !== null;) {
     if (revision < keys.compactRevision) return null;
     // A command invalidates the iterator, so each step starts a new one.
-    const scan: Iterable<KeyValue> = keys.scan(rest, revision, isReversed);
+    const scan: Iterable<StoredVersion> = keys.scan(rest, revision, isReversed);
     let examined = 0;
     rest = null;
     for (const kv of scan) {
@@ -142,7 +142,7 @@ export function* selectKeys(
     if (rest !== null) yield;
   }
   if (comparator !== undefined)
-    kvs = yield* sortInSteps(
+    kvs = yield* sortInSteps<StoredVersion>(
       kvs,
       isDescending ? (a, b) => comparator(b, a) : comparator,
       sortStepOf(request, kvs),
@@ -152,15 +152,15 @@ export function* selectKeys(
   if (request.keysOnly)
     for (const [position, kv] of kvs.entries()) {
       if (position % STEP_KEYS === 0) yield;
-      kvs[position] = { ...kv, value: NO_BYTES };
+      kvs[position] = kv.withoutValue();
     }
   return { kvs: yield* unpinAll(kvs), more };
 }
 
 /** Returns the number of keys that one step can sort, which is lower if it compares long values. */
-function sortStepOf(request: RangeRequest, kvs: readonly KeyValue[]): number {
+function sortStepOf(request: RangeRequest, kvs: readonly StoredVersion[]): number {
   if (request.sortTarget !== SORT_TARGET.value) return STEP_KEYS;
-  const longest = kvs.reduce((length, { value }) => Math.max(length, value.length), 0);
+  const longest = kvs.reduce((length, { valueLength }) => Math.max(length, valueLength), 0);
   return Math.ceil(STEP_KEYS / (1 + longest / COMPARED_BYTES_PER_KEY));
 }
 

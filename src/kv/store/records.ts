@@ -8,8 +8,8 @@
 
 import { assert } from "../../base/assert.ts";
 import { compareLongBytes } from "../../formats/bytes.ts";
-import { NO_BYTES } from "../../formats/kv/keys.ts";
 import type { KeyValue, LeaseId, Revision } from "../../formats/kv/messages.ts";
+import { StoredVersion } from "./stored-version.ts";
 
 /**
  * The location of a record, in 32 bits. The high 15 bits are the number of its buffer, and the low
@@ -62,6 +62,8 @@ type Link = (typeof LINK)[keyof typeof LINK];
 class RecordBuffer {
   readonly number: number;
   readonly bytes: Uint8Array;
+  /** The same memory as a `Buffer`, which can copy a part of itself without a view. */
+  readonly source: Buffer;
   readonly fields: DataView;
   readonly #memory: ArrayBufferLike;
   /** The size of all records, in bytes. */
@@ -75,6 +77,7 @@ class RecordBuffer {
   constructor(number: number, bytes: Uint8Array) {
     this.number = number;
     this.bytes = bytes;
+    this.source = Buffer.from(bytes.buffer);
     this.fields = new DataView(bytes.buffer);
     this.#memory = bytes.buffer;
   }
@@ -122,21 +125,19 @@ export class RecordReader {
   }
 
   /** Returns a version or a tombstone. */
-  read(address: RecordAddress): KeyValue {
-    const buffer = this.bufferOf(address);
-    const { fields } = buffer;
+  read(address: RecordAddress): StoredVersion {
+    const { source, fields } = this.bufferOf(address);
     const offset = offsetOf(address);
-    const keyLength = fields.getUint32(offset + KEY_LENGTH, true);
-    const valueLength = fields.getUint32(offset + VALUE_LENGTH, true);
-    const keyStart = offset + HEADER_BYTES;
-    return {
-      key: buffer.view(keyStart, keyLength),
-      createRevision: fields.getFloat64(offset + CREATE_REVISION, true),
-      modRevision: fields.getFloat64(offset + MOD_REVISION, true),
-      version: fields.getFloat64(offset + VERSION, true),
-      value: valueLength === 0 ? NO_BYTES : buffer.view(keyStart + keyLength, valueLength),
-      lease: this.lease(address),
-    };
+    return new StoredVersion(
+      source,
+      offset + HEADER_BYTES,
+      fields.getUint32(offset + KEY_LENGTH, true),
+      fields.getUint32(offset + VALUE_LENGTH, true),
+      fields.getFloat64(offset + CREATE_REVISION, true),
+      fields.getFloat64(offset + MOD_REVISION, true),
+      fields.getFloat64(offset + VERSION, true),
+      this.lease(address),
+    );
   }
 
   /** Returns the key of a record. */

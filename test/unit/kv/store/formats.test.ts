@@ -344,9 +344,10 @@ describe("the keys and values in the store", () => {
       encodeCommand({ type: "put", request: putRequest("key", "value") }),
     );
     fixture.store.apply(decodeCommand(command), { index: 1, timeMs: 0 });
-    expect(bufferSizes()).toEqual([3, 5]);
+    // The key and the value share one copy.
+    expect(bufferSizes()).toEqual([8, 8]);
     fixture.put("other", "v".repeat(1_000));
     fixture.reload();
-    expect(bufferSizes()).toEqual([3, 5]);
+    expect(bufferSizes()).toEqual([8, 8]);
   });
 });
