@@ -15,6 +15,16 @@ export function compareLongBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
+/** Returns a new `Buffer` of zeros. Unlike a plain array, it can copy a part without a view. */
+export function allocateBuffer(length: number): Buffer {
+  return Buffer.alloc(length);
+}
+
+/** Returns a `Buffer` that covers some memory, without copying it. */
+export function toBuffer(memory: ArrayBufferLike): Buffer {
+  return Buffer.from(memory);
+}
+
 const ZEROS = new Uint8Array(65_536);
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { expect } from "vitest";
-import { StoredVersion } from "../../src/kv/store/stored-version.ts";
+import { StoredVersion } from "../../src/formats/kv/stored-version.ts";
 
 function toPlain(item: unknown): unknown {
   if (!(item instanceof StoredVersion)) return item;

@@ -24,7 +24,7 @@ import type {
 } from "../../formats/kv/messages.ts";
 import { type KeySpace, sizeOf } from "./key-space.ts";
 import { selectKeys } from "./range.ts";
-import type { StoredVersion } from "./stored-version.ts";
+import type { StoredVersion } from "../../formats/kv/stored-version.ts";
 
 /** The response of a command that can have reads. */
 export type ReadingResponse = TxnResponse | DeleteRangeResponse;

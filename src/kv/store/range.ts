@@ -16,7 +16,7 @@ import {
   MAX_REQUEST_BYTES,
   MAX_TXN_OPERATIONS,
 } from "../../formats/kv/limits.ts";
-import type { StoredVersion } from "./stored-version.ts";
+import type { StoredVersion } from "../../formats/kv/stored-version.ts";
 import { unpinAll } from "./unpin.ts";
 
 /** The number of keys that a Range request examines before it pauses for other requests. */
@@ -124,6 +124,7 @@ export function* selectKeys(
     comparator !== undefined && (request.sortOrder !== SORT_ORDER.none || hasFilter(request));
 
   let kvs: StoredVersion[] = [];
+  const isFiltered = hasFilter(request);
   const isReversed = isDescending && comparator === undefined;
   for (let rest: KeyRange | null = request; rest !== null;) {
     if (revision < keys.compactRevision) return null;
@@ -136,7 +137,7 @@ export function* selectKeys(
         rest = remainderOf(request, kv.key, isReversed);
         break;
       }
-      if (passesFilters(request, kv)) kvs.push(kv);
+      if (!isFiltered || passesFilters(request, kv)) kvs.push(kv);
       if (kvs.length > limit && !needsAllKeys) break;
     }
     if (rest !== null) yield;

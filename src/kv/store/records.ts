@@ -7,9 +7,9 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { compareLongBytes } from "../../formats/bytes.ts";
+import { compareLongBytes, toBuffer } from "../../formats/bytes.ts";
 import type { KeyValue, LeaseId, Revision } from "../../formats/kv/messages.ts";
-import { StoredVersion } from "./stored-version.ts";
+import { StoredVersion } from "../../formats/kv/stored-version.ts";
 
 /**
  * The location of a record, in 32 bits. The high 15 bits are the number of its buffer, and the low
@@ -77,7 +77,7 @@ class RecordBuffer {
   constructor(number: number, bytes: Uint8Array) {
     this.number = number;
     this.bytes = bytes;
-    this.source = Buffer.from(bytes.buffer);
+    this.source = toBuffer(bytes.buffer);
     this.fields = new DataView(bytes.buffer);
     this.#memory = bytes.buffer;
   }
@@ -136,7 +136,7 @@ export class RecordReader {
       fields.getFloat64(offset + CREATE_REVISION, true),
       fields.getFloat64(offset + MOD_REVISION, true),
       fields.getFloat64(offset + VERSION, true),
-      this.lease(address),
+      leaseAt(fields, offset),
     );
   }
 
@@ -183,9 +183,7 @@ export class RecordReader {
 
   /** Returns the lease of a record, or 0. */
   lease(address: RecordAddress): LeaseId {
-    // Most keys have no lease, and reading a bigint allocates memory.
-    if (this.#uint32(address, LEASE) === 0 && this.#uint32(address, LEASE + 4) === 0) return 0n;
-    return this.bufferOf(address).fields.getBigInt64(offsetOf(address) + LEASE, true);
+    return leaseAt(this.bufferOf(address).fields, offsetOf(address));
   }
 
   /** Returns the bytes that the write of a record has added to the history. */
@@ -492,6 +490,14 @@ export class Records extends RecordReader {
 /** Returns the size of a record with its header and padding, in bytes. */
 export function recordSize(keyLength: number, valueLength: number): number {
   return (HEADER_BYTES + keyLength + valueLength + ALIGNMENT - 1) & -ALIGNMENT;
+}
+
+function leaseAt(fields: DataView, offset: number): LeaseId {
+  // Most keys have no lease, and reading a bigint allocates memory.
+  const at = offset + LEASE;
+  return (fields.getInt32(at, true) | fields.getInt32(at + 4, true)) === 0
+    ? 0n
+    : fields.getBigInt64(at, true);
 }
 
 function offsetOf(address: RecordAddress): number {

@@ -8,8 +8,9 @@
  */
 
 import type { Steps } from "../../base/steps.ts";
+import { allocateBuffer } from "../../formats/bytes.ts";
 import type { KeyValue } from "../../formats/kv/messages.ts";
-import { StoredVersion } from "./stored-version.ts";
+import { StoredVersion } from "../../formats/kv/stored-version.ts";
 
 /** The most memory that a result pins, as a multiple of the size of its keys and values. */
 export const MAX_PINNED_RATIO = 8;
@@ -20,7 +21,7 @@ export const MIN_SHARED_BYTES = 512;
 /** The maximum size of a *pack*, which is a buffer with the smaller copies of one result. */
 const MAX_PACK_BYTES = 64 << 10;
 
-const NO_PACK = Buffer.alloc(0);
+const NO_PACK = allocateBuffer(0);
 
 /**
  * The copies that results may still refer to, by the buffer and the end of their original.
@@ -30,7 +31,7 @@ const sharedCopies = new WeakMap<Buffer, Map<number, WeakRef<Buffer>>>();
 
 /** The bytes that one result uses of each buffer. `add` all its versions before any `unpin`. */
 export class BufferUsage {
-  readonly #usedBytes = new Map<Buffer, number>();
+  readonly #used = new Map<Buffer, { bytes: number }>();
   /** The size of the versions that may yet be copied into a pack. */
   #packableBytes = 0;
   #pack: Buffer = NO_PACK;
@@ -40,7 +41,9 @@ export class BufferUsage {
   add(kv: KeyValue): void {
     if (!(kv instanceof StoredVersion)) return;
     const length = kv.keyLength + kv.valueLength;
-    this.#usedBytes.set(kv.source, (this.#usedBytes.get(kv.source) ?? 0) + length);
+    const used = this.#used.get(kv.source);
+    if (used === undefined) this.#used.set(kv.source, { bytes: length });
+    else used.bytes += length;
     if (length < MIN_SHARED_BYTES) this.#packableBytes += length;
   }
 
@@ -48,11 +51,11 @@ export class BufferUsage {
   unpin<Version extends KeyValue>(kv: Version): Version | StoredVersion {
     if (!(kv instanceof StoredVersion)) return kv;
     const { source, start } = kv;
-    if (this.#usedBytes.get(source)! * MAX_PINNED_RATIO >= source.length) return kv;
+    if (this.#used.get(source)!.bytes * MAX_PINNED_RATIO >= source.length) return kv;
     const length = kv.keyLength + kv.valueLength;
     if (length >= MIN_SHARED_BYTES) return kv.at(sharedCopyOf(source, start, start + length), 0);
     if (this.#packedBytes + length > this.#pack.length) {
-      this.#pack = Buffer.alloc(Math.min(this.#packableBytes, MAX_PACK_BYTES));
+      this.#pack = allocateBuffer(Math.min(this.#packableBytes, MAX_PACK_BYTES));
       this.#packedBytes = 0;
     }
     const copy = kv.at(this.#pack, this.#packedBytes);
@@ -87,7 +90,7 @@ function sharedCopyOf(source: Buffer, start: number, end: number): Buffer {
   const copies = sharedCopies.get(source) ?? new Map<number, WeakRef<Buffer>>();
   const existing = copies.get(end)?.deref();
   if (existing !== undefined) return existing;
-  const copy = Buffer.alloc(end - start);
+  const copy = allocateBuffer(end - start);
   source.copy(copy, 0, start, end);
   sharedCopies.set(source, copies.set(end, new WeakRef(copy)));
   return copy;

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { runToCompletion } from "../../../../src/base/steps.ts";
-import { StoredVersion } from "../../../../src/kv/store/stored-version.ts";
+import { StoredVersion } from "../../../../src/formats/kv/stored-version.ts";
 import { MIN_SHARED_BYTES, unpin, unpinAll } from "../../../../src/kv/store/unpin.ts";
 
 const source = Buffer.alloc(4 << 20);

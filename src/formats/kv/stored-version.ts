@@ -1,7 +1,7 @@
 /** Defines the form in which the store returns its versions and tombstones. */
 
-import { NO_BYTES } from "../../formats/kv/keys.ts";
-import type { KeyValue, LeaseId, Revision } from "../../formats/kv/messages.ts";
+import { NO_BYTES } from "./keys.ts";
+import type { KeyValue, LeaseId, Revision } from "./messages.ts";
 
 /**
  * A `KeyValue` whose key and value lie side by side in a larger buffer. Creating a view of either
