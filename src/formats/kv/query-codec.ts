@@ -41,6 +41,9 @@ export function decodeQueries(body: Uint8Array): StoreQuery[] | string {
   return tryRead(body, (reader) => readBatch(reader, readQuery));
 }
 
+/** The writer of all replies. Growing a new one would cost more than encoding a page. */
+const replyWriter = new BinaryWriter();
+
 /**
  * Encodes the body of a response. Returns null if no query has a reply.
  *
@@ -50,7 +53,8 @@ export function encodeReplies<Query>(
   queries: readonly Query[],
   replyTo: (query: Query) => StoreReply | null,
 ): Uint8Array | null {
-  const writer = new BinaryWriter();
+  const writer = replyWriter;
+  writer.clear();
   let hasReply = false;
   for (const query of queries) {
     const reply = replyTo(query);
