@@ -140,6 +140,7 @@ describe("raft kv", () => {
         nextBase64?: string;
       };
       fromJson.push(...page.map(({ value }) => value));
+      expect(fromJson).toEqual(values.slice(0, fromJson.length));
       options = nextBase64 ? ["--revision", `${revision}`, "--start-base64", nextBase64] : null;
     }
     expect(fromJson).toEqual(values);
@@ -148,6 +149,7 @@ describe("raft kv", () => {
     let text = "";
     for (let options: string | undefined = "--limit 1"; options !== undefined; await removeAll()) {
       const { stdout, stderr } = await shell(`raft kv list ${options} -- -cut/`);
+      expect(text).not.toContain(stdout);
       text += stdout;
       options = /^ +(--revision .*)$/m.exec(stderr)?.[1];
     }
