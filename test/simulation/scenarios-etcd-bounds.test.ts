@@ -180,7 +180,8 @@ describe("the responses that have the same value", () => {
       ...watches.map((stream) => stream.responses.at(-1)!.events[0]!.kv),
     ];
     const buffers = new Set(kvs.map(({ value }) => value.buffer));
-    expect([...buffers].map(({ byteLength }) => byteLength)).toEqual([20_000]);
+    // The copy also has the key, of one byte.
+    expect([...buffers].map(({ byteLength }) => byteLength)).toEqual([20_001]);
   });
 });
 
