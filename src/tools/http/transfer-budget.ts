@@ -1,5 +1,6 @@
 /** Limits the memory that the bodies of HTTP requests and responses can occupy. */
 
+import { describeShortage, Pool, type PoolUser, poolUserOf } from "../../service/pool.ts";
 import type { CertifiedClient } from "../../service/tls/clients.ts";
 import { Problem } from "./problem.ts";
 
@@ -33,16 +34,20 @@ export interface HttpExchange {
   readonly certified?: CertifiedClient | undefined;
 }
 
+interface Transfer {
+  readonly user: PoolUser;
+  readonly bytes: number;
+  hasStallTimeout: boolean;
+}
+
 /**
  * Bounds the memory held by unfinished uploads and unread responses. While the budget is exhausted,
- * new large transfers are rejected and stalled ones are disconnected.
+ * new large transfers are rejected and stalled ones are disconnected. The same happens to the name
+ * of a limited certificate if it has used up its share.
  */
 export class TransferBudget {
-  readonly #transfers = new Map<
-    HttpExchange,
-    { readonly bytes: number; hasStallTimeout: boolean }
-  >();
-  #bytes = 0;
+  readonly #transfers = new Map<HttpExchange, Transfer>();
+  readonly #pool = new Pool(MAX_TRANSFER_BYTES, "bytes of requests and unread responses");
 
   /**
    * Counts `bytes` against the budget until `release` is called or the exchange ends.
@@ -51,7 +56,9 @@ export class TransferBudget {
    */
   reserve(exchange: HttpExchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
-    if (this.#bytes + bytes > MAX_TRANSFER_BYTES && !this.reclaim(bytes)) {
+    const user = userOf(exchange);
+    if (this.#pool.findExceeded(user, bytes) !== null) this.reclaim(bytes, user);
+    if (!this.#pool.hasRoom(user, bytes)) {
       throw new Problem(
         503,
         "The HTTP gateway is overloaded, because too many large requests and responses are in flight. This request had no effect, so it is safe to retry.",
@@ -66,9 +73,10 @@ export class TransferBudget {
    */
   track(exchange: HttpExchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
-    const earlierBytes = this.#transfers.get(exchange)?.bytes ?? 0;
-    this.#transfers.set(exchange, { bytes: earlierBytes + bytes, hasStallTimeout: false });
-    this.#bytes += bytes;
+    const { user = userOf(exchange), bytes: earlierBytes = 0 } =
+      this.#transfers.get(exchange) ?? {};
+    this.#transfers.set(exchange, { user, bytes: earlierBytes + bytes, hasStallTimeout: false });
+    this.#pool.add(user, bytes);
   }
 
   /** Stops counting the exchange, and restores its idle timeout if `reclaim` shortened it. */
@@ -76,24 +84,32 @@ export class TransferBudget {
     const transfer = this.#transfers.get(exchange);
     if (transfer === undefined) return;
     this.#transfers.delete(exchange);
-    this.#bytes -= transfer.bytes;
+    this.#pool.remove(transfer.user, transfer.bytes);
     if (transfer.hasStallTimeout) exchange.setIdleTimeout(IDLE_TIMEOUT_S);
   }
 
   /**
-   * Releases the exchanges that have ended. If the budget still has no space for `neededBytes`,
-   * shortens the idle timeout of the remaining exchanges, which disconnects the stalled ones.
+   * Releases the exchanges that have ended. If the budget or a share still has no space, shortens
+   * the idle timeout of its remaining exchanges, which disconnects the stalled ones.
    *
-   * @returns True if the budget has space for `neededBytes`.
+   * @param neededBytes - The space that `user` needs in addition.
    */
-  reclaim(neededBytes = 0): boolean {
+  reclaim(neededBytes = 0, user?: PoolUser): void {
     for (const exchange of this.#transfers.keys()) if (!exchange.isActive()) this.release(exchange);
-    if (this.#bytes + neededBytes <= MAX_TRANSFER_BYTES) return true;
+    const isFull = this.#pool.findExceeded(user, neededBytes) === "pool";
     for (const [exchange, transfer] of this.#transfers) {
+      const ownBytes = transfer.user.label === user?.label ? neededBytes : 0;
+      if (!isFull && this.#pool.findExceeded(transfer.user, ownBytes) === null) continue;
       // Setting the timeout again would restart it.
       if (!transfer.hasStallTimeout) exchange.setIdleTimeout(STALL_TIMEOUT_S);
       transfer.hasStallTimeout = true;
     }
-    return false;
   }
+}
+
+/** Only certificates have shares, so all clients without one count as a single user. */
+function userOf({ certified }: HttpExchange): PoolUser {
+  return poolUserOf(certified ?? null, "of any client", (shortage) =>
+    certified?.report("refused", "transfer", () => describeShortage(shortage)),
+  );
 }

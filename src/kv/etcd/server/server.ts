@@ -316,21 +316,17 @@ export class EtcdServer implements EtcdApi {
     if (reply.ttl === 0) return missing;
     const found = { ...missing, ttl: Math.floor(reply.remainingMs / 1_000), grantedTtl: reply.ttl };
     if (!keys) return found;
-    return this.#readList<LeaseTimeToLiveResponse>(
-      this.#store.countLeaseKeys(id),
-      call,
-      (store) => {
-        const lease = store.lease(id);
-        const attached = store.leaseKeys(id);
-        const { name = "", limits = null } = call.client ?? {};
-        const isDenied =
-          limits !== null &&
-          (isForeignLease(lease, name) ||
-            !attached.every((key) => hasAnyPrefix(key, limits.prefixes)));
-        if (isDenied) return "permissionDenied";
-        return { ...(lease === null ? missing : found), header: this.#header(), keys: attached };
-      },
-    );
+    return this.#readList<LeaseTimeToLiveResponse>(this.#store.maxLeaseKeys(id), call, (store) => {
+      const lease = store.lease(id);
+      const attached = store.leaseKeys(id);
+      const { name = "", limits = null } = call.client ?? {};
+      const isDenied =
+        limits !== null &&
+        (isForeignLease(lease, name) ||
+          !attached.every((key) => hasAnyPrefix(key, limits.prefixes)));
+      if (isDenied) return "permissionDenied";
+      return { ...(lease === null ? missing : found), header: this.#header(), keys: attached };
+    });
   }
 
   leaseLeases(_request: object, call: EtcdCall): Promise<LeaseLeasesResponse> {

@@ -35,10 +35,36 @@ describe("TransferBudget (the memory limit for HTTP bodies)", () => {
 
   it("shortens the timeout for stalled connections while memory is exhausted", () => {
     const { budget, holder } = createExhaustedBudget();
-    expect([budget.reclaim(), holder.timeouts]).toEqual([true, []]);
+    budget.reclaim();
+    expect(holder.timeouts).toEqual([]);
     budget.track(createExchange(), 1 << 20);
-    expect([budget.reclaim(), budget.reclaim()]).toEqual([false, false]);
+    budget.reclaim();
+    budget.reclaim();
     budget.release(holder);
     expect(holder.timeouts).toEqual([5, 20]);
+  });
+
+  describe("with a limited certificate", () => {
+    const limits = { prefixes: [], isReadOnly: true };
+    const createLimited = (name: string) =>
+      Object.assign(createExchange(), { certified: { name, limits, report: () => {} } });
+
+    it("gives its name a quarter, and then hurries only the transfers of that name", () => {
+      const budget = new TransferBudget();
+      const [holder, others] = [createLimited("a"), [createLimited("b"), createExchange()]];
+      budget.reserve(holder, 16 << 20);
+      for (const other of others) budget.reserve(other, 16 << 20);
+      expect(() => budget.reserve(createLimited("a"), 1 << 20)).toThrow(/in flight/);
+      expect([holder, ...others].map(({ timeouts }) => timeouts)).toEqual([[5], [], []]);
+    });
+
+    it("leaves room for others, and hurries its streams, if they exceed the whole budget", () => {
+      const budget = new TransferBudget();
+      const [follower, other] = [createLimited("a"), createExchange()];
+      budget.track(follower, 100 << 20);
+      budget.reserve(other, 48 << 20);
+      budget.reclaim();
+      expect([follower.timeouts, other.timeouts]).toEqual([[5], []]);
+    });
   });
 });
