@@ -240,6 +240,7 @@ describe("/kv/KEY", () => {
     "GET /kv?prefix=%F",
     "GET /kv?start=%",
     "GET /kv?end=%zz",
+    "GET /kv?prefix=jobs/&end=2027",
     "GET /kv?limit=0",
     "GET /kv?from=1",
     "GET /kv?follow=1&start=a",

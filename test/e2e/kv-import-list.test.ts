@@ -84,6 +84,15 @@ describe("raft kv import of a list", () => {
     }
   });
 
+  it("warns if the list is only one page", async () => {
+    const fixture = await startStore(1);
+    await fixture.mustRun(IMPORT, { stdin: listOf(2) });
+    const stdin = await fixture.mustRun(["kv", "list", "--limit", "1", "--json"]);
+    const { stdout, stderr } = await fixture.run(IMPORT, { stdin });
+    expect(stdout).toContain("Imported 1 key.");
+    expect(stderr).toMatch(/^warning: the list is only one page/);
+  });
+
   it("writes only while an enclosing lock is held", async () => {
     const fixture = await startStore(1);
     const args = ["kv", "import", write(fixture, listOf(128))];

@@ -114,7 +114,7 @@ describe("raft kv", () => {
     await Promise.all(["due", "due/1", "due/2", "due/3", "due0"].map((key) => put(key, "x")));
     const list = (...args: string[]) => mustKv("list", "due/", "--keys-only", ...args);
     expect(await list("--start", "due/2")).toBe("due/2\ndue/3\n");
-    expect(await list("--start", "a", "--end", "due/2")).toBe("due/1\n");
+    expect(await list("--start", "due/", "--end", "due/2")).toBe("due/1\n");
     expect(await list("--start", "due/3", "--end", "due/1")).toBe("");
     expect(await json("list", "due/", "--limit", "3")).not.toHaveProperty("nextBase64");
     expect(await json("list", "due/", "--limit", "2")).toMatchObject({ next: "due/3" });

@@ -167,7 +167,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     const remove = ["-X", "DELETE"];
     await root.curl(`${url}/kv/secret`, "-X", "PUT", "-d", "original");
     expect(await shop.curl(`${url}/kv/shop%2Fa?ttl=1d`, ...put)).toMatch(/200\n$/);
-    expect(await shop.curl(`${url}/kv?prefix=shop/&start=a&end=z`)).toMatch(
+    expect(await shop.curl(`${url}/kv?prefix=shop/&start=&end=shop/z`)).toMatch(
       /"keys":\[\{"key":"shop\/a"[^{]*200\n$/,
     );
     const follow = await shop.curl(`${url}/kv?prefix=shop/&follow=1`, "--head");

@@ -46,7 +46,7 @@ describe("client.kv", () => {
     expect(await list(255)).toEqual(keys.slice(4));
   });
 
-  it("lists the keys of a prefix between any bounds, and names the first that a limit leaves out", async () => {
+  it("lists the keys of a prefix between bounds within it, and names the first that a limit leaves out", async () => {
     const { sim, kv } = await SimulatedKvFixture.start();
     const toBytes = (hex: string) => Buffer.from(hex, "hex");
     const toHex = (bytes?: Uint8Array) => bytes && Buffer.from(bytes).toString("hex");
@@ -58,7 +58,10 @@ describe("client.kv", () => {
         (key) => key.startsWith(prefix) && key >= (start ?? "") && key < (end ?? "z"),
       );
       const [from, to] = [start, end].map((hex) => (hex === undefined ? hex : toBytes(hex)));
-      const list = await kv.list({ prefix: toBytes(prefix) }, { start: from, end: to, limit });
+      const call = kv.list({ prefix: toBytes(prefix) }, { start: from, end: to, limit });
+      if (end === "" || [start, end].some((bound) => bound && !bound.startsWith(prefix)))
+        return expect(call).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+      const list = await call;
       expect(
         [list.entries.map(({ keyBytes }) => toHex(keyBytes)), list.count, toHex(list.nextBytes)],
         JSON.stringify({ prefix, start, end, limit }),

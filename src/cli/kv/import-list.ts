@@ -4,7 +4,7 @@ import { decodeTextFileStrictly } from "../../base/os/text-file.ts";
 import { printableJson } from "../../base/text.ts";
 import { isRaftError, type RaftError } from "../../client/errors.ts";
 import type { KvClient, KvWriteOptions } from "../../client/kv/types.ts";
-import { advice, formatCount, formatSize, lines } from "../../diagnostics/format.ts";
+import { advice, formatCount, formatSize, labeled, lines } from "../../diagnostics/format.ts";
 import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
 import { inheritedFence } from "../cluster/inherited-cluster.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
@@ -58,6 +58,10 @@ export async function importList(
     const message = `cannot import ${source}: ${error.message}\nNothing was imported. ${error.remedy}`;
     throw new CommandError(message, EXIT.rejected, { code: error.code });
   }
+  if (list.isCut)
+    terminal.printMessage(
+      labeled("warning", 'the list is only one page, and lacks the keys from its field "next" on'),
+    );
   const total = list.puts.length;
   if (transactions.length > 1)
     terminal.printMessage(

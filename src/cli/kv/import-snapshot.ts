@@ -95,8 +95,8 @@ export async function importSnapshot(
 /** Returns the advice for an input that is neither a list nor a snapshot. */
 export function formatInputAdvice(suggestions: CommandSuggestions): string {
   return advice(
-    "These commands save a list of keys, and a snapshot of etcd:",
-    `${suggestions.command("kv list --json")} > FILE`,
+    "A list of keys must be JSON, without comments. These commands print one, and save a snapshot:",
+    suggestions.command("kv list --json"),
     SAVE_COMMAND,
   );
 }

@@ -46,6 +46,8 @@ export interface CheckedList {
     /** Keys below `snapshots/`, which describe the log of the cluster that they came from. */
     readonly snapshots: number;
   };
+  /** True if a limit has cut the list, so that it is only one page of its prefix. */
+  readonly isCut: boolean;
 }
 
 /** The reason why a list cannot be imported. */
@@ -69,8 +71,9 @@ export class KeyListError extends Error {
 export function parseKeyList(text: string): CheckedList {
   const puts: Put[] = [];
   const skipped = { leased: 0, snapshots: 0 };
+  const { items, isCut } = parseItems(text);
   const values = new Map<KeyString, Buffer>();
-  for (const [position, item] of parseItems(text).entries()) {
+  for (const [position, item] of items.entries()) {
     const name = `item ${position + 1}`;
     if (!isObject(item)) throw new KeyListError(`${name} is not an object`, LIST_FORM);
     const key = readBytes(item, "key", () => name);
@@ -93,7 +96,7 @@ export function parseKeyList(text: string): CheckedList {
         "Remove one of the two items.",
       );
   }
-  return { puts, skipped };
+  return { puts, skipped, isCut };
 }
 
 /**
@@ -128,18 +131,18 @@ function fits(success: readonly Put[], lock: HeldLock | undefined): boolean {
   return encodeCommand({ type: "txn", request }).length <= MAX_REQUEST_BYTES;
 }
 
-function parseItems(text: string): readonly unknown[] {
+function parseItems(text: string): { items: readonly unknown[]; isCut: boolean } {
   let list: unknown;
   try {
     list = JSON.parse(text);
   } catch (error) {
     throw new KeyListError(
       `the list is not valid JSON (${messageOf(error).replace("JSON Parse error: ", "")})`,
-      "If 'kv list' failed while it wrote the list, run it again. If you have edited the list, check its commas and quotes.",
+      "If 'kv list' failed while it wrote the list, run it again. If you have edited the list, check its commas, quotes and backslashes. 'jq . FILE' names the line.",
     );
   }
-  const { keys, error } = isObject(list) ? list : ({} as JsonObject);
-  if (Array.isArray(keys)) return keys;
+  const { keys, error, next, nextBase64 } = isObject(list) ? list : ({} as JsonObject);
+  if (Array.isArray(keys)) return { items: keys, isCut: (next ?? nextBase64 ?? null) !== null };
   if (typeof error === "string")
     throw new KeyListError(
       `the input is not a list, but the error of a command: ${quoted(error.split("\n")[0]!)}`,
@@ -161,7 +164,7 @@ function readBytes(item: JsonObject, field: "key" | "value", describe: () => str
   if (text === null)
     throw new KeyListError(
       `${describe()} has no ${field}`,
-      field === "key" ? LIST_FORM : 'Save the list without --keys-only. An empty value is "".',
+      field === "key" ? LIST_FORM : 'An empty value is "". A list from --keys-only has no values.',
     );
   if (typeof text !== "string")
     throw new KeyListError(

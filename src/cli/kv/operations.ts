@@ -97,7 +97,7 @@ export async function printKeys(
   if (isJson) await terminal.writeOutput(`]${formatLastFields(start)}\n`);
   else if (start !== undefined) {
     const omitted = `--limit has left out ${formatCount(count - printedCount, "key")}`;
-    const options = `--revision ${revision}${formatRangeOptions({ start, end, limit })}`;
+    const options = `--revision ${revision}${formatRangeOptions({ start, end, limit })}${keysOnly ? " --keys-only" : ""}`;
     terminal.printMessage(
       labeled("note", advice(`${omitted}\nTo continue, list with these options:`, options)),
     );

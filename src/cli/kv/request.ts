@@ -3,6 +3,7 @@
 import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseFailure, parseInteger } from "../../base/parse.ts";
 import { printable, quoted, shellQuote } from "../../base/text.ts";
+import { findBoundMistake } from "../../client/kv/conversions.ts";
 import type { KvListOptions, KvPutOptions, KvSelector } from "../../client/kv/types.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { MAX_QUOTA_BYTES, MIN_QUOTA_BYTES } from "../../formats/kv/limits.ts";
@@ -133,14 +134,22 @@ export function readKvRequest(
     const [one, other] = exclusive.filter((flag) => args.isSpecified(flag));
     if (other !== undefined) args.problems.push(`--${one} cannot be used with --${other}`);
   }
+  const start = readStart(args);
+  const end = args.read(
+    "end",
+    (text) => parseBound(text, "Use the library for binary keys."),
+    null,
+  );
+  const mistake = findBoundMistake(key, { start: start ?? undefined, end: end ?? undefined });
+  if (action === "list" && mistake !== null) args.problems.push(`--${mistake}`);
   return {
     action,
     key,
     value: value === "-" && literals.length === 0 ? null : value,
     isPrefix: action === "list" || args.isEnabled("prefix"),
     keysOnly: args.isEnabled("keys-only"),
-    start: readStart(args),
-    end: args.read("end", (text) => parseBound(text, "Use the library for binary keys."), null),
+    start,
+    end,
     limit: args.readInteger("limit", "a number of keys", 1, Number.MAX_SAFE_INTEGER),
     condition: readCondition(args),
     ttlSeconds: args.read("ttl", parseTtlSeconds, null),

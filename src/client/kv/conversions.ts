@@ -4,6 +4,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
+import { quoted } from "../../base/text.ts";
 import {
   EMPTY_COMPARE,
   EMPTY_RANGE,
@@ -186,6 +187,27 @@ export function toListQuery(keys: KvPrefix, options: KvListOptions): StoreQuery<
   checkSelector(keys, PREFIX);
   const { limit = Number.MAX_SAFE_INTEGER, revision = 0, keysOnly } = options;
   return toRangeQuery(narrowRange(toPrefixRange(keys.prefix), options), revision, limit, keysOnly);
+}
+
+/**
+ * Checks that a user's bounds are whole keys. One without the prefix would silently select all keys
+ * or none. An empty `start` is allowed, because a loop over pages can begin with it.
+ *
+ * @returns What is wrong, as a clause that starts with "start" or "end", or null.
+ */
+export function findBoundMistake(
+  prefix: KvData,
+  { start = "", end }: KvListOptions,
+): string | null {
+  if (end?.length === 0) return "end is empty, so no key is before it";
+  const prefixBytes = Buffer.from(prefix);
+  for (const [name, bound = ""] of [["start", start] as const, ["end", end] as const]) {
+    const bytes = Buffer.from(bound);
+    if (bytes.length === 0 || prefixBytes.equals(bytes.subarray(0, prefixBytes.length))) continue;
+    const example = quoted(UTF8.decode(Buffer.concat([prefixBytes, bytes])));
+    return `${name} must be a whole key that starts with the prefix, such as ${example}`;
+  }
+  return null;
 }
 
 /** Returns the part of the range of a prefix that lies from `start` on and before `end`. */

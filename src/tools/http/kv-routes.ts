@@ -2,7 +2,7 @@
 
 import { parseInteger } from "../../base/parse.ts";
 import { fieldJson, keyValueJson } from "../../client/json.ts";
-import { toKeyRange, toPrefixRange } from "../../client/kv/conversions.ts";
+import { findBoundMistake, toKeyRange, toPrefixRange } from "../../client/kv/conversions.ts";
 import { conditionFailedError } from "../../client/kv/errors.ts";
 import type { KvClient, KvList, KvListOptions } from "../../client/kv/types.ts";
 import { NO_BYTES } from "../../formats/kv/keys.ts";
@@ -159,6 +159,8 @@ async function handleList(
       "The query parameter 'from' needs follow=1. To list from a key on, use 'start'. To list the keys at an earlier revision, use 'revision'.",
     );
   const { "keys-only": keysOnly, ...options } = listQuery;
+  const mistake = findBoundMistake(prefix, options);
+  if (mistake !== null) throw new Problem(400, `The query parameter ${mistake}.`);
   const page = await rangeReads.run(() => readPage(kv, prefix, { ...options, keysOnly }));
   const body = encodeJsonLine({
     revision: page.revision,

@@ -54,7 +54,9 @@ export class BboltReader {
     if (!isBboltFile(file))
       throw new ImportError(
         "NOT_A_SNAPSHOT",
-        file.size() === 0 ? "the file is empty" : "the file is not an etcd snapshot",
+        file.size() === 0
+          ? "the file is empty"
+          : "the file is not a list of keys, and not an etcd snapshot",
       );
     this.#file = file;
     const first = readMeta(file, 0);
