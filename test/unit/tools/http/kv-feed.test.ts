@@ -61,8 +61,9 @@ describe("KvFeed", () => {
   it("counts the reply that a stalled follower holds against the transfer budget", async () => {
     const { budget, stall } = createFixture(undefined, 1 << 20);
     await stall();
-    expect(budget.reclaim(63 << 20)).toBe(true);
-    expect(budget.reclaim((63 << 20) + 1)).toBe(false);
+    const other = { isActive: () => true, setIdleTimeout: () => {} };
+    expect(() => budget.reserve(other, (63 << 20) + 1)).toThrow(/in flight/);
+    expect(() => budget.reserve(other, 63 << 20)).not.toThrow();
   });
 
   it("responds with 429 to follower 4,097, until another one disconnects", async () => {
