@@ -39,8 +39,11 @@ export interface ActionDependencies {
 /** Returns the action that a parsed request body describes, or null if the body is invalid. */
 export function parseAction(body: unknown): Action | null {
   if (typeof body !== "object" || body === null) return null;
-  const { type, text, to, id, term, kill } = body as Record<string, unknown>;
-  if (type === "append" && typeof text === "string") return { type, text };
+  const { type, text, requestId, to, id, term, kill } = body as Record<string, unknown>;
+  const isRequestId =
+    requestId === undefined || (typeof requestId === "string" && requestId !== "");
+  if (type === "append" && typeof text === "string" && isRequestId)
+    return { type, text, requestId };
   if (type === "transfer" && isIntegerUpTo(to, MAX_NODE_ID)) return { type, to };
   if (type === "restart" && isIntegerUpTo(id, MAX_NODE_ID)) return { type, id };
   const isTerm = term === null || isIntegerUpTo(term, Number.MAX_SAFE_INTEGER);
@@ -60,7 +63,7 @@ export async function performAction(
 ): Promise<ActionResult> {
   const { client, collector, formatter } = dependencies;
   try {
-    if (action.type === "append") return await append(action.text, dependencies);
+    if (action.type === "append") return await append(action, dependencies);
     if (action.type === "stop") return await stopNode(action, dependencies);
     if (action.type === "restart") return await restartNode(action.id, dependencies);
     const { id, term, wasAlreadyLeader } = await client.transferLeadership(action.to);
@@ -76,16 +79,19 @@ export async function performAction(
 }
 
 async function append(
-  entry: string,
+  { text: entry, requestId }: Extract<Action, { type: "append" }>,
   { client, collector, clock }: ActionDependencies,
 ): Promise<ActionResult> {
   const text = entry.slice(0, MAX_EVENT_TEXT_CHARACTERS);
   collector.record({ type: "request", text, timeMs: clock.monotonicMs() });
   const response = () => ({ type: "response", text, timeMs: clock.monotonicMs() }) as const;
   try {
-    const { index, term, persistedOn, tookMs } = await client.send(entry);
+    const { index, term, persistedOn, tookMs, duplicate } = await client.send(entry, { requestId });
     collector.record({ ...response(), index, result: { term, persistedOn, tookMs } });
-    return { outcome: "done", message: `Entry ${index} was committed in term ${term}.` };
+    const message = duplicate
+      ? `Entry ${index} was already committed in term ${term}, so nothing was added.`
+      : `Entry ${index} was committed in term ${term}.`;
+    return { outcome: "done", message };
   } catch (error) {
     const hasFailed = error instanceof RaftError && error.code !== "OUTCOME_UNKNOWN";
     const [reason] = messageOf(error).split("\n");

@@ -346,6 +346,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRegion(page, "Actions", "Without a leader, the page cannot append");
     expect(await page.getByRole("textbox").inputValue()).toBe("patient");
     await expectPresentable(page);
+    await page.keyboard.press("Escape");
 
     await fixture.node(follower).kill();
     await waitForVerdict(page, "Unreachable");
@@ -370,7 +371,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForVerdict(page, "Healthy");
     await fixture.node(follower).pause();
     await page.keyboard.type("amaybe\n");
-    await waitForRegion(page, "Problems and remedies", "may contain it twice");
+    await waitForRegion(page, "Problems and remedies", "may still be committed");
     const advice = await region(page, "Problems and remedies").innerText();
     expect(advice.match(/outcome unknown/gi)).toHaveLength(1);
     expect(advice).toMatch(/^Outcome unknown at \d\d:\d\d:\d\d: The entry was sent/m);
@@ -379,7 +380,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     expect(await entry.getAttribute("data-status")).not.toBe("committed");
     await expectPresentable(page);
 
-    // The keys are shortcuts again, and new text replaces the text that has not been appended.
+    // Outside the field, the keys are shortcuts. New text replaces the text that has come back.
+    await page.keyboard.press("Escape");
     await page.keyboard.type("x");
     await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
     await page.keyboard.type("anext");
@@ -411,7 +413,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRegion(page, "Actions", "Appending the entry");
     await server.kill();
     await waitForVerdict(page, "Disconnected");
-    await waitForRegion(page, "Problems and remedies", /Outcome unknown.*may contain it twice/);
+    await waitForRegion(page, "Problems and remedies", /Outcome unknown.*may still be committed/);
     await waitForRegion(page, "Cluster", "Not current");
     await expectPresentable(page);
     await page.keyboard.press("v");
@@ -431,6 +433,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await page.clock.install();
     await waitForRole(page, 1, "leader");
     await page.keyboard.type("astale\n");
+    await page.keyboard.press("Escape");
     await waitForRegion(page, "Actions", "Done: Entry");
     await waitForRegion(page, "Logs", "stale");
     await page.clock.fastForward(10_000);

@@ -52,10 +52,9 @@ export function createPageFormatter(
 
 /**
  * Formats the error of an action. The page labels an unknown outcome itself, and has its own advice
- * for an append, because it cannot retry with a request ID.
+ * for an append, because its Retry button supplies the request ID.
  */
 function formatActionError(error: RaftError, suggestions: CommandSuggestions): string {
-  const isUnknownAppend = error.code === "OUTCOME_UNKNOWN" && error.requestId !== null;
-  const format = isUnknownAppend ? formatErrorSummary : formatClientError;
+  const format = error.requestId === null ? formatClientError : formatErrorSummary;
   return asParagraph(format(error, suggestions).replace(/^outcome unknown: /, ""));
 }

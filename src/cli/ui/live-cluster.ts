@@ -124,7 +124,7 @@ export class LiveCluster implements LiveSource {
     const { clock } = this.#context;
     const formatter = createPageFormatter(commandClient, this.#context);
     const collector = new Collector(cluster, client, formatter.formatHealth, clock);
-    const uiCommand = suggestions.command("ui");
+    const uiCommand = this.#localCluster === undefined ? suggestions.command("ui") : null;
     const constants = { generation: this.#generation++, servingNode, uiCommand };
     this.#connection.resolve({ client, collector, formatter, clock, constants });
     const replaced = new AbortController();

@@ -61,8 +61,11 @@ export interface LiveUpdate extends ClusterUpdate {
   readonly servingNode: NodeId | null;
   /** The nodes that the page can restart. Empty unless `raft up --local` serves the page. */
   readonly localNodes: readonly { readonly id: NodeId; readonly isRunning: boolean }[];
-  /** The command that starts `raft ui`, with the user's program name and cluster options. */
-  readonly uiCommand: string;
+  /**
+   * The command that starts `raft ui`, with the user's program name and cluster options. Null if
+   * `raft up --local` serves the page, because its nodes end together with the server.
+   */
+  readonly uiCommand: string | null;
 }
 
 /** The state of one cluster, and its events since a cursor. */
@@ -160,7 +163,8 @@ export interface ServiceSummary {
  * that {@link LiveUpdate.generation}. Without the parameter, it uses the current cluster.
  */
 export type Action =
-  | { readonly type: "append"; readonly text: string }
+  /** Appends an entry, unless an earlier action with the same `requestId` has done so. */
+  | { readonly type: "append"; readonly text: string; readonly requestId?: string | undefined }
   /** Starts one of {@link LiveUpdate.localNodes} again. */
   | { readonly type: "restart"; readonly id: NodeId }
   /** Transfers leadership to node `to`. */

@@ -42,6 +42,7 @@ export async function typeEntry(page: Page, text: string): Promise<void> {
   await page.keyboard.press("a");
   await page.keyboard.insertText(text);
   await page.keyboard.press("Enter");
+  await page.keyboard.press("Escape");
 }
 
 /** Waits until the button with the given name is enabled, and presses the key that it names. */

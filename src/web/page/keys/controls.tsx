@@ -5,6 +5,7 @@ import { useMemo } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import { type KeyVersion, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
 import { KeyButton } from "../shell/controls.tsx";
+import { unlessDisabled } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { formatValue } from "./text.ts";
 
@@ -21,16 +22,15 @@ interface ButtonProps {
   /** The reason why the button cannot work now, or null. */
   readonly reason: string | null;
   readonly class?: string;
+  /** True if the action cannot be undone, so that a typed text must not trigger it. */
+  readonly isDestructive?: boolean;
   readonly run: () => void;
 }
 
 /** Shows a button and enables its shortcut. */
 export function Button(props: ButtonProps): VNode {
-  const { label, hotkey, reason } = props;
-  const run = () => {
-    if (reason === null) props.run();
-  };
-  const shortcut = { keys: [hotkey], label, run };
+  const { label, hotkey, reason, isDestructive = false } = props;
+  const shortcut = { keys: [hotkey], label, isDestructive, run: unlessDisabled(reason, props.run) };
   useShortcuts([shortcut]);
   return <KeyButton shortcut={shortcut} class={props.class ?? ""} disabledReason={reason} />;
 }

@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { type Base64, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
+import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
 import { Button, MAX_HEADING_BYTES, Value, VALUE_LIMIT } from "./controls.tsx";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
 import { ESCAPE_ADVICE, formatCountdown, formatKeyName, parseText, toggleEscapes } from "./text.ts";
@@ -27,9 +28,10 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   const conflict = reading === null || isPending ? null : describeConflict(precondition, reading);
   const problem = findDraftProblem(name, keys.viewport.selected, value);
   const reason = problem ?? whyUnwritable(keys) ?? conflict;
-  const save = () => {
-    if (reason === null && value !== null) void keys.write(value, precondition);
-  };
+  // A null value would delete the key, but it always comes with a `problem`.
+  const save = unlessDisabled(reason, () => void keys.write(value, precondition));
+  const whyEscaped = toggled === null ? "This value cannot be written without escapes." : null;
+  const whyNoToggle = isPending ? whyUnwritable(keys) : whyEscaped;
   const discard = () => {
     keys.setDraft(null);
     if (name !== null) keys.select("");
@@ -50,6 +52,7 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
         <Button
           label="Discard"
           hotkey="q"
+          isDestructive
           reason={isPending ? whyUnwritable(keys) : null}
           run={discard}
         />
@@ -66,13 +69,16 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
         <p role="status" class={problem === null ? "muted" : "keys-warning"}>
           {problem ?? "Esc leaves the field."}
         </p>
-        <label
-          title={toggled === null ? "This value cannot be written without escapes." : undefined}
-        >
+        <label title={whyNoToggle ?? undefined}>
           <input
             type="checkbox"
             checked={draft.isEscaped}
-            disabled={isPending || toggled === null}
+            aria-disabled={whyNoToggle !== null}
+            onClick={(event) => {
+              if (whyNoToggle === null) return;
+              event.preventDefault();
+              showNotice(whyNoToggle);
+            }}
             onChange={() => keys.setDraft({ ...draft, ...toggled })}
           />
           Use escapes such as \x00
@@ -124,6 +130,7 @@ function Name({ keys, draft }: Omit<EditorProps, "reading">): VNode {
       spellcheck={false}
       readOnly={keys.status?.outcome === "pending"}
       value={draft.name}
+      onPaste={refuseLineBreaks}
       onInput={(event) => rename(event.currentTarget.value)}
     />
   );

@@ -4,6 +4,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import { type KeyList, type KeyRow, PREVIEW_BYTES } from "../../portable/keys-api.ts";
+import { showNotice } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { Button } from "./controls.tsx";
 import { preconditionOf, type Reading } from "./reading.ts";
@@ -107,6 +108,7 @@ function Rows({ keys, reading }: { keys: Keys; reading: Reading }): VNode {
         const open = () => {
           if (!isKey) keys.browse(formatKeyName(bytes));
           else if (!isLocked) keys.select(bytes);
+          else showNotice(keys.draft === null ? whyUnwritable(keys)! : FINISH_EDIT);
         };
         return (
           <li key={bytes}>

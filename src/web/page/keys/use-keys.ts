@@ -1,8 +1,9 @@
 /** Holds the state of the Keys view, polls the server for it, and sends the user's writes. */
 
-import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 import type { Base64, KeysFailure } from "../../portable/keys-api.ts";
 import { requestKeys } from "../live/requests.ts";
+import { useUnloadWarning } from "../shell/unload-warning.ts";
 import {
   type Precondition,
   type Reading,
@@ -117,16 +118,6 @@ export function whyUnwritable({ status, failure, reading, viewport }: Keys): str
   if (status?.outcome === "pending") return "A write is in progress.";
   if (failure !== null) return "The store cannot be read now.";
   return reading?.viewport === viewport ? null : "The page is reading the store.";
-}
-
-/** Makes the browser ask before it reloads, leaves or closes the page. */
-function useUnloadWarning(isEnabled: boolean): void {
-  useLayoutEffect(() => {
-    if (!isEnabled) return;
-    const warn = (event: Event) => event.preventDefault();
-    addEventListener("beforeunload", warn);
-    return () => removeEventListener("beforeunload", warn);
-  }, [isEnabled]);
 }
 
 /** Reads a viewport again and again, one reading at a time. A hidden tab reads nothing. */

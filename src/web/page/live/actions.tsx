@@ -2,23 +2,28 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { printable } from "../../../base/text.ts";
+import { formatNumber, printable } from "../../../base/text.ts";
+import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
 import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { KeyButton } from "../shell/controls.tsx";
+import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
+import { type NodeActionType, obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
 import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
+import { type Appends, type TimedResult, useAppends } from "./use-appends.ts";
 
-/** The length limit of the text field, in UTF-16 code units. The server accepts more. */
-const MAX_ENTRY_LENGTH = 1_000;
+/** The length limit of an entry, in characters. Any such text fits into the server's limit. */
+const MAX_ENTRY_LENGTH = 10_000;
+
+/** The number of characters of an unresolved entry that the list of problems quotes. */
+const MAX_QUOTED_LENGTH = 200;
 
 /** The time for which the page shows a success. A failure stays until the user dismisses it. */
 const SUCCESS_SHOWN_MS = 10_000;
 
 const PENDING_MESSAGES = {
-  append: "Appending the entry…",
   transfer: "Transferring leadership…",
   stop: "Stopping the node…",
   restart: "Restarting the node…",
@@ -29,33 +34,38 @@ const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unkno
 const NO_ELECTION = "The page has no events of an election yet.";
 
 const UNKNOWN_APPEND_ADVICE =
-  "The entry may still be committed. If you append the text again, the log may contain it twice. Wait until the cluster has a leader, and then look for it with “raft log”.";
+  "The entry may still be committed. When the cluster has a leader, press “Retry”, which commits the entry only if the log does not have it yet.";
+
+/** An action that applies to one node. */
+export type ActionOnNode = Extract<Action, { type: NodeActionType }>;
 
 /** The state of the actions. It outlives the live view, so a visit to the replay keeps it. */
 export interface Actions {
-  /** The contents of the text field. */
-  readonly draft: string;
-  readonly setDraft: (text: string) => void;
-  /** The action that is in progress, or null. Only one runs at a time. */
-  readonly pending: Action | null;
+  readonly appends: Appends;
+  /** The action on a node that is in progress, or null. Only one runs at a time. */
+  readonly pending: ActionOnNode | null;
   /**
-   * The result of the latest action, with its local time of day. Null if there is none or the user
-   * has dismissed it.
+   * The result of the latest action on a node, or of the latest committed entry. Null if there is
+   * none or the user has dismissed it.
    */
-  readonly result: (ActionResult & Pick<Action, "type"> & { readonly time: string }) | null;
-  readonly perform: (action: Action) => void;
+  readonly result: TimedResult | null;
+  readonly perform: (action: ActionOnNode) => void;
   readonly dismiss: () => void;
 }
 
 /**
- * Returns the state of the actions. Only a successful append clears the text field.
+ * Returns the state of the actions.
  *
  * @param generation - The generation of the cluster that the page shows.
  */
 export function useActions(token: string | null, generation: number): Actions {
-  const [draft, setDraft] = useState("");
-  const [pending, setPending] = useState<Action | null>(null);
-  const [result, setResult] = useState<Actions["result"]>(null);
+  const [pending, setPending] = useState<ActionOnNode | null>(null);
+  const [result, setResult] = useState<TimedResult | null>(null);
+  const report = (response: ActionResult) =>
+    setResult({ ...response, time: formatTimeOfDay(Date.now()) });
+  const appends = useAppends(token, generation, (response) =>
+    response.outcome === "done" ? report(response) : setResult(null),
+  );
   const isRunning = useRef(false);
   useEffect(() => setResult(null), [generation]);
   useEffect(() => {
@@ -63,34 +73,35 @@ export function useActions(token: string | null, generation: number): Actions {
     const timer = setTimeout(() => setResult(null), SUCCESS_SHOWN_MS);
     return () => clearTimeout(timer);
   }, [result]);
-  const run = async (action: Action) => {
+  const run = async (action: ActionOnNode) => {
     if (token === null || isRunning.current) return;
     isRunning.current = true;
     setPending(action);
     setResult(null);
-    const response = await requestAction(token, action, generation);
-    if (action.type === "append" && response.outcome === "done")
-      setDraft((text) => (text === action.text ? "" : text));
-    setResult({ ...response, type: action.type, time: formatTimeOfDay(Date.now()) });
+    report(await requestAction(token, action, generation));
     setPending(null);
     isRunning.current = false;
   };
-  const perform = (action: Action) => void run(action);
-  return { draft, setDraft, pending, result, perform, dismiss: () => setResult(null) };
+  const perform = (action: ActionOnNode) => void run(action);
+  return { appends, pending, result, perform, dismiss: () => setResult(null) };
 }
 
-/** Returns the full explanation of an action that has not succeeded, for the list of problems. */
-export function adviceOf(result: Actions["result"]): readonly MessageLines[] {
-  if (result === null || result.outcome === "done") return [];
-  const [summary = "", ...rest] = result.message.split("\n");
-  const isUnknownAppend = result.type === "append" && result.outcome === "unknown";
-  const lines = [
-    // The explanation describes the cluster as it was then, which the verdict may now contradict.
-    `${OUTCOME_LABELS[result.outcome]} at ${result.time}: ${summary}`,
-    ...(isUnknownAppend ? [UNKNOWN_APPEND_ADVICE] : []),
-    ...rest,
-  ];
-  return [toLines(lines.join("\n"))];
+/** Explains the actions that have not succeeded, for the list of problems. */
+export function adviceOf({ appends, result }: Actions): readonly MessageLines[] {
+  const entries = appends.unresolved.map(({ text, problem }) =>
+    explain(problem!, [
+      `Entry: “${formatEntryText(text, MAX_QUOTED_LENGTH)}”`,
+      ...(problem!.outcome === "unknown" ? [UNKNOWN_APPEND_ADVICE] : []),
+    ]),
+  );
+  return result === null || result.outcome === "done" ? entries : [explain(result, []), ...entries];
+}
+
+function explain({ outcome, time, message }: TimedResult, details: string[]): MessageLines {
+  const [summary = "", ...rest] = message.split("\n");
+  // The explanation describes the cluster as it was then, which the verdict may now contradict.
+  const heading = `${OUTCOME_LABELS[outcome]} at ${time}: ${summary}`;
+  return toLines([heading, ...details, ...rest].join("\n"));
 }
 
 /**
@@ -113,17 +124,13 @@ export function useRefusal<Name extends string>(reasons: Readonly<Record<Name, s
   return { attempt, refusal };
 }
 
-/** The properties of a component that offers actions. */
-export interface ActionProps {
+interface ActionBarProps {
   /** The latest update, even if the view is paused. */
   readonly update: LiveUpdate;
   /** The reason why no action can work now, or null. */
   readonly obstacle: string | null;
-  /** Starts an action, and resumes a paused view. */
-  readonly perform: (action: Action) => void;
-}
-
-interface ActionBarProps extends ActionProps {
+  /** Called when the user appends an entry. */
+  readonly onAppend: () => void;
   readonly actions: Actions;
   /** Opens the replay at the latest election. Null if the page has no events of an election. */
   readonly onReplay: (() => void) | null;
@@ -133,52 +140,61 @@ interface ActionBarProps extends ActionProps {
 
 /** Shows the text field, the buttons and the result of the latest action. */
 export function ActionBar(props: ActionBarProps): VNode {
-  const { actions, update, obstacle, perform, onReplay } = props;
+  const { actions, update, obstacle, onAppend, onReplay } = props;
   const reasons = {
     append: obstacle ?? obstacleToAppend(update),
     replay: onReplay === null ? NO_ELECTION : null,
   };
   const { attempt, refusal } = useRefusal(reasons);
-  const append = attempt("append", () => perform({ type: "append", text: actions.draft }));
+  const append = () => {
+    onAppend();
+    actions.dismiss();
+    actions.appends.submit(reasons.append);
+  };
+  const retry = unlessDisabled(reasons.append, () => {
+    onAppend();
+    actions.dismiss();
+    actions.appends.retry();
+  });
   const replay = { keys: ["e"], label: "Replay the election", run: attempt("replay", onReplay!) };
   useShortcuts([replay]);
 
   const mayStop = update.nodes.some(({ id }) => obstacleToNodeAction("stop", id, update) === null);
-  const hint = refusal ?? (actions.result === null ? reasons.append : null);
   return (
     <section class="live-actions" aria-label="Actions">
-      <AppendForm actions={actions} disabledReason={reasons.append} onSubmit={append} />
+      <AppendForm appends={actions.appends} disabledReason={reasons.append} onSubmit={append} />
       <p class="muted">Click a node to inspect{mayStop && " or stop"} it.</p>
       <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary" />
       <div class="live-messages">
-        <Result actions={actions} hint={hint} />
+        <Result {...{ actions, refusal }} appendObstacle={reasons.append} onRetry={retry} />
         {props.children}
       </div>
     </section>
   );
 }
 
+/** Shows the text field. It keeps the focus after an append, because the user may type on. */
 function AppendForm(props: {
-  readonly actions: Actions;
+  readonly appends: Appends;
   readonly disabledReason: string | null;
   readonly onSubmit: () => void;
 }): VNode {
-  const { actions, disabledReason } = props;
+  const { appends, disabledReason } = props;
   const field = useRef<HTMLInputElement>(null);
-  // A user who has reached the field with its shortcut expects the next key to be a shortcut too.
   const submitButton = useRef<HTMLButtonElement>(null);
-  const isFocusedByShortcut = useRef(false);
-  const focusByShortcut = () => {
-    field.current?.focus();
-    field.current?.select();
-    isFocusedByShortcut.current = true;
-  };
-  useShortcuts([{ keys: ["a"], label: "Append an entry", run: focusByShortcut }]);
+  const focusField = () => field.current!.focus();
+  useShortcuts([{ keys: ["a"], label: "Append an entry", run: focusField }]);
+  // The next text must replace one that has come back, and not extend it.
+  useLayoutEffect(() => {
+    if (appends.isReturned) field.current!.setSelectionRange(0, appends.draft.length);
+  }, [appends.isReturned, appends.unresolved]);
   const handleSubmit = (event: Event) => {
     event.preventDefault();
-    if (actions.draft === "" && disabledReason === null) return field.current?.focus();
-    if (isFocusedByShortcut.current) submitButton.current?.focus();
-    props.onSubmit();
+    const { length } = Array.from(appends.draft);
+    if (length > MAX_ENTRY_LENGTH) showNotice(formatTooLong(length));
+    else if (length > 0) props.onSubmit();
+    else if (disabledReason === null) focusField();
+    else showNotice(disabledReason);
   };
   return (
     <form onSubmit={handleSubmit}>
@@ -186,13 +202,12 @@ function AppendForm(props: {
         ref={field}
         aria-label="Text of a new entry"
         placeholder="Text of a new entry"
+        title="Esc leaves the field, so that the shortcuts work again."
         aria-keyshortcuts="a"
         autocomplete="off"
-        maxLength={MAX_ENTRY_LENGTH}
-        value={actions.draft}
-        onInput={(event) => actions.setDraft(event.currentTarget.value)}
-        onBlur={() => (isFocusedByShortcut.current = false)}
-        // The other shortcuts work again once the field has lost the focus.
+        value={appends.draft}
+        onInput={(event) => appends.setDraft(event.currentTarget.value)}
+        onPaste={refuseLineBreaks}
         onKeyDown={(event) => event.key === "Escape" && submitButton.current?.focus()}
       />
       <button
@@ -200,6 +215,8 @@ function AppendForm(props: {
         type="submit"
         aria-disabled={disabledReason !== null}
         title={disabledReason ?? undefined}
+        // Only a mouse click or a tap has a count. A keyboard user stays on the button.
+        onClick={({ detail }) => detail > 0 && focusField()}
       >
         Append <kbd aria-hidden="true">A</kbd>
       </button>
@@ -207,24 +224,51 @@ function AppendForm(props: {
   );
 }
 
-/** Shows the action in progress, or else why a button is disabled, or else the latest result. */
-function Result({ actions, hint }: { actions: Actions; hint: string | null }): VNode {
-  const { pending, result } = actions;
-  const dismiss = { keys: ["x"], label: "Dismiss", run: actions.dismiss };
-  useShortcuts([{ ...dismiss, label: "Dismiss the result of an action" }]);
+function formatTooLong(length: number): string {
+  return `Nothing was appended, because the text has ${formatNumber(length)} characters and the page takes at most ${formatNumber(MAX_ENTRY_LENGTH)}. Shorten it, or use “raft send”.`;
+}
+
+/**
+ * Shows the first of these: the action in progress, why a button did nothing, the latest result,
+ * the oldest unresolved entry, and why the page cannot append.
+ */
+function Result(props: {
+  readonly actions: Actions;
+  readonly refusal: string | null;
+  readonly appendObstacle: string | null;
+  readonly onRetry: () => void;
+}): VNode {
+  const { actions, refusal, appendObstacle } = props;
+  const { appends, pending } = actions;
+  const [unresolved] = appends.unresolved;
+  const result = actions.result ?? unresolved?.problem ?? null;
+  const hasFailure = actions.result !== null && actions.result.outcome !== "done";
+  const retry = { keys: ["t"], label: "Retry", isDestructive: true, run: props.onRetry };
+  // The failure of a later action goes first, so that an unresolved entry does not go with it.
+  const run = hasFailure || unresolved === undefined ? actions.dismiss : appends.dismiss;
+  const dismiss = { keys: ["x"], label: "Dismiss", isDestructive: true, run };
+  useShortcuts([
+    ...(unresolved === undefined ? [] : [{ ...retry, label: "Retry the unresolved entries" }]),
+    { ...dismiss, label: "Dismiss the result of an action" },
+  ]);
+
+  let content: ComponentChildren = <span class="muted">{refusal ?? appendObstacle}</span>;
+  if (pending !== null) content = PENDING_MESSAGES[pending.type];
+  else if (appends.pendingCount === 1) content = "Appending the entry…";
+  else if (appends.pendingCount > 1) content = `Appending ${appends.pendingCount} entries…`;
+  else if (refusal === null && result !== null) {
+    content = (
+      <>
+        <strong>{OUTCOME_LABELS[result.outcome]}:</strong>{" "}
+        {printable(result.message.split("\n")[0]!)}
+      </>
+    );
+  }
   return (
     <div class="live-result" data-outcome={result?.outcome}>
-      <p role="status">
-        {pending !== null && PENDING_MESSAGES[pending.type]}
-        {pending === null && hint !== null && <span class="muted">{hint}</span>}
-        {result !== null && hint === null && (
-          <>
-            <strong>{OUTCOME_LABELS[result.outcome]}:</strong>{" "}
-            {printable(result.message.split("\n")[0]!)}
-          </>
-        )}
-      </p>
-      {result !== null && result.outcome !== "done" && <KeyButton shortcut={dismiss} />}
+      <p role="status">{content}</p>
+      {unresolved !== undefined && <KeyButton shortcut={retry} disabledReason={appendObstacle} />}
+      {(hasFailure || unresolved !== undefined) && <KeyButton shortcut={dismiss} />}
     </div>
   );
 }

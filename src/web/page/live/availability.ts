@@ -10,7 +10,7 @@ export type NodeActionType = Exclude<Action["type"], "append">;
 /** Returns why no action at all can work now, or null. */
 export function obstacleToActions(isConnected: boolean, isBusy: boolean): string | null {
   if (isBusy) return "Another action is in progress.";
-  return isConnected ? null : "The actions need a connection to raft ui.";
+  return isConnected ? null : "The actions need a connection to the server of this page.";
 }
 
 /** Returns why the cluster cannot take an entry, or null if it can. */

@@ -3,14 +3,25 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { NodeId } from "../../../base/types.ts";
+import type { LiveUpdate } from "../../portable/api.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { type ActionProps, useRefusal } from "./actions.tsx";
+import { type ActionOnNode, useRefusal } from "./actions.tsx";
 import { obstacleToNodeAction, type NodeActionType } from "./availability.ts";
 import { StopDialog } from "./stop-dialog.tsx";
 
+interface NodeActionsProps {
+  readonly id: NodeId;
+  /** The latest update, even if the view is paused. */
+  readonly update: LiveUpdate;
+  /** The reason why no action can work now, or null. */
+  readonly obstacle: string | null;
+  /** Starts an action, and resumes a paused view. */
+  readonly perform: (action: ActionOnNode) => void;
+}
+
 /** Shows the same buttons whatever the node's state is, so that none moves or loses the focus. */
-export function NodeActions(props: ActionProps & { readonly id: NodeId }): VNode {
+export function NodeActions(props: NodeActionsProps): VNode {
   const { id, update, obstacle, perform } = props;
   const reasonFor = (type: NodeActionType) => obstacle ?? obstacleToNodeAction(type, id, update);
   const reasons = {

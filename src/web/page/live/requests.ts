@@ -98,9 +98,9 @@ async function post<Result>(
     return {
       // The server checks a request before it acts, so only its own errors leave a doubt.
       outcome: response.status < 500 ? "failed" : "unknown",
-      message: `raft ui responded with HTTP status ${response.status}.`,
+      message: `The server of this page responded with HTTP status ${response.status}.`,
     };
   } catch {
-    return { outcome: "unknown", message: "raft ui did not respond." };
+    return { outcome: "unknown", message: "The server of this page did not respond." };
   }
 }

@@ -1,11 +1,13 @@
 /** Asks the user whether to stop a node, and how. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { NodeId } from "../../../base/types.ts";
 import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
-import type { Action, LiveUpdate } from "../../portable/api.ts";
+import type { LiveUpdate } from "../../portable/api.ts";
 import { Dialog } from "../shell/controls.tsx";
+import { handleTextCharacter, runUnlessTyping } from "../shell/typing.ts";
+import type { ActionOnNode } from "./actions.tsx";
 import { findLeader, type QuorumShortfall, shortfallWithout } from "./cluster.ts";
 
 /** The number of characters of a host name that the title of the dialog shows. */
@@ -16,7 +18,7 @@ interface StopDialogProps {
   /** The latest update, even if the view is paused. */
   readonly update: LiveUpdate;
   /** Called with the action that the user has chosen, or with null to cancel. */
-  readonly onClose: (action: Action | null) => void;
+  readonly onClose: (action: ActionOnNode | null) => void;
 }
 
 /**
@@ -30,12 +32,15 @@ export function StopDialog({ id, update, onClose }: StopDialogProps): VNode {
   const shortfall = shortfallWithout(id, update.nodes);
   const choices = listChoices(term !== null && shortfall === null);
   const stop = (kill: boolean) => onClose({ type: "stop", id, term, kill });
+  const isOpen = useRef(true);
+  useLayoutEffect(() => () => void (isOpen.current = false), []);
   const handleKeyDown = (event: KeyboardEvent) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
     const choice = choices.find(({ key }) => key === event.key.toLowerCase());
-    if (choice === undefined) return;
-    event.preventDefault();
-    stop(choice.kill);
+    if (choice !== undefined) {
+      event.preventDefault();
+      runUnlessTyping(choice.key, () => isOpen.current && stop(choice.kill));
+    } else if (event.key.length === 1 && event.key !== " ") handleTextCharacter();
   };
   const host = update.nodes.find((node) => node.id === id)?.host ?? null;
   const title = `Stop node ${id}${host === null ? "" : ` on ${formatEntryText(host, MAX_HOST_LENGTH)}`}?`;

@@ -47,6 +47,13 @@ const SERVER_GONE = [
   text("If it has stopped, run this command and open the new address:"),
 ];
 
+const LOCAL_CLUSTER_GONE = [
+  text(
+    "raft up --local has stopped, or the SSH connection to it has ended. You can still replay the events so far.",
+  ),
+  text("If it has stopped, repeat that command in its terminal, and open the new address."),
+];
+
 /** Returns the verdict for the state that is on the screen. */
 export function verdictOf(state: LiveState, isPaused: boolean): HealthVerdict {
   const { connection, update } = state;
@@ -82,6 +89,12 @@ export function verdictOf(state: LiveState, isPaused: boolean): HealthVerdict {
       ...OPEN_ADDRESS,
       raftUi,
     ]);
+  if (update?.uiCommand === null && (connection === "rejected" || connection === "disconnected"))
+    return failure(
+      "Disconnected",
+      "raft up --local no longer serves this page.",
+      LOCAL_CLUSTER_GONE,
+    );
   if (connection === "rejected")
     return failure("Token expired", "raft ui no longer accepts this page's token.", TOKEN_EXPIRED);
   if (connection === "denied")

@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { Action, LiveUpdate } from "../../portable/api.ts";
+import type { LiveUpdate } from "../../portable/api.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
 import { ENTRY_STATUSES } from "../cluster/log-window.ts";
 import { LogTable } from "../cluster/logs.tsx";
@@ -10,7 +10,7 @@ import { focusDiagram, Inspector } from "../inspector/inspector.tsx";
 import { useSelection } from "../inspector/use-selection.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { ActionBar, type Actions, adviceOf } from "./actions.tsx";
+import { ActionBar, type Actions, adviceOf, type ActionOnNode } from "./actions.tsx";
 import { obstacleToActions } from "./availability.ts";
 import { Chart } from "./chart.tsx";
 import { sceneOf, withTrimmed } from "./cluster.ts";
@@ -54,13 +54,13 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
     );
   }
   const hosts = new Map(update.nodes.map(({ id, host }) => [id, host]));
-  const problems = [...adviceOf(actions.result), ...verdict.problems];
+  const problems = [...adviceOf(actions), ...verdict.problems];
   const { subject } = selection;
   const labelOf = withTrimmed(history.labelOf, update.firstIndex);
   const actionProps = {
     update: latest.update ?? update,
     obstacle: obstacleToActions(latest.connection === "connected", actions.pending !== null),
-    perform: (action: Action) => {
+    perform: (action: ActionOnNode) => {
       setPaused(null);
       actions.perform(action);
     },
@@ -91,8 +91,10 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         </Inspector>
       )}
       <ActionBar
-        {...actionProps}
+        update={actionProps.update}
+        obstacle={obstacleToActions(latest.connection === "connected", false)}
         actions={actions}
+        onAppend={() => setPaused(null)}
         onReplay={history.hasElection ? onReplay : null}
       >
         {notices}

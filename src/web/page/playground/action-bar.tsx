@@ -1,13 +1,14 @@
 /** Offers the actions that apply to the selected node, link or message. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { NodeId } from "../../../base/types.ts";
 import { obstacleTo, sentMessageOf } from "../../../teaching/playground/branch.ts";
-import { type Outcome, RUN_LIMITS, type UserAction } from "../../../teaching/playground/run.ts";
+import type { Outcome, UserAction } from "../../../teaching/playground/run.ts";
 import { isCut, isCutOff } from "../../../teaching/trace/cuts.ts";
 import type { Scene, Step } from "../../../teaching/trace/steps.ts";
 import type { Subject } from "../cluster/selection.ts";
+import { refuseLineBreaks, unlessDisabled } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 
 /** The texts that the page suggests for new entries. They continue those of the lessons. */
@@ -76,16 +77,20 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
   const { down } = step.scene.nodes.find(({ id }) => id === node)!;
   const [typed, setTyped] = useState<string | null>(null);
   const entry = { type: "send", node, text: typed ?? suggestText(outcome, step) } as const;
-  const send = () => {
-    if (obstacleTo(entry, step.scene) !== null) return;
+  const send = unlessDisabled(obstacleTo(entry, step.scene), () => {
     props.onAct(entry);
     setTyped(null);
-  };
+  });
+  // The field keeps the focus after Enter, and the next text must replace the new suggestion.
+  const field = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => {
+    if (typed === null && document.activeElement === field.current) field.current!.select();
+  }, [typed, entry.text]);
   const handleKeyDown = (event: KeyboardEvent) => {
-    if (event.isComposing || (event.key !== "Enter" && event.key !== "Escape")) return;
+    if (event.isComposing) return;
     if (event.key === "Enter") send();
     // The shortcuts are off while the text field has the focus.
-    (event.target as Element).closest("section")!.focus();
+    else if (event.key === "Escape") field.current!.closest("section")!.focus();
   };
   return (
     <>
@@ -100,8 +105,10 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
         <label>
           Entry
           <input
+            ref={field}
             value={entry.text}
-            maxLength={RUN_LIMITS.textLength}
+            title="Esc leaves the field, so that the shortcuts work again."
+            onPaste={refuseLineBreaks}
             onFocus={(event) => event.currentTarget.select()}
             onInput={(event) => setTyped(event.currentTarget.value)}
             onKeyDown={handleKeyDown}
@@ -159,9 +166,7 @@ function ActionButton({
   const [label, key] = delay ? [`${verb} ${delay.text}`, delay.key] : [verb, defaultKey];
   const obstacle =
     isBusy && "message" in action ? "The simulator is still busy." : obstacleTo(action, step.scene);
-  const run = () => {
-    if (obstacle === null) onAct(action);
-  };
+  const run = unlessDisabled(obstacle, () => onAct(action));
   useShortcuts([{ keys: [key], label, run }]);
   const at = label.toLowerCase().indexOf(key);
   return (

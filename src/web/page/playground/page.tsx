@@ -118,10 +118,22 @@ function Toolbar({ shown, isBusy, runs, onOpenDialog }: RunControlProps): VNode 
       data-is-busy={isBusy}
       onMouseDown={(event) => event.preventDefault()}
     >
-      <ShortcutButton shortcut={undo} class="quiet" isDisabled={!runs.canUndo} />
-      <ShortcutButton shortcut={startOver} class="quiet" isDisabled={!runs.canStartOver} />
+      <ShortcutButton
+        shortcut={undo}
+        class="quiet"
+        disabledReason={runs.canUndo ? null : "There is nothing to undo."}
+      />
+      <ShortcutButton
+        shortcut={startOver}
+        class="quiet"
+        disabledReason={runs.canStartOver ? null : "You have not changed this run yet."}
+      />
       {hasRules && <ShortcutButton shortcut={rules} class="quiet" />}
-      <ShortcutButton shortcut={share} class="quiet" isDisabled={shown === null} />
+      <ShortcutButton
+        shortcut={share}
+        class="quiet"
+        disabledReason={shown === null ? "There is no run to share yet." : null}
+      />
       <ShortcutButton shortcut={lessons} />
     </div>
   );

@@ -55,6 +55,8 @@ export function Controls({ replay, playback, firstNumber, children }: ControlsPr
     action("Play slower", ["-"], () => setSpeed(speedAt(-1) ?? speed)),
   ]);
 
+  const atStart = position === 0 ? "This is the first step." : null;
+  const atEnd = position === last ? "This is the last step." : null;
   const numbers = [position, last].map((at) => formatNumber(at + firstNumber));
   const positionText = `Step ${numbers.join(" of ")}`;
   const seconds = (steps[position]!.timeMs - steps[0]!.timeMs) / 1000;
@@ -63,16 +65,16 @@ export function Controls({ replay, playback, firstNumber, children }: ControlsPr
   return (
     <div class="controls">
       <div class="transport" role="group" aria-label="Playback">
-        <ShortcutButton shortcut={jumpBack} icon="jumpBack" isDisabled={position === 0} />
-        <ShortcutButton shortcut={back} icon="back" isDisabled={position === 0} />
+        <ShortcutButton shortcut={jumpBack} icon="jumpBack" disabledReason={atStart} />
+        <ShortcutButton shortcut={back} icon="back" disabledReason={atStart} />
         <ShortcutButton
           shortcut={play}
           icon={isPlaying ? "pause" : "play"}
           class="primary"
-          isDisabled={!playback.canPlay}
+          disabledReason={playback.canPlay ? null : atEnd}
         />
-        <ShortcutButton shortcut={forward} icon="forward" isDisabled={position === last} />
-        <ShortcutButton shortcut={jumpForward} icon="jumpForward" isDisabled={position === last} />
+        <ShortcutButton shortcut={forward} icon="forward" disabledReason={atEnd} />
+        <ShortcutButton shortcut={jumpForward} icon="jumpForward" disabledReason={atEnd} />
         <button
           type="button"
           class="quiet speed"

@@ -6,8 +6,10 @@ import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
 import { Icon, ShortcutButton } from "./controls.tsx";
 import { ignoreStrayClicks } from "./double-click.ts";
 import { Help } from "./help.tsx";
+import { Notice } from "./notice.tsx";
 import { useMediaQuery, useStoredSetting } from "./settings.ts";
 import { handleKeyDown, useShortcuts } from "./shortcuts.ts";
+import { watchTyping } from "./typing.ts";
 
 /** One of the views of a running cluster. */
 export type View = "live" | "keys" | "replay";
@@ -41,6 +43,7 @@ export function App({ title, views, status, instructions, children }: AppProps):
     return () => document.removeEventListener("keydown", listener);
   }, [allowsCharacters]);
   useLayoutEffect(ignoreStrayClicks, []);
+  useLayoutEffect(watchTyping, []);
 
   const theme = { keys: ["d"], label: "Dark or light theme", run: useThemeSwitch() };
   const fullScreen = { keys: ["f"], label: "Full screen", run: toggleFullScreen };
@@ -64,6 +67,7 @@ export function App({ title, views, status, instructions, children }: AppProps):
         </div>
       </header>
       <main>{children}</main>
+      <Notice />
       {isHelpOpen && (
         <Help
           allowsCharacters={allowsCharacters}

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
+import { unlessDisabled } from "./notice.tsx";
 import { formatKey, type Shortcut } from "./shortcuts.ts";
 
 /** The outline of each icon, on a grid of 24 by 24. */
@@ -39,13 +40,13 @@ interface ShortcutButtonProps {
   /** The icon to show in place of the shortcut's label. */
   readonly icon?: keyof typeof ICONS;
   readonly class?: string;
-  /** True if the action is not possible now. The button then keeps the focus but does nothing. */
-  readonly isDisabled?: boolean;
+  /** Why the action cannot work now. The button then keeps the focus, and says this if pressed. */
+  readonly disabledReason?: string | null;
 }
 
 /** Shows a button that runs a shortcut and names its keys in a tooltip. */
 export function ShortcutButton(props: ShortcutButtonProps): VNode {
-  const { shortcut, icon, isDisabled = false } = props;
+  const { shortcut, icon, disabledReason = null } = props;
   return (
     <button
       type="button"
@@ -53,8 +54,8 @@ export function ShortcutButton(props: ShortcutButtonProps): VNode {
       title={`${shortcut.label} (${shortcut.keys.map(formatKey).join(" or ")})`}
       aria-label={icon === undefined ? undefined : shortcut.label}
       aria-keyshortcuts={shortcut.keys.map((key) => (key === " " ? "Space" : key)).join(" ")}
-      aria-disabled={isDisabled}
-      onClick={isDisabled ? undefined : () => shortcut.run()}
+      aria-disabled={disabledReason !== null}
+      onClick={unlessDisabled(disabledReason, () => shortcut.run())}
     >
       {icon === undefined ? shortcut.label : <Icon name={icon} />}
     </button>

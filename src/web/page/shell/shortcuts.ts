@@ -1,6 +1,7 @@
 /** Connects keys to actions. The help lists the shortcuts that are registered when it opens. */
 
 import { useLayoutEffect, useRef } from "preact/hooks";
+import { handleTextCharacter, runUnlessTyping } from "./typing.ts";
 
 /** An action and its keys. */
 export interface Shortcut {
@@ -8,6 +9,8 @@ export interface Shortcut {
   readonly keys: readonly string[];
   /** The name of the action in the help and in tooltips, such as "Next step". */
   readonly label: string;
+  /** True if the action cannot be undone. Its key then does nothing as part of a typed text. */
+  readonly isDestructive?: boolean;
   /** Performs the action. It receives the key that was pressed, or nothing after a click. */
   readonly run: (key?: string) => void;
 }
@@ -59,8 +62,18 @@ export function handleKeyDown(event: KeyboardEvent, allowsCharacters: boolean): 
   if (event.target instanceof Element && event.target.closest(controls) !== null) return;
 
   const key = isCharacter ? event.key.toLowerCase() : event.key;
-  const shortcut = listShortcuts().find(({ keys }) => keys.includes(key));
-  if (shortcut === undefined) return;
+  const findShortcut = () => listShortcuts().find(({ keys }) => keys.includes(key));
+  const shortcut = findShortcut();
+  if (shortcut === undefined) {
+    if (isCharacter) handleTextCharacter();
+    return;
+  }
   event.preventDefault();
-  shortcut.run(key);
+  if (!shortcut.isDestructive) return shortcut.run(key);
+  if (event.repeat) return;
+  runUnlessTyping(key, () => {
+    // The page may have changed meanwhile.
+    const current = findShortcut();
+    if (current?.label === shortcut.label) current.run(key);
+  });
 }

@@ -1,0 +1,151 @@
+/** Appends the entries that the user types, in order, and keeps each until its outcome is known. */
+
+import { useRef, useState } from "preact/hooks";
+import type { ActionResult } from "../../portable/api.ts";
+import { useUnloadWarning } from "../shell/unload-warning.ts";
+import { formatTimeOfDay } from "./numbers.ts";
+import { requestAction } from "./requests.ts";
+
+/** A result with its local time of day. */
+export type TimedResult = ActionResult & { readonly time: string };
+
+/** An entry that the user has submitted. */
+export interface SubmittedEntry {
+  readonly text: string;
+  /** The ID that all attempts share, so that the cluster appends the entry at most once. */
+  readonly requestId: string;
+  /** Why the entry is not known to be committed. Null until an attempt has ended. */
+  readonly problem: TimedResult | null;
+}
+
+/** The state of the text field, and of the entries that have left it. */
+export interface Appends {
+  /** The contents of the text field. */
+  readonly draft: string;
+  /** True if the draft is the text of an unsuccessful append, which the user has not changed. */
+  readonly isReturned: boolean;
+  /** The number of entries that are in flight or queued. */
+  readonly pendingCount: number;
+  /** The entries that have a problem, oldest first. They stay until committed or dismissed. */
+  readonly unresolved: readonly SubmittedEntry[];
+  readonly setDraft: (text: string) => void;
+  /** Queues the draft and empties the field. With an `obstacle`, it fails for that reason. */
+  readonly submit: (obstacle: string | null) => void;
+  /** Queues the unresolved entries again. */
+  readonly retry: () => void;
+  /** Forgets the unresolved entries. */
+  readonly dismiss: () => void;
+}
+
+const NOT_SENT = {
+  outcome: "failed",
+  message: "The entry was not sent, because the one before it has not been committed.",
+} as const;
+
+/** The state that changes in place, because responses and key presses arrive between renders. */
+interface Outbox {
+  draft: string;
+  /** The entry whose text has come back into the field, until the user changes that text. */
+  returned: SubmittedEntry | null;
+  /** The entry in flight, followed by those that wait for it. */
+  queue: SubmittedEntry[];
+  unresolved: SubmittedEntry[];
+}
+
+/**
+ * Returns the state of the appends.
+ *
+ * @param generation - The generation of the cluster that the page shows.
+ * @param onResult - Called with the result of each attempt.
+ */
+export function useAppends(
+  token: string | null,
+  generation: number,
+  onResult: (result: ActionResult) => void,
+): Appends {
+  const outbox = useRef<Outbox>({ draft: "", returned: null, queue: [], unresolved: [] }).current;
+  const [, render] = useState({});
+  useUnloadWarning(outbox.queue.length + outbox.unresolved.length > 0);
+
+  const drain = async () => {
+    while (outbox.queue.length > 0) {
+      const { text, requestId } = outbox.queue[0]!;
+      const result = await requestAction(token!, { type: "append", text, requestId }, generation);
+      if (result.outcome === "done") {
+        outbox.queue.shift();
+        outbox.unresolved = outbox.unresolved.filter((other) => other.requestId !== requestId);
+      } else holdBack(outbox, outbox.queue.splice(0), result);
+      onResult(result);
+      render({});
+    }
+  };
+  const enqueue = (entries: readonly SubmittedEntry[]) => {
+    const isIdle = outbox.queue.length === 0;
+    outbox.queue.push(...entries);
+    if (isIdle) void drain();
+  };
+  const isQueued = ({ requestId }: SubmittedEntry) =>
+    outbox.queue.some((other) => other.requestId === requestId);
+  const setDraft = (text: string) => {
+    outbox.draft = text;
+    outbox.returned = null;
+    render({});
+  };
+  return {
+    draft: outbox.draft,
+    isReturned: outbox.returned !== null,
+    pendingCount: outbox.queue.length,
+    unresolved: outbox.unresolved,
+    setDraft,
+    submit(obstacle) {
+      const text = outbox.draft;
+      // A user who types the text of an unresolved entry again means that entry.
+      const entry = outbox.returned ??
+        outbox.unresolved.find((other) => other.text === text && !isQueued(other)) ?? {
+          text,
+          requestId: createRequestId(),
+          problem: null,
+        };
+      setDraft("");
+      if (obstacle === null) enqueue([entry]);
+      else holdBack(outbox, [entry], { outcome: "failed", message: obstacle });
+    },
+    retry() {
+      const entries = outbox.unresolved.filter((entry) => !isQueued(entry));
+      if (entries.includes(outbox.returned!)) setDraft("");
+      enqueue(entries);
+      render({});
+    },
+    dismiss() {
+      outbox.unresolved = [];
+      render({});
+    },
+  };
+}
+
+/**
+ * Makes entries unresolved. The first one comes back into the field, if that is empty.
+ *
+ * @param result - The result of the first entry. The others were not sent, to preserve the order.
+ */
+function holdBack(outbox: Outbox, entries: readonly SubmittedEntry[], result: ActionResult): void {
+  const time = formatTimeOfDay(Date.now());
+  for (const [position, entry] of entries.entries()) {
+    // An attempt that fails says nothing about an earlier one whose outcome is unknown.
+    const isInDoubt = entry.problem?.outcome === "unknown";
+    const held = isInDoubt
+      ? entry
+      : { ...entry, problem: { ...(position === 0 ? result : NOT_SENT), time } };
+    const at = outbox.unresolved.findIndex(({ requestId }) => requestId === entry.requestId);
+    outbox.unresolved = at < 0 ? [...outbox.unresolved, held] : outbox.unresolved.with(at, held);
+    if (outbox.draft !== "") continue;
+    outbox.draft = held.text;
+    outbox.returned = held;
+  }
+}
+
+/** Returns a random ID. `crypto.randomUUID` is missing behind a proxy without HTTPS. */
+function createRequestId(): string {
+  // oxlint-disable-next-line no-restricted-properties -- A browser has no `systemEntropy`.
+  return `page-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
+}
