@@ -62,7 +62,7 @@ export function renderPage(content: StaticContent | null): string {
 function contentElements(content: StaticContent): string[] {
   if ("story" in content) return [jsonElement(STORY_ELEMENT_ID, content.story)];
   return [
-    jsonElement(RUN_ELEMENT_ID, content.run),
+    jsonElement(RUN_ELEMENT_ID, content),
     ...licenseComments(WORKER),
     jsonElement(WORKER_ELEMENT_ID, WORKER.code),
   ];

@@ -21,7 +21,7 @@ const simulate = (commandLine: string) =>
 function runIn(html: string): Run {
   const [, json = ""] =
     /<script type="application\/json" id="first-run">(.*?)<\/script>/.exec(html) ?? [];
-  return JSON.parse(json) as Run;
+  return (JSON.parse(json) as { run: Run }).run;
 }
 
 describe("raft simulate --scenario", () => {

@@ -8,7 +8,12 @@ import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../teaching/playground/lessons.ts";
-import { findMismatch, type Link, parseLink } from "../../teaching/playground/link.ts";
+import {
+  type Destination,
+  findMismatch,
+  type Link,
+  parseLink,
+} from "../../teaching/playground/link.ts";
 import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../../teaching/playground/run.ts";
 import type { Violation } from "../../teaching/playground/safety.ts";
 import { demonstrate, type DemonstrationOptions } from "../../teaching/simulator/demonstration.ts";
@@ -52,9 +57,8 @@ interface OutputOptions {
   readonly hasPage: boolean;
 }
 
-/** A run whose output has been printed. */
-interface CompletedRun {
-  readonly run: Run;
+/** A run whose output has been printed, and where the playground opens it. */
+interface CompletedRun extends Destination {
   readonly exitCode: 0 | 1 | 130;
 }
 
@@ -142,8 +146,9 @@ export const simulateCommand: RaftCommand = {
       hasPage: page.htmlPath !== null || page.server !== null,
     };
 
-    const { run, exitCode } = await printRun(args, link ?? scenario ?? options, output, context);
-    await showPage({ run }, page, context);
+    const choice = link ?? scenario ?? options;
+    const { exitCode, ...destination } = await printRun(args, choice, output, context);
+    await showPage(destination, page, context);
     return exitCode;
   },
 };
@@ -164,7 +169,8 @@ async function printRun(
   }
   if ("run" in choice) {
     const outcome = await simulateLink(choice, context);
-    return printOutcome(choice.run, outcome, formatSteps, output, context);
+    const { exitCode } = await printOutcome(choice.run, outcome, formatSteps, output, context);
+    return { ...choice, fingerprint: outcome.fingerprint, exitCode };
   }
   const wantsRun =
     output.json || output.trace || RANDOM_RUN_FLAGS.some((name) => args.isSpecified(name));

@@ -11,6 +11,9 @@
  *
  * Each rule that is off follows the scenario, as in `election+no-durable-vote`.
  *
+ * A run that has resulted from a flip also names the switches and the actions of the run before the
+ * flip, as in `&before=no-durable-vote/21.170.crash.1`, or `&before=all-rules` without either.
+ *
  * The value of `run` needs no quotes in a shell. A link is untrusted input.
  */
 
@@ -31,8 +34,9 @@ import {
   type UserAction,
 } from "./run.ts";
 
-/** The number of characters in the longest link. Every run within `RUN_LIMITS` fits. */
-const MAX_LINK_LENGTH = 50_000;
+/** The number of characters in the longest link. Any two runs within `RUN_LIMITS` fit. */
+const MAX_LINK_LENGTH = 100_000;
+const NO_SWITCHES = "all-rules";
 const FINGERPRINT_DIGITS = 8;
 const COPY_ADVICE = "Check that you have copied the whole link.";
 
@@ -42,12 +46,24 @@ export interface Link {
   /** The fingerprint that the run had when the link was made, or its first eight digits. */
   readonly fingerprint: string;
   /** The position in the replay at which the page opens. It may be beyond the last step. */
-  readonly step: number;
+  readonly step?: number | undefined;
+  /**
+   * The run whose actions `run` repeats with other rules, if `run` has resulted from a flip. Both
+   * have the same scenario and seed. The page compares them to show what a rule has prevented.
+   */
+  readonly before?: Run | undefined;
 }
 
+/** A run to show. Without a step, the page opens it at its last action or at its start. */
+export type Destination = Omit<Link, "fingerprint"> & Partial<Pick<Link, "fingerprint">>;
+
 /** Returns the fragment of a link, including its "#". */
-export function formatFragment({ run, fingerprint, step }: Link): string {
-  return `#run=${formatRun(run, fingerprint)}&step=${step}`;
+export function formatFragment({ run, fingerprint, step, before }: Link): string {
+  return [
+    `#run=${formatRun(run, fingerprint)}`,
+    ...(before === undefined ? [] : [`before=${formatRunBefore(before)}`]),
+    ...(step === undefined ? [] : [`step=${step}`]),
+  ].join("&");
 }
 
 /** Returns the shortest command that repeats a run in the terminal. */
@@ -78,7 +94,8 @@ export function parseLink(text: string): Parsed<Link> {
   const fragment = text.slice(text.indexOf("#") + 1).trim();
   // URLSearchParams would decode the escaped separators in the text of an entry too early.
   const value = /(?:^|&)run=([^&]*)/.exec(fragment)?.[1] ?? fragment.split("&")[0]!;
-  const step = Number(/(?:^|&)step=(\d{1,9})(?:&|$)/.exec(fragment)?.[1] ?? 0);
+  const before = /&before=([^&]*)/.exec(fragment)?.[1];
+  const step = /(?:^|&)step=(\d{1,9})(?:&|$)/.exec(fragment)?.[1];
   const [linkVersion = "", ...parts] = value.split("/");
   if (!/^\d{1,4}\.\d{1,4}\.\d{1,4}(-[\w.]{1,20})?$/.test(linkVersion))
     return parseFailure(`The link does not contain a run of the playground. ${COPY_ADVICE}`);
@@ -87,7 +104,14 @@ export function parseLink(text: string): Parsed<Link> {
       `The link is from raft ${linkVersion}, but this is raft ${version}. A run repeats exactly only in the version that made it, so open the link with raft ${linkVersion}.`,
     );
   try {
-    return { ok: true, value: { ...parseRun(parts), step } };
+    const { run, fingerprint } = parseRun(parts);
+    const link = {
+      run,
+      fingerprint,
+      step: step === undefined ? undefined : Number(step),
+      before: before === undefined ? undefined : parseRunBefore(before, run),
+    };
+    return { ok: true, value: link };
   } catch (error) {
     if (!(error instanceof MalformedLink)) throw error;
     return parseFailure(`The link is malformed: ${error.message}. ${COPY_ADVICE}`);
@@ -110,6 +134,11 @@ function formatRun({ scenario, seed, rulesOff, actions }: Run, fingerprint: stri
   const setting = [formatScenario(scenario), ...rulesOff.map(formatSwitch)].join("+");
   const start = [version, setting, seed, fingerprint.slice(0, FINGERPRINT_DIGITS)];
   return [...start, ...actions.map(formatAction)].join("/");
+}
+
+function formatRunBefore({ rulesOff, actions }: Run): string {
+  const switches = rulesOff.map(formatSwitch).join("+") || NO_SWITCHES;
+  return [switches, ...actions.map(formatAction)].join("/");
 }
 
 function formatScenario(scenario: Run["scenario"]): string {
@@ -140,20 +169,24 @@ function escapeText(text: string): string {
 /** Ends the parsing of a link. The message is a clause that names the malformed part. */
 class MalformedLink extends Error {}
 
-function parseRun(parts: readonly string[]): Omit<Link, "step"> {
+function parseRun(parts: readonly string[]): Pick<Link, "run" | "fingerprint"> {
   const [setting = "", seed, fingerprint = "", ...actions] = parts;
   const [scenario = "", ...switches] = setting.split("+");
-  if (actions.length > RUN_LIMITS.actions)
-    throw new MalformedLink(`it has more than ${RUN_LIMITS.actions} actions`);
   const run = {
     scenario: parseScenario(scenario),
     seed: requireInteger(seed, "the seed", 0, RUN_LIMITS.seed),
     rulesOff: parseSwitches(switches),
-    actions: actions.map(parseTimedAction),
+    actions: parseActions(actions),
   };
   if (fingerprint.length !== FINGERPRINT_DIGITS || /[^\da-f]/.test(fingerprint))
     throw new MalformedLink(`its fingerprint must have ${FINGERPRINT_DIGITS} hexadecimal digits`);
   return { run, fingerprint };
+}
+
+function parseRunBefore(text: string, run: Run): Run {
+  const [switches = "", ...actions] = text.split("/");
+  const rulesOff = switches === NO_SWITCHES ? [] : parseSwitches(switches.split("+"));
+  return { ...run, rulesOff, actions: parseActions(actions) };
 }
 
 function parseScenario(text: string): Run["scenario"] {
@@ -184,6 +217,12 @@ function parseSwitches(switches: readonly string[]): readonly RuleName[] {
     return rule;
   });
   return sortRules(rules);
+}
+
+function parseActions(actions: readonly string[]): readonly TimedAction[] {
+  if (actions.length > RUN_LIMITS.actions)
+    throw new MalformedLink(`it has more than ${RUN_LIMITS.actions} actions`);
+  return actions.map(parseTimedAction);
 }
 
 function parseTimedAction(text: string): TimedAction {

@@ -8,7 +8,7 @@ import type { Recording, TracedMessage } from "../../formats/trace/events.ts";
 import type { Moment } from "../trace/steps.ts";
 import { DEFAULT_SEED, type Lesson, LESSONS, type ScenarioName } from "./lessons.ts";
 import type { RuleName } from "./rules.ts";
-import type { SafetyCounts, Violation } from "./safety.ts";
+import type { SafetyCounts, SafetyProperty, Violation } from "./safety.ts";
 
 /** The largest values that a run may have. They bound the work that a link can cause. */
 export const RUN_LIMITS = {
@@ -66,9 +66,11 @@ export interface FlippedRun {
    * because it ends before them.
    */
   readonly skippedActions: number;
+  /** The property that only the old run violates, if a rule was restored. Otherwise null. */
+  readonly averted: SafetyProperty | null;
   /**
-   * The step at which a restored rule prevents the violation of the old run. Null unless only the
-   * old run has a violation, and also if the new run takes a course that never needs the rule.
+   * The step at which a restored rule prevents the violation of the old run. Null if `averted` is
+   * null, and also if the new run takes a course that never needs the rule.
    */
   readonly rescue: Rescue | null;
 }

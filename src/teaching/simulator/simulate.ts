@@ -106,11 +106,14 @@ export async function flipRules(flip: Flip): Promise<FlippedRun> {
   const run = { ...setting, actions: await performActions(recorded, () => true, NO_CHECKPOINT) };
   const outcome = finish(run, opening);
   const restored = flip.run.rulesOff.filter((rule) => !run.rulesOff.includes(rule));
-  const rescue =
-    earlier.violation !== null && outcome.violation === null
-      ? findRescue(restored, earlier.violation, outcome.recording)
-      : null;
-  return { run, outcome, skippedActions: setting.actions.length - run.actions.length, rescue };
+  const averted = restored.length > 0 && outcome.violations.length === 0 ? earlier.violation : null;
+  return {
+    run,
+    outcome,
+    skippedActions: setting.actions.length - run.actions.length,
+    averted: averted && averted.property,
+    rescue: averted && findRescue(restored, averted, outcome.recording),
+  };
 }
 
 /** Runs the cluster up to the user's first action, or to the end of the opening if none follows. */

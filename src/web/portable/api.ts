@@ -7,13 +7,14 @@
  */
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
+import type { Destination } from "../../teaching/playground/link.ts";
 import type { Flip, FlippedRun, Outcome, Run } from "../../teaching/playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../formats/trace/events.ts";
 import type { FinishedReplay } from "../../teaching/trace/steps.ts";
 
 /**
  * The ID of the `<script type="application/json">` element in which the playground has its first
- * `Run`. The page of a running cluster has no such element, and polls the server instead.
+ * `Destination`. The page of a running cluster has no such element, and polls the server instead.
  */
 export const RUN_ELEMENT_ID = "first-run";
 
@@ -21,7 +22,7 @@ export const RUN_ELEMENT_ID = "first-run";
 export const STORY_ELEMENT_ID = "story";
 
 /** The content of a page that needs no server: the playground, or a story of `raft test`. */
-export type StaticContent = { readonly run: Run } | { readonly story: FinishedReplay };
+export type StaticContent = Destination | { readonly story: FinishedReplay };
 
 /** The ID of the element in which the playground has the code of its worker, as a JSON string. */
 export const WORKER_ELEMENT_ID = "worker-code";

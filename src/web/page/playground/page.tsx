@@ -3,7 +3,8 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { isIntroduction, type ScenarioName } from "../../../teaching/playground/lessons.ts";
-import { initialRunOf, type Run } from "../../../teaching/playground/run.ts";
+import type { Destination } from "../../../teaching/playground/link.ts";
+import { initialRunOf } from "../../../teaching/playground/run.ts";
 import { EmptyReplay } from "../replay/view.tsx";
 import { App } from "../shell/app.tsx";
 import { Dialog, ShortcutButton } from "../shell/controls.tsx";
@@ -30,9 +31,9 @@ const INSTRUCTIONS = (
 
 type DialogName = "lessons" | "rules" | "share";
 
-/** Shows the run in the address, or else `firstRun`. */
-export function PlaygroundPage({ firstRun }: { readonly firstRun: Run }): VNode {
-  const [state, runs] = useRunHistory(firstRun);
+/** Shows the run in the address, or else `first`. */
+export function PlaygroundPage({ first }: { readonly first: Destination }): VNode {
+  const [state, runs] = useRunHistory(first);
   const { shown, isBusy, problem } = state;
   const [dialog, setDialog] = useState<DialogName | null>(null);
   const [finished, markFinished] = useFinishedLessons();
@@ -168,9 +169,9 @@ function ProblemDialog({ problem, onClose }: { problem: string; onClose: () => v
   );
 }
 
-function useRunHistory(firstRun: Run): [PlaygroundState, RunHistory] {
+function useRunHistory(first: Destination): [PlaygroundState, RunHistory] {
   const [state, setState] = useState<PlaygroundState>({ shown: null, isBusy: true, problem: null });
-  const [runs] = useState(() => new RunHistory(new Simulator(), firstRun, setState));
+  const [runs] = useState(() => new RunHistory(new Simulator(), first, setState));
   useLayoutEffect(() => {
     const follow = () => runs.followAddress();
     follow();

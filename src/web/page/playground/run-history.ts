@@ -2,7 +2,12 @@
 
 import { messageOf } from "../../../base/text.ts";
 import { branch, obstacleTo } from "../../../teaching/playground/branch.ts";
-import { findMismatch, formatFragment, parseLink } from "../../../teaching/playground/link.ts";
+import {
+  type Destination,
+  findMismatch,
+  formatFragment,
+  parseLink,
+} from "../../../teaching/playground/link.ts";
 import { type RuleName, sortRules } from "../../../teaching/playground/rules.ts";
 import {
   type Flip,
@@ -11,7 +16,7 @@ import {
   RUN_LIMITS,
   type UserAction,
 } from "../../../teaching/playground/run.ts";
-import { type FlipReport, matchPosition, type ShownRun, showRun, withFlip } from "./shown-run.ts";
+import { matchPosition, showFlip, type ShownRun, showRun } from "./shown-run.ts";
 import type { Simulator } from "./simulator.ts";
 
 /** How long the position must stay the same before the address changes. Browsers limit the rate. */
@@ -32,23 +37,14 @@ export interface PlaygroundState {
   readonly problem: string | null;
 }
 
-/** A run to show. A link also gives the position, and the fingerprint that the run must have. */
-interface Destination {
-  readonly run: Run;
-  readonly step?: number | undefined;
-  readonly fingerprint?: string;
-}
-
 /** The origin of a run: the page's address, the choice of another run, or a change to this one. */
 type Origin = "address" | "choice" | "change";
 
 /**
  * The `history.state` of an entry whose predecessor has the run that it has replaced. Any other
- * entry has null. The state survives Back, Forward and a reload.
+ * entry has null. All that the page shows of a run is in the address, so that a link has it too.
  */
-interface Replacement {
-  readonly flip: FlipReport | null;
-}
+const REPLACEMENT = "replacement";
 
 /** A simulation in progress. Its result has the actions of `run`, and the rules in `rulesOff`. */
 interface Pending extends Flip {
@@ -59,7 +55,7 @@ interface Pending extends Flip {
 /** Gives each run an entry in the browser's history, so that Back restores a replaced future. */
 export class RunHistory {
   readonly #simulator: Simulator;
-  readonly #firstRun: Run;
+  readonly #first: Destination;
   readonly #onChange: (state: PlaygroundState) => void;
   readonly #cache = new Map<string, ShownRun>();
   #shown: ShownRun | null = null;
@@ -70,22 +66,26 @@ export class RunHistory {
   #ownsAddress = false;
   #addressTimer: number | undefined;
 
-  /** @param firstRun - The run to show if the address names none. */
-  constructor(simulator: Simulator, firstRun: Run, onChange: (state: PlaygroundState) => void) {
+  /** @param first - The run to show if the address names none. */
+  constructor(
+    simulator: Simulator,
+    first: Destination,
+    onChange: (state: PlaygroundState) => void,
+  ) {
     this.#simulator = simulator;
-    this.#firstRun = firstRun;
+    this.#first = first;
     this.#onChange = onChange;
   }
 
   /** True if there is an action, a flip or a fresh start to take back. */
   get canUndo(): boolean {
-    return this.#shown !== null && (replacement() !== null || this.#shown.run.actions.length > 0);
+    return this.#shown !== null && (isReplacement() || predecessorOf(this.#shown) !== null);
   }
 
   /** True if `startOver` would change the run. */
   get canStartOver(): boolean {
     const run = this.#shown?.run;
-    return run !== undefined && keyOf(freshStartOf(run)) !== keyOf(run);
+    return run !== undefined && !isSameRun(freshStartOf(run), run);
   }
 
   /** The rules that are off in the run that is being simulated, or else in the current one. */
@@ -103,10 +103,8 @@ export class RunHistory {
       return;
     }
     const step = /[#&]step=(\d+)/.exec(location.hash)?.[1];
-    void this.#load(
-      { run: this.#firstRun, step: step === undefined ? undefined : Number(step) },
-      "address",
-    );
+    const first = this.#first;
+    void this.#load(step === undefined ? first : { ...first, step: Number(step) }, "address");
   }
 
   /** Shows a lesson, or the run of a pasted link. */
@@ -137,36 +135,31 @@ export class RunHistory {
     const position = this.#position;
     const flip = { run: this.#pending?.run ?? earlier.run, rulesOff: sortRules(rules) };
     void this.#replace(flip, "change", async (signal) => {
-      const { run, outcome, skippedActions, rescue } = await this.#simulator.flip(flip, signal);
+      const flipped = await this.#simulator.flip(flip, signal);
       signal.throwIfAborted();
-      const shown = this.#remember(showRun(run, outcome));
-      const isRestored =
-        flip.run === earlier.run && earlier.run.rulesOff.some((rule) => !rules.includes(rule));
-      const isSafe = outcome.violations.length === 0;
-      const averted = (isRestored && isSafe && earlier.outcome.violation?.property) || null;
+      const shown = this.#remember(showFlip(flip.run, flipped));
+      const { steps } = earlier.replay;
+      if (flipped.averted === null)
+        return { ...shown, start: matchPosition(steps, position, shown.replay.steps) };
       // Undo then returns to the violation, whichever step the user has flipped the switch at.
-      if (averted !== null) this.#position = earlier.replay.steps.length - 1;
-      const start = matchPosition(earlier.replay.steps, position, shown.replay.steps);
-      return withFlip({ ...shown, start }, { skippedActions, rescue: averted && rescue, averted });
+      this.#position = steps.length - 1;
+      return shown;
     });
   }
 
-  /** Returns to the run before the last change. In the run of a link, it removes the last
-   *  action. */
+  /** Returns to the run before the last change, also in the run of a link. */
   undo(): void {
     if (this.#pending?.origin === "change") return this.cancel();
     // Any other pending run may come from an earlier Undo, which this one must not cancel.
     if (this.#pending !== null || !this.canUndo || !this.#ownsAddress) return;
-    if (replacement() !== null) {
+    if (isReplacement()) {
       // The browser goes back a moment later. A second Undo until then could leave the page.
       this.#writeAddress();
       this.#ownsAddress = false;
       this.#onChange({ shown: this.#shown, isBusy: true, problem: null });
       return history.back();
     }
-    const { run, replay } = this.#shown!;
-    const step = replay.steps.findLastIndex(({ actionCount }) => actionCount < run.actions.length);
-    this.open({ run: { ...run, actions: run.actions.slice(0, -1) }, step: Math.max(0, step) });
+    this.open(predecessorOf(this.#shown!)!);
   }
 
   /** Returns to the current scenario without any action. */
@@ -190,21 +183,27 @@ export class RunHistory {
 
   /** Returns the fragment of a link to the current step. A run must be shown. */
   formatFragment(): string {
-    const { run, outcome } = this.#shown!;
-    return formatFragment({ run, fingerprint: outcome.fingerprint, step: this.#position });
+    const { fingerprint } = this.#shown!.outcome;
+    return formatFragment({ ...destinationOf(this.#shown!), fingerprint, step: this.#position });
   }
 
-  #load({ run, step, fingerprint }: Destination, origin: Origin): Promise<void> {
+  #load(destination: Destination, origin: Origin): Promise<void> {
+    const { run, step, fingerprint } = destination;
     return this.#replace({ run, rulesOff: run.rulesOff }, origin, async (signal) => {
-      const plain = this.#remember(
-        this.#cache.get(keyOf(run)) ?? showRun(run, await this.#simulator.run(run, signal)),
+      const shown = this.#remember(
+        this.#cache.get(keyOf(destination)) ?? (await this.#simulate(destination, signal)),
       );
       const mismatch =
-        fingerprint === undefined ? null : findMismatch({ fingerprint }, plain.outcome);
+        fingerprint === undefined ? null : findMismatch({ fingerprint }, shown.outcome);
       if (mismatch !== null) throw new Error(mismatch);
-      const shown = withFlip(plain, origin === "address" ? (replacement()?.flip ?? null) : null);
       return { ...shown, start: step ?? shown.start };
     });
+  }
+
+  async #simulate({ run, before }: Destination, signal: AbortSignal): Promise<ShownRun> {
+    if (before === undefined) return showRun(run, await this.#simulator.run(run, signal));
+    const flip = { run: before, rulesOff: run.rulesOff };
+    return showFlip(before, await this.#simulator.flip(flip, signal));
   }
 
   /** Shows the run that `simulate` returns, or its error, unless a later request comes first. */
@@ -227,7 +226,7 @@ export class RunHistory {
   }
 
   #remember(shown: ShownRun): ShownRun {
-    const key = keyOf(shown.run);
+    const key = keyOf(destinationOf(shown));
     this.#cache.delete(key);
     this.#cache.set(key, shown);
     if (this.#cache.size > MAX_CACHED_RUNS) this.#cache.delete(this.#cache.keys().next().value!);
@@ -237,10 +236,14 @@ export class RunHistory {
   #show(shown: ShownRun, origin: Origin): void {
     // The previous entry gets its final position, so that Back returns to the same step.
     this.#writeAddress();
+    // A flip can overtake the simulation of an action. The run before that flip then has no entry.
+    const followsShown =
+      origin === "change" &&
+      (shown.flip === null || isSameRun(shown.flip.before, this.#shown!.run));
     this.#shown = shown;
     this.#position = Math.min(shown.start, shown.replay.steps.length - 1);
     this.#ownsAddress = true;
-    const state: Replacement | null = origin === "change" ? { flip: shown.flip } : null;
+    const state = followsShown ? REPLACEMENT : null;
     if (origin !== "address") history.pushState(state, "", this.formatFragment());
     const queuedActions = this.#queuedActions;
     this.#finish(null);
@@ -261,14 +264,24 @@ export class RunHistory {
   #writeAddress(): void {
     if (!this.#ownsAddress || this.#shown === null) return;
     // Without a link, a reload shows the run of a file that has been written again.
-    const isFirstRun = !addressHasLink() && keyOf(this.#shown.run) === keyOf(this.#firstRun);
+    const isFirstRun =
+      !addressHasLink() && keyOf(destinationOf(this.#shown)) === keyOf(this.#first);
     const fragment = isFirstRun ? `#step=${this.#position}` : this.formatFragment();
     if (fragment !== location.hash) history.replaceState(history.state, "", fragment);
   }
 }
 
-function replacement(): Replacement | null {
-  return history.state as Replacement | null;
+function isReplacement(): boolean {
+  return history.state === REPLACEMENT;
+}
+
+/** Returns a run without its flip, or else without its last action. Null if it has neither. */
+function predecessorOf({ run, replay: { steps }, flip }: ShownRun): Destination | null {
+  // A violation is the last step of its run.
+  if (flip !== null) return { run: flip.before, step: flip.averted ? Infinity : undefined };
+  if (run.actions.length === 0) return null;
+  const step = steps.findLastIndex(({ actionCount }) => actionCount < run.actions.length);
+  return { run: { ...run, actions: run.actions.slice(0, -1) }, step: Math.max(0, step) };
 }
 
 /** Returns a run without its actions. The switches stay, but a challenge's own rule goes off. */
@@ -285,6 +298,14 @@ function addressHasLink(): boolean {
     .some((part) => !/^(step=|token=|$)/.test(part));
 }
 
-function keyOf(run: Run): string {
-  return formatFragment({ run, fingerprint: "", step: 0 });
+function destinationOf({ run, flip }: ShownRun): Destination {
+  return { run, before: flip?.before };
+}
+
+function isSameRun(a: Run, b: Run): boolean {
+  return keyOf({ run: a }) === keyOf({ run: b });
+}
+
+function keyOf({ run, before }: Destination): string {
+  return formatFragment({ run, before, fingerprint: "" });
 }

@@ -2,7 +2,6 @@
 
 import { isIntroduction, LESSONS } from "../../../teaching/playground/lessons.ts";
 import type { FlippedRun, Outcome, Run } from "../../../teaching/playground/run.ts";
-import type { SafetyProperty } from "../../../teaching/playground/safety.ts";
 import { findPeriods } from "../../../teaching/trace/periods.ts";
 import { buildReplay } from "../../../teaching/trace/replay.ts";
 import type { Replay, Step } from "../../../teaching/trace/steps.ts";
@@ -19,10 +18,10 @@ export interface ShownRun {
   readonly flip: FlipReport | null;
 }
 
-/** How a run differs from the one whose actions it repeats with other rules. It is plain JSON. */
-export interface FlipReport extends Pick<FlippedRun, "skippedActions" | "rescue"> {
-  /** The property that only the earlier run has violated, if a rule was restored. */
-  readonly averted: SafetyProperty | null;
+/** How a run differs from the one whose actions it repeats with other rules. */
+export interface FlipReport extends Pick<FlippedRun, "skippedActions" | "averted" | "rescue"> {
+  /** The run before the flip. */
+  readonly before: Run;
 }
 
 /** Builds the replay of a run. It opens at the last action, or where the user's part begins. */
@@ -35,13 +34,16 @@ export function showRun(run: Run, outcome: Outcome): ShownRun {
 }
 
 /**
- * Adds the report of a flip to a run. If the flip has averted a violation, the replay opens at the
- * step at which the rule takes effect, or at its end if there is no such step.
+ * Builds the replay of the run that a flip has made of `before`. If the flip has averted a
+ * violation, it opens at the step at which the rule takes effect, or else at its end.
  */
-export function withFlip(shown: ShownRun, flip: FlipReport | null): ShownRun {
-  if (!flip?.averted) return { ...shown, flip };
+export function showFlip(before: Run, flipped: FlippedRun): ShownRun {
+  const { run, outcome, skippedActions, averted, rescue } = flipped;
+  const shown = showRun(run, outcome);
+  const flip = { before, skippedActions, averted, rescue };
+  if (averted === null) return { ...shown, flip };
   const { steps } = shown.replay;
-  const found = steps.findIndex(({ id }) => id === flip.rescue?.stepId);
+  const found = steps.findIndex(({ id }) => id === rescue?.stepId);
   const start = found === -1 ? steps.length - 1 : found;
   const marked = steps.with(start, { ...steps[start]!, landmark: "rescue" });
   return { ...shown, replay: { ...shown.replay, steps: marked }, start, flip };

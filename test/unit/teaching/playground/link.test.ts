@@ -37,7 +37,7 @@ describe("parseLink", () => {
           expect(parseLink(href)).toEqual({ ok: true, value: link });
           const argument = formatCommand(link.run, link.fingerprint).split("--replay ")[1]!;
           expect(argument).toMatch(/^[\w./%-]+$/);
-          expect(parseLink(argument)).toEqual({ ok: true, value: { ...link, step: 0 } });
+          expect(parseLink(argument)).toEqual({ ok: true, value: { ...link, step: undefined } });
         },
       ),
     );
@@ -53,9 +53,19 @@ describe("parseLink", () => {
     );
   });
 
-  it("accepts the longest run", () => {
+  it("restores the run before a flip, whatever its switches and actions", () => {
+    fc.assert(
+      fc.property(fc.subarray([...RULE_NAMES]), fc.subarray(["a&b", "c/d"]), (rulesOff, texts) => {
+        const link = { ...linkWith("e"), before: { ...linkWith(...texts).run, rulesOff } };
+        expect(parseLink(formatFragment(link))).toEqual({ ok: true, value: link });
+      }),
+    );
+  });
+
+  it("accepts the longest run after a flip", () => {
     const texts = Array<string>(RUN_LIMITS.actions).fill("€".repeat(RUN_LIMITS.textLength));
-    expect(parseLink(formatFragment(linkWith(...texts))).ok).toBe(true);
+    const link = linkWith(...texts);
+    expect(parseLink(formatFragment({ ...link, before: link.run })).ok).toBe(true);
   });
 
   it.each([
@@ -77,6 +87,7 @@ describe("parseLink", () => {
     ["a fault rate", `${version}/random_3_1_0_0_NaN_0_0/1/0123abcd`],
     ["its fingerprint", `${version}/election/1/`],
     ['no action "\\x1b[2J"', `${START}/4.0.\x1b[2J.1`],
+    ['no switch "no-dur"', `${START}&before=no-dur`],
     ["a node ID", `${START}/4.0.cut.1`],
     ["a delay", `${START}/4.0.delay.1.1e99`],
     ["invalid escape sequence", `${START}/4.0.send.1.%ff`],
