@@ -13,6 +13,7 @@ import { bearerToken } from "../service/access.ts";
 import { DescriptorGuard } from "../service/descriptors.ts";
 import { listen } from "../service/listen.ts";
 import type { Finding } from "../service/service.ts";
+import { SCENARIO_NAMES, type ScenarioName } from "../teaching/playground/lessons.ts";
 import { parseAction } from "./actions.ts";
 import type { StaticContent, Action, ActionResult, LiveUpdate } from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
@@ -55,8 +56,17 @@ export interface LiveSource {
   keys(request: KeysRequest, generation: number): Promise<KeysResponse>;
 }
 
+/** The scenarios of the playground that the user has finished. They outlast the server. */
+export interface LessonStore {
+  list(): readonly ScenarioName[];
+  /** Adds a scenario. The store itself reports a failure to the user. */
+  add(name: ScenarioName): void;
+}
+
 /** What the page shows: a running cluster, or content that is embedded in the page. */
-export type PageContent = { readonly live: LiveSource } | StaticContent;
+export type PageContent =
+  | { readonly live: LiveSource }
+  | { readonly embedded: StaticContent; readonly lessons: LessonStore | null };
 
 /** The user's choices about where the page can be reached. */
 export interface PageAddress {
@@ -156,14 +166,6 @@ function createRouter(
     c.text("Not found. The page is at /, so a reverse proxy must remove its path prefix.", 404),
   );
   router.onError((error, c) => c.text(`Internal error: ${error.message}`, 500));
-  if (!("live" in content)) {
-    const page = renderPage(content);
-    return router.get("/", (c) =>
-      isToken(c.req.query("token")) ? c.html(page) : c.text(TOKEN_REQUIRED, 401),
-    );
-  }
-  const page = renderPage(null);
-  router.get("/", (c) => c.html(page));
   router.use("/api/*", async (c, next) => {
     if (!isToken(bearerToken(c.req.raw.headers)))
       return c.text(TOKEN_REQUIRED, 401, { "www-authenticate": 'Bearer realm="raft ui"' });
@@ -171,6 +173,23 @@ function createRouter(
     c.env.server.timeout(c.req.raw, 0);
     return next();
   });
+  if ("embedded" in content) {
+    const { embedded, lessons } = content;
+    router.get("/", (c) => {
+      if (!isToken(c.req.query("token"))) return c.text(TOKEN_REQUIRED, 401);
+      const stored = lessons && { finishedLessons: lessons.list() };
+      return c.html(renderPage({ ...embedded, ...stored }));
+    });
+    if (lessons === null) return router;
+    return router.put("/api/lessons/:name", (c) => {
+      const name = SCENARIO_NAMES.find((known) => known === c.req.param("name"));
+      if (name === undefined) return c.text("There is no lesson with this name.", 404);
+      lessons.add(name);
+      return c.body(null, 204);
+    });
+  }
+  const page = renderPage(null);
+  router.get("/", (c) => c.html(page));
   router.get("/api/live", async (c) => {
     const cursor = c.req.query("cursor") ?? "0";
     if (!/^\d{1,15}$/.test(cursor)) return c.text("The cursor must be a whole number.", 400);

@@ -8,6 +8,7 @@ import { openPageServer, type PageAddress, type PageServer } from "../../web/ser
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, formatProxyAdvice, openBrowser } from "./browser.ts";
+import { openLessonFolder } from "./lesson-folder.ts";
 import { protectOutput } from "./secret-output.ts";
 
 /** The user's choices about how to serve the page. */
@@ -31,7 +32,11 @@ export async function serveStaticPage(
   options: PageOptions,
   context: CommandContext,
 ): Promise<ExitCode> {
-  const server = openPageServer(options, content, context.clock);
+  // A whole class can share the server behind a proxy. Its origin is fixed, so each browser
+  // remembers the lessons of its own user.
+  const storesLessons = "run" in content && options.proxyOrigin === null;
+  const lessons = storesLessons ? openLessonFolder(context) : null;
+  const server = openPageServer(options, { embedded: content, lessons }, context.clock);
   const interrupted = context.signal.aborted ? Promise.resolve() : once(context.signal, "abort");
   await presentPage(server, subject, options, context, interrupted);
   await server.close();

@@ -7,22 +7,32 @@
  */
 
 import type { LogIndex, NodeId, Term } from "../../base/types.ts";
+import type { ScenarioName } from "../../teaching/playground/lessons.ts";
 import type { Destination } from "../../teaching/playground/link.ts";
 import type { Flip, FlippedRun, Outcome, Run } from "../../teaching/playground/run.ts";
 import type { DownCause, EntryLabel, NodeState, TraceEvent } from "../../formats/trace/events.ts";
 import type { FinishedReplay } from "../../teaching/trace/steps.ts";
 
 /**
- * The ID of the `<script type="application/json">` element in which the playground has its first
- * `Destination`. The page of a running cluster has no such element, and polls the server instead.
+ * The ID of the `<script type="application/json">` element in which the playground has its
+ * `PlaygroundContent`. The page of a running cluster has no such element, and polls the server.
  */
 export const RUN_ELEMENT_ID = "first-run";
 
 /** The ID of the element in which the page of `raft test` has its `FinishedReplay`. */
 export const STORY_ELEMENT_ID = "story";
 
+/** The first run of the playground, and what its server remembers. */
+export interface PlaygroundContent extends Destination {
+  /**
+   * The scenarios that the user has finished. Present only if the page's server stores them, in
+   * which case the page reports another one with `PUT api/lessons/NAME`.
+   */
+  readonly finishedLessons?: readonly ScenarioName[];
+}
+
 /** The content of a page that needs no server: the playground, or a story of `raft test`. */
-export type StaticContent = Destination | { readonly story: FinishedReplay };
+export type StaticContent = PlaygroundContent | { readonly story: FinishedReplay };
 
 /** The ID of the element in which the playground has the code of its worker, as a JSON string. */
 export const WORKER_ELEMENT_ID = "worker-code";

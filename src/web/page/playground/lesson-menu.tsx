@@ -1,4 +1,4 @@
-/** Lists the lessons and challenges in order, and remembers which ones the user has finished. */
+/** Lists the lessons and challenges in order, and marks which ones the user has finished. */
 
 import type { VNode } from "preact";
 import {
@@ -8,7 +8,6 @@ import {
 } from "../../../teaching/playground/lessons.ts";
 import type { Run } from "../../../teaching/playground/run.ts";
 import { Dialog, Icon } from "../shell/controls.tsx";
-import { useStoredSetting } from "../shell/settings.ts";
 
 interface LessonMenuProps {
   readonly current: Run["scenario"] | undefined;
@@ -50,11 +49,4 @@ export function LessonMenu({ current, finished, onOpen, onClose }: LessonMenuPro
       </div>
     </Dialog>
   );
-}
-
-/** Returns the scenarios that the user has finished in this browser, and a function to add one. */
-export function useFinishedLessons(): [ReadonlySet<string>, (scenario: ScenarioName) => void] {
-  const [stored, store] = useStoredSetting("finishedLessons");
-  const finished = new Set(stored?.split(" "));
-  return [finished, (scenario) => store([...new Set([...finished, scenario])].join(" "))];
 }

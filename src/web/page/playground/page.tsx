@@ -5,11 +5,13 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { isIntroduction, type ScenarioName } from "../../../teaching/playground/lessons.ts";
 import type { Destination } from "../../../teaching/playground/link.ts";
 import { initialRunOf } from "../../../teaching/playground/run.ts";
+import type { PlaygroundContent } from "../../portable/api.ts";
 import { EmptyReplay } from "../replay/view.tsx";
 import { App } from "../shell/app.tsx";
 import { Dialog, ShortcutButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { LessonMenu, useFinishedLessons } from "./lesson-menu.tsx";
+import { useFinishedLessons } from "./finished-lessons.ts";
+import { LessonMenu } from "./lesson-menu.tsx";
 import { RulesDialog } from "./rules.tsx";
 import { type PlaygroundState, RunHistory } from "./run-history.ts";
 import { ShareDialog } from "./share.tsx";
@@ -31,12 +33,12 @@ const INSTRUCTIONS = (
 
 type DialogName = "lessons" | "rules" | "share";
 
-/** Shows the run in the address, or else `first`. */
-export function PlaygroundPage({ first }: { readonly first: Destination }): VNode {
-  const [state, runs] = useRunHistory(first);
+/** Shows the run in the address, or else the one in `content`. */
+export function PlaygroundPage({ content }: { readonly content: PlaygroundContent }): VNode {
+  const [state, runs] = useRunHistory(content);
   const { shown, isBusy, problem } = state;
   const [dialog, setDialog] = useState<DialogName | null>(null);
-  const [finished, markFinished] = useFinishedLessons();
+  const [finished, markFinished] = useFinishedLessons(content.finishedLessons);
   const close = () => setDialog(null);
   const open: RunHistory["open"] = (destination) => {
     close();

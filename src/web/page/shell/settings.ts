@@ -1,15 +1,25 @@
 /** Reads the user's preferences, and stores those that the page lets the user change. */
 
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+
+/** The new value of a setting, or a function that derives it from the latest value of any tab. */
+type Change = string | ((latest: string | null) => string);
 
 /**
  * Returns a setting that the browser remembers, and a function that changes it. The setting is null
- * until the user has chosen a value.
+ * until the user has chosen a value, and follows the changes in other tabs.
  */
-export function useStoredSetting(name: string): [string | null, (value: string) => void] {
+export function useStoredSetting(name: string): [string | null, (change: Change) => void] {
   const key = `raft.${name}`;
-  const [value, setValue] = useState(() => withStorage((storage) => storage.getItem(key)));
-  const store = (next: string) => {
+  const load = () => withStorage((storage) => storage.getItem(key));
+  const [value, setValue] = useState(load);
+  useLayoutEffect(() => {
+    const update = () => setValue(load());
+    addEventListener("storage", update);
+    return () => removeEventListener("storage", update);
+  }, [key]);
+  const store = (change: Change) => {
+    const next = typeof change === "string" ? change : change(load() ?? value);
     setValue(next);
     withStorage((storage) => storage.setItem(key, next));
   };
