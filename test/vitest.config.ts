@@ -65,7 +65,7 @@ export const FULL_ONLY_FILES = [
   "test/simulation/year.test.ts",
   // These are slow, and test only the teaching tools. The gate still has those tools' unit tests,
   // named-scenarios, free-play-steps, replay-properties and replay-transcripts.
-  "test/simulation/{challenges,folding,playground,replay-claims,switches,tester-stories}.test.ts",
+  "test/simulation/{challenges,folding,lessons,playground,replay-claims,switches,tester-stories}.test.ts",
   // It is slow. The gate compares the same layouts with etcd, in etcd-certificates.test.ts.
   "test/unit/service/tls/certificate-layouts.test.ts",
 ];
@@ -103,7 +103,7 @@ const exclusive = [
   "test/e2e/availability-*.test.ts",
   // These also compile the npm packages into the same directories as package.test.ts does.
   "test/e2e/{replica-snapshots,server-package}.test.ts",
-  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-live,ui-playground,ui-progress,ui-replay,ui-restart,ui-rules,ui-share,ui-typing,ui-worker,ui-zoom}.test.ts",
+  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-lessons,ui-live,ui-playground,ui-progress,ui-replay,ui-restart,ui-rules,ui-share,ui-typing,ui-worker,ui-zoom}.test.ts",
   // These run several nodes under a default cluster name. See test/README.md.
   "test/e2e/{bootstrap,consent,data-dir,other-data,package}.test.ts",
 ];

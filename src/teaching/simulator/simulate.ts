@@ -6,6 +6,8 @@
  */
 
 import { formatNumber } from "../../base/text.ts";
+import type { Term } from "../../base/types.ts";
+import type { Role } from "../../raft/types.ts";
 import { isIntroduction, LESSONS, type ScenarioName } from "../playground/lessons.ts";
 import { formatAction, formatCommand } from "../playground/link.ts";
 import { sortRules } from "../playground/rules.ts";
@@ -20,7 +22,7 @@ import {
   type TimedAction,
 } from "../playground/run.ts";
 import { withNoOpTexts, withoutInternalEntries } from "../trace/client-entries.ts";
-import { buildReplay } from "../trace/replay.ts";
+import { buildReplay, indexLabels } from "../trace/replay.ts";
 import { type ActionQueue, exactActions, RetimedActions } from "./action-queue.ts";
 import { describeAction, performAction } from "./actions.ts";
 import { judgeRun } from "./challenges/challenge.ts";
@@ -42,7 +44,7 @@ const IDLE_MARGIN_MS = 1_200;
  * back before the abstention begins, and a node needs two seconds to notice that it is alone.
  */
 const ACTION_MARGIN_MS = 1_000;
-/** The longest time for which a cluster runs after an action if it never becomes idle. */
+/** The longest time for which a cluster runs after an action or a script if it never settles. */
 const MAX_UNATTENDED_MS = 20_000;
 
 /** The outcome of a run, with the details that only `raft simulate` and the tests need. */
@@ -61,11 +63,14 @@ interface Opening extends Pick<Scenario, "description" | "showsValue" | "noOpTex
   readonly title: string;
   readonly recorded: RecordedRun;
   readonly failures: readonly string[];
+  /** The fingerprint at the end of the script, if there is a script. */
+  readonly scriptFingerprint?: string;
 }
 
 /**
- * Simulates a run from its start. It ends with its script or, after an action, when the cluster is
- * idle. It ends early at a safety violation, and at the limits for events and time.
+ * Simulates a run from its start. It ends with its script, or with the election that a lesson's
+ * script has left open. After an action, it ends when the cluster is idle. It ends early at a
+ * safety violation, and at the limits for events and time.
  *
  * @param checkpoint - Awaited between the parts of a long run, which otherwise never yields to the
  *   event loop. If it rejects, so does the run.
@@ -139,8 +144,10 @@ function finish(run: Run, opening: Opening): DetailedOutcome {
   const { recorded, title, description, failures, challenge, showsValue = false } = opening;
   const { simulation, events, labels, messages, safety, isFull: isTruncated } = recorded;
   if (isTruncated) recordTruncation(recorded);
-  const result = simulation.finish(true);
-  const { fingerprint, violations } = result;
+  const whole = simulation.finish(true);
+  // Without an action, the script determines the rest of the run, so a link identifies only that.
+  const fingerprint = (run.actions.length === 0 && opening.scriptFingerprint) || whole.fingerprint;
+  const result = { ...whole, fingerprint };
   const command = formatCommand(run, fingerprint);
   const complete = withNoOpTexts(
     { title, description, command, events, labels },
@@ -149,13 +156,18 @@ function finish(run: Run, opening: Opening): DetailedOutcome {
   const recording = isIntroduction(run.scenario) ? withoutInternalEntries(complete) : complete;
   const { finding } = simulation;
   const violation =
-    finding && explainViolation(finding, recorded.findingAt!, buildReplay(recording), simulation);
+    finding &&
+    explainViolation(finding, recorded.findingAt!, buildReplay(recording), {
+      acknowledged: simulation.acknowledged,
+      violatedProperties: simulation.violatedProperties,
+      realLabelOf: indexLabels({ labels, events }),
+    });
   return {
     recording,
     messages,
     safety,
     violation,
-    violations,
+    violations: result.violations,
     fingerprint,
     isTruncated,
     showsValue,
@@ -172,7 +184,29 @@ async function openWithScript(
   input: UserInput,
 ): Promise<Opening> {
   const scenario = SCENARIOS[name];
-  return { ...scenario, title: LESSONS[name].title, ...(await Script.run(scenario, seed, input)) };
+  const { recorded, failures } = await Script.run(scenario, seed, input);
+  const scriptFingerprint = recorded.simulation.cluster.fingerprint.toHex();
+  // A challenge may leave an election to the user.
+  if (scenario.challenge === undefined) await finishElection(recorded);
+  return { ...scenario, title: LESSONS[name].title, recorded, failures, scriptFingerprint };
+}
+
+/**
+ * If a node is a candidate, runs the cluster until that term or a later one has a leader. A missing
+ * rule can allow an election that the script does not expect, and only its result shows the harm.
+ */
+async function finishElection(recorded: RecordedRun): Promise<void> {
+  const machines = [...recorded.simulation.cluster.machines.values()];
+  const latestTermOf = (role: Role): Term =>
+    Math.max(
+      ...machines.map(({ node }) =>
+        node?.replica?.core.role === role ? node.replica.core.term : 0,
+      ),
+    );
+  const term = latestTermOf("candidate");
+  const isDecided = (): boolean => latestTermOf("leader") >= term;
+  if (recorded.mustStop || isDecided()) return;
+  await recorded.advance(recorded.nowMs + MAX_UNATTENDED_MS, isDecided);
 }
 
 async function openWithRandomFaults(

@@ -1,6 +1,5 @@
 /** Explains a violation of a safety property to the user of the playground. */
 
-import type { LogIndex } from "../../base/types.ts";
 import type { MarkedEntry, Violation } from "../playground/safety.ts";
 import type { EntryLabel } from "../../formats/trace/events.ts";
 import { termAt } from "../trace/node-state.ts";
@@ -11,9 +10,17 @@ import type { Simulation } from "./simulation.ts";
 
 /** An entry that a node should have, but does not. */
 interface LostEntry extends Pick<EntryLabel, "index" | "term"> {
-  /** The text of a client's entry. Null for an internal entry. */
+  /** The text with which the entry is shown. Null if it is shown as an internal entry. */
   readonly text: string | null;
+  /** True if a client has sent the entry. A scenario can show a no-op with a text too. */
+  readonly hasClient: boolean;
   readonly isAcknowledged: boolean;
+}
+
+/** What the simulation knows, but its replay does not show. */
+interface Background extends Pick<Simulation, "acknowledged" | "violatedProperties"> {
+  /** Returns the label that a node has recorded, without the scenario's texts for no-ops. */
+  readonly realLabelOf: Replay["labelOf"];
 }
 
 /**
@@ -25,14 +32,15 @@ export function explainViolation(
   finding: SafetyFinding,
   eventCount: number,
   { steps, labelOf }: Replay,
-  { acknowledged, violatedProperties }: Pick<Simulation, "acknowledged" | "violatedProperties">,
+  background: Background,
 ): Violation {
   const { property, description, nodes, term, actual } = finding;
   const step = steps.find(({ moment }) => moment.events >= eventCount) ?? steps.at(-1)!;
-  const differences = findLostEntries(finding, labelOf, acknowledged);
+  const differences = findLostEntries(finding, labelOf, background);
   // An acknowledged entry matters most to a user, then any other client's entry.
   const lost =
     differences.findLast(({ isAcknowledged }) => isAcknowledged) ??
+    differences.findLast(({ hasClient }) => hasClient) ??
     differences.findLast(({ text }) => text !== null) ??
     differences.at(-1) ??
     null;
@@ -44,7 +52,7 @@ export function explainViolation(
     return [...copiesOf(entry, step.scene), ...rivals.filter(({ node }) => nodes.includes(node))];
   });
   const commits = findCommits(steps.slice(0, steps.indexOf(step) + 1));
-  const broken = new Set(violatedProperties);
+  const broken = new Set(background.violatedProperties);
   // The checker compares checksums, which a follower copies even if it appends after a wrong entry.
   if (commits.some((a) => commits.some((b) => a.index === b.index && a.term !== b.term)))
     broken.add("State Machine Safety");
@@ -70,7 +78,7 @@ export function explainViolation(
 function findLostEntries(
   { expected, actual, index: lastIndex }: SafetyFinding,
   labelOf: Replay["labelOf"],
-  acknowledged: ReadonlyMap<LogIndex, string>,
+  { acknowledged, realLabelOf }: Background,
 ): LostEntry[] {
   const lost: LostEntry[] = [];
   for (let index = lastIndex; index > 0; index--) {
@@ -78,8 +86,9 @@ function findLostEntries(
     if (term === undefined || term === termAt(actual, index)) break;
     const label = labelOf(index, term);
     const text = label?.kind === "entry" ? label.text : null;
-    const isAcknowledged = text !== null && acknowledged.get(index)?.trimEnd() === text;
-    lost.push({ index, term, text, isAcknowledged });
+    const hasClient = realLabelOf(index, term)?.kind === "entry";
+    const isAcknowledged = hasClient && acknowledged.get(index)?.trimEnd() === text;
+    lost.push({ index, term, text, hasClient, isAcknowledged });
   }
   return lost;
 }
@@ -140,7 +149,7 @@ function describeBreach(
 
 function describeLoss(
   { property, nodes: [node], term, actual }: SafetyFinding,
-  { index, term: lostTerm, text, isAcknowledged }: LostEntry,
+  { index, term: lostTerm, text, hasClient, isAcknowledged }: LostEntry,
   origin: string,
   labelOf: Replay["labelOf"],
 ): string {
@@ -149,9 +158,10 @@ function describeLoss(
   if (property === "Leader Completeness") {
     const leader = `node ${node} has won term ${term} without it`;
     if (isAcknowledged) return `${promise} ${leader}, so the cluster can overwrite it.`;
+    const caveat = hasClient ? ", although its client has not been told yet" : "";
     return text === null
       ? `Node ${node} can now overwrite ${name}, ${origin}. That entry is only a no-op, but a client's entry could be lost in the same way.`
-      : `${name} is committed, but ${leader}, so the cluster can overwrite it, although its client has not been told yet.`;
+      : `${name} is committed, but ${leader}, so the cluster can overwrite it${caveat}.`;
   }
   const otherTerm = termAt(actual, index);
   const other = otherTerm === undefined ? undefined : labelOf(index, otherTerm);

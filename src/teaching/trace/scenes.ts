@@ -34,13 +34,18 @@ export class SceneTracker {
   readonly #majorityIndexes = new Map<Term, LogIndex>();
   /** For each term, the highest commit index that a node had in that term. */
   readonly #commitIndexes = new Map<Term, LogIndex>();
+  /** The view that scenes share for each view of a crashed node. */
+  readonly #viewsAfterCrash = new WeakMap<NodeView, NodeView>();
 
   /** The nodes by ascending ID, with the timers of their last scene or event. */
   get nodes(): readonly NodeView[] {
     return this.#nodes.map(({ view }) => view);
   }
 
-  /** Returns the current view of a node, or undefined if no event has mentioned the node. */
+  /**
+   * Returns the current view of a node, or undefined if no event has mentioned the node. Unlike in
+   * a scene, a crashed node still has its unsynced entries, so that a sentence can name them.
+   */
   viewOf(id: NodeId): NodeView | undefined {
     return this.#nodes.find(({ view }) => view.id === id)?.view;
   }
@@ -76,6 +81,12 @@ export class SceneTracker {
     }
     // A node that `raft ui` cannot reach may still be running and recording.
     const isUnreachable = node.view.down === "unreachable" && event.type !== "start";
+    // A crash undoes a deletion that has not been synced.
+    const { overwritten } = node.view;
+    const isUndone =
+      event.type === "start" &&
+      overwritten !== null &&
+      termAt(state, overwritten.firstIndex) === termAt(overwritten, overwritten.firstIndex);
     node.last = linked;
     node.view = {
       id: event.node,
@@ -83,7 +94,7 @@ export class SceneTracker {
       down: isUnreachable ? "unreachable" : null,
       isLastKnown: (linked.next?.event.skipped ?? 0) > 0,
       isOldLeader: node.view.isOldLeader,
-      overwritten: deleted ?? node.view.overwritten,
+      overwritten: deleted ?? (isUndone ? null : overwritten),
     };
     if (state.commitIndex > (this.#commitIndexes.get(state.term) ?? 0))
       this.#commitIndexes.set(state.term, state.commitIndex);
@@ -137,9 +148,17 @@ export class SceneTracker {
       const overwritten = node.overwrittenSteps >= 0 ? view.overwritten : null;
       if (state !== view.state || isOld !== view.isOldLeader || overwritten !== view.overwritten)
         node.view = { ...view, state, isOldLeader: isOld, overwritten };
-      return node.view;
+      return view.down === "crashed" ? this.#viewAfterCrash(node.view) : node.view;
     });
     return { nodes, arrows, cuts: this.#cuts };
+  }
+
+  #viewAfterCrash(view: NodeView): NodeView {
+    const { state } = view;
+    if (state === null || state.durableIndex >= state.lastIndex) return view;
+    if (!this.#viewsAfterCrash.has(view))
+      this.#viewsAfterCrash.set(view, { ...view, state: withoutUnsyncedEntries(state) });
+    return this.#viewsAfterCrash.get(view)!;
   }
 
   #track(id: NodeId): TrackedNode {
@@ -195,6 +214,13 @@ function withoutNoop(state: NodeState): NodeState {
   const run = state.termRuns.at(-1);
   if (run?.term !== state.term || run.firstIndex !== state.lastIndex) return state;
   return { ...state, termRuns: state.termRuns.slice(0, -1), lastIndex: state.lastIndex - 1 };
+}
+
+/** Removes the entries that a crash erases, because they are only in memory. */
+function withoutUnsyncedEntries(state: NodeState): NodeState {
+  const lastIndex = state.durableIndex;
+  const termRuns = state.termRuns.filter(({ firstIndex }) => firstIndex <= lastIndex);
+  return { ...state, termRuns, lastIndex, commitIndex: Math.min(state.commitIndex, lastIndex) };
 }
 
 /** Returns a node's state with its timer at `nowMs`. */

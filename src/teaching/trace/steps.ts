@@ -111,7 +111,10 @@ export interface NodeView {
   /** True for a pre-candidate in a replay whose pre-votes are folded away. */
   readonly isPreVoteFolded?: true;
   readonly id: NodeId;
-  /** The latest known state, also if the node is down. Null if no state is known. */
+  /**
+   * The latest known state, also if the node is down. A node that has crashed in a simulation has
+   * only the entries that it had synced. Null if no state is known.
+   */
   readonly state: NodeState | null;
   /** The reason why the node is not taking part, or null if it is running. */
   readonly down: DownCause | null;

@@ -6,7 +6,7 @@ import type { EntryLabel, NodeState } from "../../../formats/trace/events.ts";
 import { termAt } from "../../trace/node-state.ts";
 import type { NodeView, Scene } from "../../trace/steps.ts";
 
-/** A node together with its state. A crashed node has the state at its crash. */
+/** A node together with its state. A crashed node lacks the entries that it had not synced. */
 export type JudgedNode = Pick<NodeView, "id" | "down"> & NodeState;
 
 /** The index and term of an entry, which identify it in every log (§5.3). */
