@@ -252,8 +252,8 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     const { page, user } = await open("one-server");
     const shownText = () => page.locator("main").innerText();
     expect
-      .soft(await page.locator(".context-text, .prompt, .details").allInnerTexts())
-      .toEqual(["", "Press Play, or step with the arrow keys.", ""]);
+      .soft(await page.locator(".details, .prompt, .context-text").allInnerTexts())
+      .toEqual(["", "", "Press Play, or step with the arrow keys."]);
     expect.soft(await shownText()).not.toMatch(/term|link|committed|overwritten/i);
     await expectPresentable(page);
 

@@ -8,6 +8,7 @@ import type { Replay, Scene } from "../../../teaching/trace/steps.ts";
 import { formatColumnIndex } from "../cluster/logs.tsx";
 import type { Subject } from "../cluster/selection.ts";
 import { ShortcutButton } from "../shell/controls.tsx";
+import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { describeSubject, FIELD_MEANINGS } from "./fields.ts";
 
@@ -22,7 +23,7 @@ interface InspectorProps {
   readonly children?: ComponentChildren;
 }
 
-/** Shows a subject in place of another panel, so that it covers no part of the picture. */
+/** Shows a subject in a panel of its own, so that it covers no part of the picture. */
 export function Inspector(props: InspectorProps): VNode {
   const { subject, scene, labelOf, isStale = false, onClose, children } = props;
   const { title, status, fields } = describeSubject(subject, scene, labelOf);
@@ -30,7 +31,9 @@ export function Inspector(props: InspectorProps): VNode {
   const followers = node?.state?.matchIndexes ?? [];
   const close = { keys: ["Escape"], label: "Close the inspector", run: onClose };
   useShortcuts([close]);
-  const panel = useBorrowedFocus(subject.kind === "message" ? subject.envelope.message : subject);
+  const identity = subject.kind === "message" ? subject.envelope.message : subject;
+  const panel = useBorrowedFocus(identity);
+  useReveal(panel, identity);
   // After a mouse click, Space should play the replay, and not press the same button again.
   const handleClick = ({ detail, target }: MouseEvent) => {
     if (detail > 0 && !(target instanceof HTMLInputElement)) panel.current?.focus();
@@ -100,7 +103,7 @@ function useBorrowedFocus(key: object): RefObject<HTMLElement | null> {
   useLayoutEffect(() => {
     const element = panel.current!;
     const opener = document.querySelector<HTMLElement>('[role="button"]:focus-visible');
-    element.focus();
+    element.focus({ preventScroll: true });
     return () => {
       if (!element.contains(document.activeElement)) return;
       if (opener?.isConnected) opener.focus({ preventScroll: true });

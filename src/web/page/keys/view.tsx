@@ -6,6 +6,7 @@ import { printable } from "../../../base/text.ts";
 import { toLines } from "../../portable/message-lines.ts";
 import { Remedies, VerdictBanner } from "../live/health.tsx";
 import type { HealthVerdict } from "../live/verdict.ts";
+import { useReveal } from "../shell/reveal.ts";
 import { KeyDetails } from "./details.tsx";
 import { Editor } from "./editor.tsx";
 import { KeyBrowser } from "./list.tsx";
@@ -26,6 +27,7 @@ export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: Healt
   useLayoutEffect(() => {
     if (draft === null && viewport.selected !== "") panel.current!.focus();
   }, [draft === null]);
+  useReveal(panel, draft === null && viewport.selected !== "" ? viewport.selected : null);
 
   let content = <p class="placeholder">Select a key to see its value and its earlier versions.</p>;
   if (draft !== null) content = <Editor keys={keys} draft={draft} reading={shown} />;

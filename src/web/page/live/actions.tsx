@@ -8,6 +8,7 @@ import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../porta
 import { toLines } from "../../portable/message-lines.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
+import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { type NodeActionType, obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
 import { formatTimeOfDay } from "./numbers.ts";
@@ -160,8 +161,10 @@ export function ActionBar(props: ActionBarProps): VNode {
   useShortcuts([replay]);
 
   const mayStop = update.nodes.some(({ id }) => obstacleToNodeAction("stop", id, update) === null);
+  const bar = useRef<HTMLElement>(null);
+  useReveal(bar, refusal ?? actions.result ?? actions.appends.unresolved.at(-1)?.problem ?? null);
   return (
-    <section class="live-actions" aria-label="Actions">
+    <section ref={bar} class="live-actions" aria-label="Actions">
       <AppendForm appends={actions.appends} disabledReason={reasons.append} onSubmit={append} />
       <p class="muted">Click a node to inspect{mayStop && " or stop"} it.</p>
       <KeyButton shortcut={replay} disabledReason={reasons.replay} class="primary" />

@@ -1,10 +1,11 @@
 /** Offers the actions for the node that the inspector of the live view shows. */
 
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { NodeId } from "../../../base/types.ts";
 import type { LiveUpdate } from "../../portable/api.ts";
 import { KeyButton } from "../shell/controls.tsx";
+import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { type ActionOnNode, useRefusal } from "./actions.tsx";
 import { obstacleToNodeAction, type NodeActionType } from "./availability.ts";
@@ -51,13 +52,17 @@ export function NodeActions(props: NodeActionsProps): VNode {
     run: attempt("transfer", () => perform({ type: "transfer", to: id })),
   };
   useShortcuts([stop, restart, transfer]);
+  const status = useRef<HTMLParagraphElement>(null);
+  useReveal(status, refusal);
   return (
     <>
       <div class="action-bar" role="group" aria-label={`Actions for node ${id}`}>
         <KeyButton shortcut={stop} disabledReason={reasons.stop} class="live-stop" />
         <KeyButton shortcut={restart} disabledReason={reasons.restart} />
         <KeyButton shortcut={transfer} disabledReason={reasons.transfer} />
-        <p role="status">{refusal}</p>
+        <p ref={status} role="status">
+          {refusal}
+        </p>
       </div>
       {isConfirming && (
         <StopDialog

@@ -1,6 +1,6 @@
 /** Lays out the live view: the verdict, the nodes, their logs, the actions and the panels. */
 
-import type { VNode } from "preact";
+import type { ComponentProps, VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { LiveUpdate } from "../../portable/api.ts";
 import { ClusterDiagram } from "../cluster/diagram.tsx";
@@ -79,35 +79,31 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         <ClusterDiagram {...{ scene, hosts, selection }} />
         {verdict.isStale && scene.nodes.length > 0 && <p class="live-stale">Not current</p>}
       </section>
-      {subject !== null && (
-        <Inspector
-          {...{ subject, scene, labelOf }}
-          isStale={verdict.isStale}
-          onClose={() => selection.select(null)}
-        >
-          {subject.kind === "node" && (
-            <NodeActions key={subject.node} id={subject.node} {...actionProps} />
-          )}
-        </Inspector>
-      )}
-      <ActionBar
-        update={actionProps.update}
-        obstacle={obstacleToActions(latest.connection === "connected", false)}
-        actions={actions}
-        onAppend={() => setPaused(null)}
-        onReplay={history.hasElection ? onReplay : null}
-      >
-        {notices}
-      </ActionBar>
-      {problems.length > 0 && <Remedies problems={problems} />}
-      <section class="panel live-logs" aria-label="Logs">
-        {scene.nodes.length === 0 ? (
-          <p class="placeholder">No log is known yet.</p>
-        ) : (
-          <LogTable {...{ scene, labelOf, selection }} legend={ENTRY_STATUSES} foldsInternal />
+      <div class="side-panels">
+        {subject !== null && (
+          <Inspector
+            {...{ subject, scene, labelOf }}
+            isStale={verdict.isStale}
+            onClose={() => selection.select(null)}
+          >
+            {subject.kind === "node" && (
+              <NodeActions key={subject.node} id={subject.node} {...actionProps} />
+            )}
+          </Inspector>
         )}
-      </section>
-      {subject === null && <Panels update={update} />}
+        <ActionBar
+          update={actionProps.update}
+          obstacle={obstacleToActions(latest.connection === "connected", false)}
+          actions={actions}
+          onAppend={() => setPaused(null)}
+          onReplay={history.hasElection ? onReplay : null}
+        >
+          {notices}
+        </ActionBar>
+        {problems.length > 0 && <Remedies problems={problems} />}
+        <Logs {...{ scene, labelOf, selection }} />
+        {subject === null && <Panels update={update} />}
+      </div>
     </div>
   );
 }
@@ -118,6 +114,22 @@ function useFocusFallback(): void {
   useLayoutEffect(() => {
     if (before !== document.body && document.activeElement === document.body) focusDiagram();
   });
+}
+
+function Logs({
+  scene,
+  labelOf,
+  selection,
+}: Omit<ComponentProps<typeof LogTable>, "legend">): VNode {
+  return (
+    <section class="panel live-logs" aria-label="Logs">
+      {scene.nodes.length === 0 ? (
+        <p class="placeholder">No log is known yet.</p>
+      ) : (
+        <LogTable {...{ scene, labelOf, selection }} legend={ENTRY_STATUSES} foldsInternal />
+      )}
+    </section>
+  );
 }
 
 function Panels({ update }: { readonly update: LiveUpdate }): VNode {

@@ -1,10 +1,11 @@
 /** Shows the goal of a challenge, its hints and the simulator's verdict. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { ChallengeState, Verdict } from "../../../teaching/playground/run.ts";
 import { useFittedText } from "../replay/narration.tsx";
 import { ShortcutButton } from "../shell/controls.tsx";
+import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 
 interface ChallengePanelProps {
@@ -40,8 +41,11 @@ export function ChallengePanel({
   };
   useShortcuts(status === "open" ? [turnPage] : []);
   const box = useFittedText<HTMLDivElement>(`${status} ${page} ${verdict?.text}`);
+  const panel = useRef<HTMLElement>(null);
+  useReveal(panel, status === "open" ? null : status);
+  useReveal(panel, page === 0 ? null : page);
   return (
-    <section class="panel challenge" data-status={status} aria-label="Challenge">
+    <section ref={panel} class="panel challenge" data-status={status} aria-label="Challenge">
       {status === "open" && <ShortcutButton shortcut={turnPage} />}
       {status === "failed" && (
         <button type="button" onClick={onRetry}>

@@ -1,12 +1,14 @@
 /** Presents the step of a violation, and the step at which the restored rule prevents it. */
 
 import type { VNode } from "preact";
+import { useRef } from "preact/hooks";
 import { RULES } from "../../../teaching/playground/rules.ts";
 import { STATEMENTS, type Violation } from "../../../teaching/playground/safety.ts";
 import type { Step } from "../../../teaching/trace/steps.ts";
 import { useFittedText } from "../replay/narration.tsx";
 import type { Highlight } from "../replay/view.tsx";
 import { Icon, ShortcutButton } from "../shell/controls.tsx";
+import { useReveal } from "../shell/reveal.ts";
 import type { Shortcut } from "../shell/shortcuts.ts";
 import type { RunHistory } from "./run-history.ts";
 import { describeSkippedActions, type ShownRun } from "./shown-run.ts";
@@ -105,9 +107,11 @@ interface ClimaxPanelProps {
 /** Takes the place of the context. Its button keeps the focus from one run to the other. */
 function ClimaxPanel({ tone, title, text, action }: ClimaxPanelProps): VNode {
   const box = useFittedText<HTMLDivElement>(text);
+  const panel = useRef<HTMLElement>(null);
+  useReveal(panel, title);
   // A click leaves the focus where it is, so that Space plays and does not press the button again.
   return (
-    <section class="panel context climax" data-tone={tone} aria-label="Result">
+    <section ref={panel} class="panel context climax" data-tone={tone} aria-label="Result">
       <h2 aria-live="polite">
         <Icon name={tone === "good" ? "check" : "close"} /> {title}
       </h2>

@@ -43,6 +43,7 @@ export function PlaygroundPage({ content }: { readonly content: PlaygroundConten
   const open: RunHistory["open"] = (destination) => {
     close();
     runs.open(destination);
+    scrollTo(0, 0);
   };
   const openLesson = (scenario: ScenarioName) => open({ run: initialRunOf(scenario) });
 

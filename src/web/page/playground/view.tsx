@@ -88,6 +88,9 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
     highlight: highlightOf(shown, visible.replay.steps[visible.playback.position]!, comparison),
     banners: (
       <>
+        <div class="prompt">
+          <Prompt {...props} {...{ playback, next, goToTurn, comparison }} />
+        </div>
         <RescueBanner
           shown={shown}
           stepNumber={numberOf(rescueAt)}
@@ -107,9 +110,6 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   };
   return (
     <StepView {...visible} simulation={simulation}>
-      <div class="prompt">
-        <Prompt {...props} {...{ playback, next, goToTurn, comparison }} />
-      </div>
       {outcome.challenge && !repeatsSolution(shown) && (
         <ChallengePanel
           challenge={outcome.challenge}

@@ -1,7 +1,7 @@
 /** Shows a replay: the cluster and its logs at one step, and a sentence that explains it. */
 
 import type { ComponentChildren, VNode } from "preact";
-import { useLayoutEffect, useMemo } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { LogIndex } from "../../../base/types.ts";
 import type { SentMessage } from "../../../teaching/playground/run.ts";
 import type { Replay, Step } from "../../../teaching/trace/steps.ts";
@@ -62,7 +62,7 @@ interface StepViewProps {
     /** True to show the value that each node stores. */
     readonly showsValue: boolean;
     readonly highlight: Highlight | null;
-    /** The lines below the diagram. */
+    /** The prompt in the corner of the diagram, and the lines below it. */
     readonly banners: ComponentChildren;
     /** Returns the inspector's buttons for a subject. */
     readonly actionsFor: (subject: Subject) => ComponentChildren;
@@ -98,16 +98,15 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   const showsClient = simulation?.showsValue === true || Boolean(scene.client);
   // The lessons about a stored value come before the one that explains terms.
   const showsTerms = !simulation?.showsValue || replay.periods.some(({ term }) => term > 1);
+  const hasNote = step.note !== null && highlight === null;
+  const beginsNote =
+    subject === null && hasNote && step.note.title !== steps[position - 1]?.note?.title;
+  const sidePanels = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    if (beginsNote) sidePanels.current!.scrollTop = 0;
+  }, [beginsNote, step.note?.title]);
   return (
-    <div
-      class="replay"
-      data-shows-terms={showsTerms}
-      data-begins-note={
-        subject === null &&
-        step.note !== null &&
-        step.note.title !== steps[position - 1]?.note?.title
-      }
-    >
+    <div class="replay" data-shows-terms={showsTerms} data-begins-note={beginsNote}>
       <Narration step={step} isPlaying={playback.isPlaying} highlight={highlight} />
       <section class="panel replay-diagram" aria-label="Cluster" tabIndex={-1}>
         <ClusterDiagram
@@ -117,19 +116,21 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
         />
         {simulation?.banners}
       </section>
-      {subject === null ? (
-        (highlight?.panel ?? <Context steps={steps} position={position} />)
-      ) : (
-        <Inspector {...{ subject, scene, labelOf }} onClose={() => selection.select(null)}>
-          {simulation?.actionsFor(subject)}
-        </Inspector>
-      )}
-      {children}
-      <section class="panel replay-logs" aria-label="Logs">
-        <LogTable
-          {...{ scene, labelOf, legend, actor, compared, highestIndex, focus, selection, marks }}
-        />
-      </section>
+      <div class="side-panels" ref={sidePanels}>
+        {subject !== null && (
+          <Inspector {...{ subject, scene, labelOf }} onClose={() => selection.select(null)}>
+            {simulation?.actionsFor(subject)}
+          </Inspector>
+        )}
+        {(subject === null || hasNote) &&
+          (highlight?.panel ?? <Context steps={steps} position={position} />)}
+        {children}
+        <section class="panel replay-logs" aria-label="Logs">
+          <LogTable
+            {...{ scene, labelOf, legend, actor, compared, highestIndex, focus, selection, marks }}
+          />
+        </section>
+      </div>
       <Controls replay={replay} playback={playback} firstNumber={simulation ? 0 : 1}>
         {simulation?.buttons}
       </Controls>
