@@ -389,7 +389,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     ]);
     await page.keyboard.press("1");
     expect(await page.getByRole("textbox").inputValue()).toBe("x = 6");
-    await page.keyboard.press("End");
+    await visitSteps(page, "ArrowRight", "null");
     await user.press("Next lesson");
     const checksAtStart = await checks();
     await stepUntil(page, /client learns/);

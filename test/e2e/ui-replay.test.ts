@@ -180,10 +180,11 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
       for (let tick = 0; tick < 2 * seconds; tick++) await page.clock.runFor(500);
       return (await positionOf(page)) - before;
     };
-    await page.keyboard.press("Space");
+    // The first step has a note, which takes longer to read.
+    await positionAfter(page, "ArrowRight", "Space");
     const atNormalSpeed = await stepsIn(8);
     expect(atNormalSpeed).toBeGreaterThan(0);
-    await positionAfter(page, "Home", "+", "+", "Space");
+    await positionAfter(page, "Home", "ArrowRight", "+", "+", "Space");
     expect(await stepsIn(8)).toBeGreaterThan(2 * atNormalSpeed);
     await page.keyboard.press("Space");
     expect(await stepsIn(4)).toBe(0);

@@ -23,6 +23,7 @@ import { useFoldedPlayback } from "./folding.tsx";
 import { RulesOff } from "./rules.tsx";
 import type { RunHistory } from "./run-history.ts";
 import { SafetyChecks } from "./safety.tsx";
+import { useHasSeenLesson } from "./seen-steps.ts";
 import type { ShownRun } from "./shown-run.ts";
 
 /** The label of the button that opens the next scenario, by that scenario's section. */
@@ -39,7 +40,7 @@ interface PlaygroundViewProps {
   readonly isBusy: boolean;
   /** True while the replay must not advance by itself. */
   readonly isHeld: boolean;
-  /** Called when the user has reached the end of a lesson, or the solution of a challenge. */
+  /** Called when the user has seen all steps of a lesson, or the solution of a challenge. */
   readonly onFinish: (scenario: ScenarioName) => void;
   readonly onOpenLesson: (scenario: ScenarioName) => void;
   readonly onOpenRules: () => void;
@@ -60,10 +61,11 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   useLayoutEffect(() => runs.setPosition(position), [runs, shown, position]);
 
   const step = replay.steps[position]!;
-  const { verdict, finished, next } = progressAt(shown, position);
+  const { verdict, next } = progressAt(shown, position);
+  const isFinished = useHasSeenLesson(shown, position) || verdict?.status === "solved";
   useLayoutEffect(() => {
-    if (finished !== null) props.onFinish(finished);
-  }, [finished]);
+    if (isFinished && typeof run.scenario === "string") props.onFinish(run.scenario);
+  }, [isFinished]);
 
   // Only an action keeps the replay playing. After Undo or Start over, the user needs time to act.
   useLayoutEffect(() => {
@@ -134,8 +136,6 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
 /** How far the user has come with a scenario at one step. */
 interface Progress {
   readonly verdict: Verdict | undefined;
-  /** The scenario, if the user has finished it at this step. */
-  readonly finished: ScenarioName | null;
   /** The scenario to suggest. */
   readonly next: ScenarioName | undefined;
 }
@@ -144,15 +144,15 @@ function progressAt({ run, outcome, replay: { steps } }: ShownRun, position: num
   const pastIds = new Set(steps.slice(0, position + 1).map(({ id }) => id));
   const verdict = outcome.challenge?.verdicts.findLast(({ stepId }) => pastIds.has(stepId));
   const name = run.scenario;
-  if (typeof name !== "string") return { verdict, finished: null, next: undefined };
+  if (typeof name !== "string") return { verdict, next: undefined };
   const { section } = LESSONS[name];
   const { landmark } = steps[position]!;
-  const isWatched =
+  const isAtEnd =
     section === "Lessons" && position === steps.length - 1 && landmark !== "violation";
-  const finished = isWatched || verdict?.status === "solved" ? name : null;
-  const isDone = finished !== null || (section === "Break a rule" && landmark === "rescue");
+  const isRescued = section === "Break a rule" && landmark === "rescue";
+  const isDone = isAtEnd || isRescued || verdict?.status === "solved";
   const next = isDone ? SCENARIO_NAMES[SCENARIO_NAMES.indexOf(name) + 1] : undefined;
-  return { verdict, finished, next };
+  return { verdict, next };
 }
 
 /** Reports whether a run repeats the solution of a rule's challenge safely. It has no goal then. */

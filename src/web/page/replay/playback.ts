@@ -10,6 +10,8 @@ const TRAVEL_MS = 450;
 /** At normal speed, a step lasts this long, plus the time to read its sentence. */
 const STEP_BASE_MS = 900;
 const READING_MS_PER_CHARACTER = 25;
+/** The additional time for each word of a new note. That is 200 words per minute. */
+const NOTE_MS_PER_WORD = 300;
 
 /** The speeds of playback, as multiples of the normal speed. */
 export const SPEEDS = [0.5, 1, 2, 4, 8];
@@ -78,7 +80,7 @@ export function usePlayback(
     choose({ key, step });
     if (target >= last) setPlaying(false);
   };
-  const readingMs = STEP_BASE_MS + READING_MS_PER_CHARACTER * steps[position]!.sentence.length;
+  const readingMs = readingMsOf(steps[position]!, steps[position - 1]);
   useTimeout(isPlaying && !isHeld ? id : null, readingMs / speed, () => show(next));
   useTimeout(arrivingId, TRAVEL_MS, () => setArrivingId(null));
 
@@ -95,6 +97,14 @@ export function usePlayback(
   };
   const isArriving = arrivingId === id;
   return { position, isArriving, isPlaying, canPlay, speed, seek, pause, togglePlaying, setSpeed };
+}
+
+/** Returns how long a step lasts at normal speed. A note counts only at its first step. */
+function readingMsOf({ sentence, note }: Step, previous: Step | undefined): number {
+  const sentenceMs = STEP_BASE_MS + READING_MS_PER_CHARACTER * sentence.length;
+  // After its first step, a note loses the sentence on what happens next.
+  if (note === null || previous?.note?.text.startsWith(note.text)) return sentenceMs;
+  return sentenceMs + NOTE_MS_PER_WORD * `${note.title} ${note.text}`.split(" ").length;
 }
 
 /** Calls the latest `callback` once, `delayMs` after `key` has changed to a string. */
