@@ -103,7 +103,9 @@ const exclusive = [
   "test/e2e/availability-*.test.ts",
   // These also compile the npm packages into the same directories as package.test.ts does.
   "test/e2e/{replica-snapshots,server-package}.test.ts",
-  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-lessons,ui-live,ui-playground,ui-progress,ui-replay,ui-restart,ui-rules,ui-share,ui-small-screens,ui-typing,ui-worker,ui-zoom}.test.ts",
+  "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-lessons,ui-live,ui-log-scroll}.test.ts",
+  "test/e2e/ui-{playground,progress,replay,restart,rules,share,small-screens}.test.ts",
+  "test/e2e/ui-{typed-text,typing,worker,zoom}.test.ts",
   // These run several nodes under a default cluster name. See test/README.md.
   "test/e2e/{bootstrap,consent,data-dir,other-data,package}.test.ts",
 ];

@@ -249,7 +249,7 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await expectReason(button("Previous"), "This is the first page");
       await expectReason(button("Save"), "Enter the name of the key");
       await expectReason(button("color"), "Save or discard your edit first");
-      const box = page.getByRole("checkbox");
+      const box = page.getByRole("checkbox", { name: "Use escapes" });
       await box.check();
       await draft.fill(String.raw`\xff`);
       await expectReason(box, "without escapes");

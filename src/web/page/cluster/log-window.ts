@@ -58,10 +58,7 @@ export interface WindowOptions {
 /** Returns the consecutive indexes to show. The list is never empty. */
 export function chooseColumns(scene: Scene, options: WindowOptions): LogIndex[] {
   const { widthRem, focus } = options;
-  const ends = scene.nodes.map(({ state, overwritten }) =>
-    Math.max(state?.lastIndex ?? 0, overwritten?.lastIndex ?? 0),
-  );
-  const highest = Math.max(0, ...ends);
+  const highest = highestIndexIn(scene);
   const wideCount = Math.max(3, Math.floor(widthRem / WIDE_COLUMN_REM));
   const total = Math.max(highest, options.highestIndex);
   const isPhoneReplay = widthRem < PHONE_WIDTH_REM && options.highestIndex > 0;
@@ -96,6 +93,79 @@ export function foldColumns(
   indexes: readonly LogIndex[],
   labelOf: Replay["labelOf"],
 ): LogColumn[] {
+  const { isInternal, joinsPrevious } = foldingOf(scene, labelOf);
+  const last = indexes.at(-1)!;
+  const columns: LogColumn[] = [];
+  for (let index = last; index > 0 && columns.length < indexes.length; index--) {
+    let foldedCount = isInternal(index) ? 1 : 0;
+    while (joinsPrevious(index)) {
+      index -= 1;
+      foldedCount += 1;
+    }
+    columns.unshift({ index, foldedCount });
+  }
+  const later = range(last + 1, indexes.length - columns.length);
+  return [...columns, ...later.map((index) => ({ index, foldedCount: 0 }))];
+}
+
+/** The logs, and the columns that the table shows unless the user scrolls. */
+export interface LogWindow {
+  readonly scene: Scene;
+  readonly labelOf: Replay["labelOf"];
+  /** The result of `chooseColumns`. */
+  readonly indexes: readonly LogIndex[];
+  readonly foldsInternal: boolean;
+}
+
+/** Returns the columns that end at the index `last`, or the default ones if `last` is null. */
+export function scrolledColumns(logs: LogWindow, last: LogIndex | null): LogColumn[] {
+  const { scene, labelOf } = logs;
+  const count = logs.indexes.length;
+  const indexes =
+    last === null
+      ? logs.indexes
+      : range(Math.max(1, Math.min(last, highestIndexIn(scene)) - count + 1), count);
+  if (logs.foldsInternal) return foldColumns(scene, indexes, labelOf);
+  return indexes.map((index) => ({ index, foldedCount: 0 }));
+}
+
+/**
+ * Moves the columns, and returns the new `last` for {@link scrolledColumns}. The movement stops at
+ * the first entry that a node lists, at the end of the longest log, and at the default columns.
+ *
+ * @param count - The number of columns, negative for earlier entries. A fold is one column.
+ */
+export function scrollColumns(
+  logs: LogWindow,
+  last: LogIndex | null,
+  count: number,
+): LogIndex | null {
+  const { scene } = logs;
+  const { joinsPrevious } = foldingOf(scene, logs.labelOf);
+  const isInFold = (index: LogIndex) => logs.foldsInternal && joinsPrevious(index);
+  const endOfColumn = (index: LogIndex) => {
+    while (isInFold(index + 1)) index += 1;
+    return index;
+  };
+  const highest = highestIndexIn(scene);
+  const starts = scene.nodes.flatMap(({ state }) => state?.termRuns[0]?.firstIndex ?? []);
+  // The first screen ends at this index.
+  let lowest = Math.max(1, Math.min(highest, ...starts)) - 1;
+  for (let column = 0; column < logs.indexes.length; column++) lowest = endOfColumn(lowest + 1);
+
+  const byDefault = logs.indexes.at(-1)!;
+  const from = last ?? byDefault;
+  let to = count === -Infinity ? Math.min(from, lowest) : from;
+  for (let moved = 0; moved > count && to > lowest; moved--) {
+    while (isInFold(to)) to -= 1;
+    to -= 1;
+  }
+  for (let moved = 0; moved < count && to < highest; moved++) to = endOfColumn(to + 1);
+  return to === byDefault || (from < byDefault && to > byDefault) ? null : to;
+}
+
+/** Returns the tests that decide which entries share a column. */
+function foldingOf(scene: Scene, labelOf: Replay["labelOf"]) {
   const states = scene.nodes.flatMap(({ state }) => state ?? []);
   const isInternal = (index: LogIndex) => {
     const terms = states.flatMap((state) => termAt(state, index) ?? []);
@@ -107,18 +177,14 @@ export function foldColumns(
         termAt(state, index) === termAt(state, index - 1) &&
         (index > state.lastIndex || statusAt(state, index) === statusAt(state, index - 1)),
     );
-  const last = indexes.at(-1)!;
-  const columns: LogColumn[] = [];
-  for (let index = last; index > 0 && columns.length < indexes.length; index--) {
-    let foldedCount = isInternal(index) ? 1 : 0;
-    while (foldedCount > 0 && isInternal(index - 1) && looksLikePrevious(index)) {
-      index -= 1;
-      foldedCount += 1;
-    }
-    columns.unshift({ index, foldedCount });
-  }
-  const later = range(last + 1, indexes.length - columns.length);
-  return [...columns, ...later.map((index) => ({ index, foldedCount: 0 }))];
+  const joinsPrevious = (index: LogIndex) =>
+    isInternal(index) && isInternal(index - 1) && looksLikePrevious(index);
+  return { isInternal, joinsPrevious };
+}
+
+function highestIndexIn({ nodes }: Scene): LogIndex {
+  const ends = nodes.flatMap(({ state, overwritten }) => [state, overwritten]);
+  return Math.max(0, ...ends.map((log) => log?.lastIndex ?? 0));
 }
 
 function isFoldable(label: EntryLabel | undefined): boolean {

@@ -6,19 +6,25 @@ import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import type { EntryLabel } from "../../../formats/trace/events.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
-import type { ComparedEntry, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
-import { Icon } from "../shell/controls.tsx";
+import type {
+  ComparedEntry,
+  NodeView,
+  Replay,
+  Scene,
+  Step,
+} from "../../../teaching/trace/steps.ts";
+import { Icon, KeyButton, ShortcutButton } from "../shell/controls.tsx";
 import { formatLabel, formatRole, formatShortLabel, termColor } from "./describe.ts";
 import {
   absenceAt,
   type CellStatus,
   chooseColumns,
   type LogColumn,
-  foldColumns,
   overwrittenTermAt,
   statusAt,
 } from "./log-window.ts";
 import { type Marks, type PictureSelection, selectable } from "./selection.ts";
+import { type LogScroll, useLogScroll } from "./use-log-scroll.ts";
 
 /** The width of the column that names the nodes, in rem. */
 const NODE_COLUMN_REM = 3;
@@ -41,6 +47,8 @@ interface LogTableProps {
   readonly highestIndex?: LogIndex;
   /** True to fold internal entries. A replay does not, because its steps name them. */
   readonly foldsInternal?: boolean;
+  /** The step that a replay shows. The live view has none. */
+  readonly stepId?: Step["id"];
   readonly selection: PictureSelection;
 }
 
@@ -62,20 +70,20 @@ export function LogTable(props: LogTableProps): VNode {
     return Math.max(0, ...[...texts, ...absences].map((text) => text.length));
   };
   const indexes = chooseColumns(scene, { widthRem, highestIndex, focus, textLengthAt });
-  const columns = props.foldsInternal
-    ? foldColumns(scene, indexes, labelOf)
-    : indexes.map((index) => ({ index, foldedCount: 0 }));
+  const { foldsInternal = false, stepId } = props;
+  const scroll = useLogScroll({ scene, labelOf, indexes, foldsInternal }, root, stepId);
+  const { columns } = scroll;
   const sizes = {
     "--rows": String(scene.nodes.length),
     "--node-column": `${NODE_COLUMN_REM}rem`,
   };
   return (
-    <div class="logs" ref={root} style={sizes}>
+    <div class="logs" ref={root} style={sizes} tabIndex={-1} onWheel={scroll.handleWheel}>
       <div class="logs-area">
         <table aria-label="Logs">
           <thead>
             <tr>
-              <th scope="col">index</th>
+              <IndexHeading scroll={scroll} />
               {columns.map((column) => (
                 <Heading key={column.index} {...column} />
               ))}
@@ -113,7 +121,31 @@ export function LogTable(props: LogTableProps): VNode {
         </table>
       </div>
       <Legend statuses={props.legend} />
+      {scroll.isScrolled && <KeyButton shortcut={scroll.shortcuts.follow} class="log-follow" />}
     </div>
+  );
+}
+
+/** Names the row of indexes. If the logs do not fit, the buttons that scroll take its place. */
+function IndexHeading({ scroll }: { readonly scroll: LogScroll }): VNode {
+  const { hasEarlier, hasLater, shortcuts } = scroll;
+  if (!hasEarlier && !hasLater) return <th scope="col">index</th>;
+  return (
+    <th scope="col">
+      <span class="visually-hidden">index</span>
+      <div class="log-scroll">
+        <ShortcutButton
+          shortcut={shortcuts.earlier}
+          icon="back"
+          disabledReason={hasEarlier ? null : "No node lists an earlier entry."}
+        />
+        <ShortcutButton
+          shortcut={shortcuts.later}
+          icon="forward"
+          disabledReason={hasLater ? null : "No node has a later entry."}
+        />
+      </div>
+    </th>
   );
 }
 

@@ -1,19 +1,19 @@
-/** Provides the button and the display of a value that the parts of the Keys view share. */
+/** Provides the controls of the Keys view, and its display of a key and of a value. */
 
 import type { VNode } from "preact";
-import { useMemo } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
-import { type KeyVersion, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
+import { type Base64, type KeyVersion, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
 import { KeyButton } from "../shell/controls.tsx";
-import { unlessDisabled } from "../shell/notice.tsx";
+import { showNotice, unlessDisabled } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { formatValue } from "./text.ts";
+import { type FieldText, formatKeyName, formatValue, revealInvisible } from "./text.ts";
 
 /** The limit on the values that the page shows and edits, for messages. */
 export const VALUE_LIMIT = `${MAX_VALUE_BYTES >> 10} KiB`;
 
 /** The number of bytes of a key that a heading shows. */
-export const MAX_HEADING_BYTES = 1_000;
+const MAX_HEADING_BYTES = 1_000;
 
 interface ButtonProps {
   readonly label: string;
@@ -35,11 +35,66 @@ export function Button(props: ButtonProps): VNode {
   return <KeyButton shortcut={shortcut} class={props.class ?? ""} disabledReason={reason} />;
 }
 
+interface EscapesBoxProps {
+  readonly label: string;
+  readonly isEscaped: boolean;
+  /** The reason why the box cannot change now, or null. */
+  readonly reason: string | null;
+  readonly toggle: () => void;
+}
+
+/** Shows the box that decides whether a backslash in a text field begins an escape. */
+export function EscapesBox({ label, isEscaped, reason, toggle }: EscapesBoxProps): VNode {
+  return (
+    <label title={reason ?? undefined}>
+      <input
+        type="checkbox"
+        checked={isEscaped}
+        aria-disabled={reason !== null}
+        onClick={(event) => {
+          if (reason === null) return;
+          event.preventDefault();
+          showNotice(reason);
+        }}
+        onChange={toggle}
+      />
+      {label}
+    </label>
+  );
+}
+
+/** Marks a key whose name could be mistaken for that of another key. */
+export function NameTags({ name }: { name: FieldText }): VNode {
+  return (
+    <>
+      {name.isEscaped && <span class="keys-tag">escaped</span>}
+      {revealInvisible(name) !== null && <span class="keys-tag">invisible characters</span>}
+    </>
+  );
+}
+
+/** Shows the name of a key. If it has invisible characters, a second line spells them out. */
+export function KeyName({ bytes }: { bytes: Base64 }): VNode {
+  const name = formatKeyName(bytes, MAX_HEADING_BYTES);
+  const revealed = revealInvisible(name);
+  return (
+    <>
+      <bdi dir="ltr">{name.text}</bdi>
+      <NameTags name={name} />
+      {revealed !== null && <small class="keys-revealed">{revealed}</small>}
+    </>
+  );
+}
+
 /** Shows one version of a value as text, below a line with its numbers. */
 export function Value({ label, version }: { label: string; version: KeyVersion }): VNode {
   const { value, sizeBytes } = version;
   const isCut = sizeBytes > MAX_VALUE_BYTES;
-  const { text, isEscaped } = useMemo(() => formatValue(value, isCut), [value, isCut]);
+  const field = useMemo(() => formatValue(value, isCut), [value, isCut]);
+  const revealed = useMemo(() => revealInvisible(field), [field]);
+  const [reveals, setReveals] = useState(false);
+  const { text, isEscaped } =
+    reveals && revealed !== null ? { text: revealed, isEscaped: true } : field;
   return (
     <div class="keys-value">
       <p class="muted">
@@ -47,6 +102,12 @@ export function Value({ label, version }: { label: string; version: KeyVersion }
         {formatNumber(sizeBytes)} {sizeBytes === 1 ? "byte" : "bytes"}
         {isEscaped && ", shown with escapes"}
         {isCut && `, cut after ${VALUE_LIMIT}`}
+        {revealed !== null && (
+          <label>
+            <input type="checkbox" checked={reveals} onChange={() => setReveals(!reveals)} />
+            Show its invisible characters
+          </label>
+        )}
       </p>
       <pre role="group" aria-label={label} tabIndex={0}>
         {text}

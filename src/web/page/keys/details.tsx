@@ -5,9 +5,9 @@ import { useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import { type KeyVersion, MAX_VALUE_BYTES, type VersionList } from "../../portable/keys-api.ts";
 import { Dialog } from "../shell/controls.tsx";
-import { Button, MAX_HEADING_BYTES, Value, VALUE_LIMIT } from "./controls.tsx";
+import { Button, KeyName, Value, VALUE_LIMIT } from "./controls.tsx";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
-import { formatCountdown, formatKeyName, formatPreview, formatValue } from "./text.ts";
+import { formatCountdown, formatPreview, formatValue } from "./text.ts";
 import { type Keys, whyUnwritable } from "./use-keys.ts";
 
 const MISSING = "The key no longer exists.";
@@ -31,7 +31,9 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
   return (
     <>
       <div class="keys-bar">
-        <h2 tabIndex={0}>{formatKeyName(keys.viewport.selected, MAX_HEADING_BYTES)}</h2>
+        <h2 tabIndex={0}>
+          <KeyName bytes={keys.viewport.selected} />
+        </h2>
         <Button
           label={isEarlier ? "Restore" : "Edit"}
           hotkey="e"
@@ -143,7 +145,9 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
   };
   return (
     <Dialog title="Delete this key?" class="keys-dialog" onClose={onClose}>
-      <code>{formatKeyName(seen.viewport.selected, MAX_HEADING_BYTES)}</code>
+      <code>
+        <KeyName bytes={seen.viewport.selected} />
+      </code>
       {/* The panel behind the dialog may show only earlier versions. */}
       <p>
         Value: <code>{formatPreview(seen.current!) || "(empty)"}</code>

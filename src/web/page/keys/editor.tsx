@@ -3,10 +3,16 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { type Base64, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
-import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
-import { Button, MAX_HEADING_BYTES, Value, VALUE_LIMIT } from "./controls.tsx";
+import { refuseLineBreaks, unlessDisabled } from "../shell/notice.tsx";
+import { Button, EscapesBox, KeyName, Value, VALUE_LIMIT } from "./controls.tsx";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
-import { ESCAPE_ADVICE, formatCountdown, formatKeyName, parseText, toggleEscapes } from "./text.ts";
+import {
+  ESCAPE_ADVICE,
+  formatCountdown,
+  parseText,
+  toggleEscapes,
+  toggleKeyEscapes,
+} from "./text.ts";
 import { type KeyDraft, type Keys, whyUnwritable } from "./use-keys.ts";
 
 interface EditorProps {
@@ -22,7 +28,7 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   const root = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => root.current!.querySelector<HTMLElement>("input, textarea")!.focus(), []);
   const value = useMemo(() => parseText(draft), [draft]);
-  const toggled = useMemo(() => toggleEscapes(draft), [draft]);
+  const toggled = useMemo(() => toggleDraft(draft), [draft]);
   const isPending = keys.status?.outcome === "pending";
   // While the write is pending, the change that the page sees may be that write itself.
   const conflict = reading === null || isPending ? null : describeConflict(precondition, reading);
@@ -30,7 +36,8 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   const reason = problem ?? whyUnwritable(keys) ?? conflict;
   // A null value would delete the key, but it always comes with a `problem`.
   const save = unlessDisabled(reason, () => void keys.write(value, precondition));
-  const whyEscaped = toggled === null ? "This value cannot be written without escapes." : null;
+  const whyEscaped =
+    toggled === null ? "This name or value cannot be written without escapes." : null;
   const whyNoToggle = isPending ? whyUnwritable(keys) : whyEscaped;
   const discard = () => {
     keys.setDraft(null);
@@ -69,20 +76,12 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
         <p role="status" class={problem === null ? "muted" : "keys-warning"}>
           {problem ?? "Esc leaves the field."}
         </p>
-        <label title={whyNoToggle ?? undefined}>
-          <input
-            type="checkbox"
-            checked={draft.isEscaped}
-            aria-disabled={whyNoToggle !== null}
-            onClick={(event) => {
-              if (whyNoToggle === null) return;
-              event.preventDefault();
-              showNotice(whyNoToggle);
-            }}
-            onChange={() => keys.setDraft({ ...draft, ...toggled })}
-          />
-          Use escapes such as \x00
-        </label>
+        <EscapesBox
+          label="Use escapes such as \x00"
+          isEscaped={draft.isEscaped}
+          reason={whyNoToggle}
+          toggle={() => keys.setDraft(toggled)}
+        />
       </div>
       {reading !== null && reading.viewport.selected !== "" && (
         <Stored {...{ keys, draft, reading, conflict, value }} onContinue={focusDraft} />
@@ -107,6 +106,13 @@ function SaveButton({ reason, save }: { reason: string | null; save: () => void 
   );
 }
 
+/** Switches the escapes of the name and the value together. Returns null if either needs them. */
+function toggleDraft(draft: KeyDraft): KeyDraft | null {
+  const value = toggleEscapes(draft);
+  const name = toggleKeyEscapes({ ...draft, text: draft.name ?? "" });
+  return value && name && { ...draft, ...value, name: draft.name && name.text };
+}
+
 function findDraftProblem(name: string | null, key: Base64, value: Base64 | null): string | null {
   if (name === "") return "Enter the name of the key.";
   if (key === "" || value === null) return ESCAPE_ADVICE;
@@ -116,11 +122,15 @@ function findDraftProblem(name: string | null, key: Base64, value: Base64 | null
 
 function Name({ keys, draft }: Omit<EditorProps, "reading">): VNode {
   if (draft.name === null)
-    return <h2 tabIndex={0}>{formatKeyName(keys.viewport.selected, MAX_HEADING_BYTES)}</h2>;
+    return (
+      <h2 tabIndex={0}>
+        <KeyName bytes={keys.viewport.selected} />
+      </h2>
+    );
   const rename = (name: string) => {
     // The user may have agreed to replace the value of the previous name, but not of this one.
     keys.setDraft({ ...draft, name, precondition: { ...draft.precondition, revision: 0 } });
-    keys.select(parseText({ text: name, isEscaped: true }) ?? "");
+    keys.select(parseText({ ...draft, text: name }) ?? "");
   };
   return (
     <input

@@ -6,12 +6,20 @@ import { formatNumber } from "../../../base/text.ts";
 import { type KeyList, type KeyRow, PREVIEW_BYTES } from "../../portable/keys-api.ts";
 import { showNotice } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { Button } from "./controls.tsx";
+import { Button, EscapesBox, NameTags } from "./controls.tsx";
 import { preconditionOf, type Reading } from "./reading.ts";
-import { ESCAPE_ADVICE, formatCountdown, formatKeyName, formatPreview, parseText } from "./text.ts";
+import {
+  ESCAPE_ADVICE,
+  formatCountdown,
+  formatKeyName,
+  formatPreview,
+  parseText,
+  toggleKeyEscapes,
+} from "./text.ts";
 import { type Keys, whyUnwritable } from "./use-keys.ts";
 
 const FINISH_EDIT = "Save or discard your edit first.";
+const NEEDS_ESCAPES = "This prefix cannot be written without escapes.";
 
 /** Shows the list with its controls. `children` replace the list if the store cannot be read. */
 export function KeyBrowser({ keys, children }: { keys: Keys; children: ComponentChildren }): VNode {
@@ -40,10 +48,12 @@ export function KeyBrowser({ keys, children }: { keys: Keys; children: Component
     { keys: ["/"], label: "Search by prefix", run: () => field.current!.focus() },
     { keys: ["l"], label: "Go to the list, then ↑, ↓ and Enter", run: () => focusRow(0) },
   ]);
-  const prefix = parseText({ text: search, isEscaped: true });
+  const prefix = parseText(search);
+  const toggled = toggleKeyEscapes(search);
+  const parent = search.text.slice(0, search.text.slice(0, -1).lastIndexOf("/") + 1);
   const create = () => {
     const precondition = { ...preconditionOf(reading!), revision: 0 };
-    keys.setDraft({ name: search, text: "", isEscaped: false, precondition });
+    keys.setDraft({ name: search.text, text: "", isEscaped: search.isEscaped, precondition });
     keys.select(prefix ?? "");
   };
 
@@ -63,14 +73,20 @@ export function KeyBrowser({ keys, children }: { keys: Keys; children: Component
           title="Search by prefix (/)"
           autocomplete="off"
           spellcheck={false}
-          value={search}
-          onInput={(event) => keys.browse(event.currentTarget.value)}
+          value={search.text}
+          onInput={(event) => keys.browse({ ...search, text: event.currentTarget.value })}
+        />
+        <EscapesBox
+          label="Escapes"
+          isEscaped={search.isEscaped}
+          reason={toggled === null ? NEEDS_ESCAPES : null}
+          toggle={() => keys.browse(toggled!, keys.pageStarts)}
         />
         <Button
           label="Up"
           hotkey="u"
-          reason={search === "" ? "The list already has all keys." : null}
-          run={() => keys.browse(search.slice(0, search.slice(0, -1).lastIndexOf("/") + 1))}
+          reason={search.text === "" ? "The list already has all keys." : null}
+          run={() => keys.browse({ ...search, text: parent })}
         />
         <Button
           label="New key"
@@ -115,7 +131,7 @@ function Rows({ keys, reading }: { keys: Keys; reading: Reading }): VNode {
             <button
               type="button"
               class="keys-row"
-              title={isKey && keys.draft !== null ? FINISH_EDIT : name}
+              title={isKey && keys.draft !== null ? FINISH_EDIT : name.text}
               tabIndex={at === Math.max(0, selectedAt) ? 0 : -1}
               aria-current={at === selectedAt}
               aria-disabled={isKey && isLocked}
@@ -123,7 +139,10 @@ function Rows({ keys, reading }: { keys: Keys; reading: Reading }): VNode {
               data-changed={isKey && row.revision > reading.previousRevision}
               onClick={open}
             >
-              <code>{name}</code>{" "}
+              <span class="keys-name">
+                <code>{name.text}</code>
+                <NameTags name={name} />
+              </span>{" "}
               {isKey ? (
                 <RowSummary row={row} reading={reading} />
               ) : (

@@ -3,10 +3,11 @@
  *
  * A text field cannot hold arbitrary bytes. It turns CRLF into LF, and it hides or obeys control
  * characters. Such data is therefore *escaped*: `\\`, `\r`, `\n`, `\t` and `\xNN` each stand for
- * one byte. Unlike `printable`, this conversion can be reversed exactly.
+ * one byte. The characters that need an escape are those of `printable`, as on the command line,
+ * but this conversion can be reversed exactly.
  */
 
-import { escapeBytes, formatNumber } from "../../../base/text.ts";
+import { escapeBytes, formatNumber, printable, printableLines } from "../../../base/text.ts";
 import { type Base64, type KeyVersion, PREVIEW_BYTES } from "../../portable/keys-api.ts";
 
 /** The contents of a text field, and the way in which they stand for bytes. */
@@ -18,8 +19,8 @@ export interface FieldText {
 /** The advice for text that {@link parseText} rejects. */
 export const ESCAPE_ADVICE = String.raw`A backslash must begin \\, \r, \n, \t or \xNN.`;
 
-/** Matches the characters that are invisible or change the layout, except for LF and tab. */
-const HIDDEN = /(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+/** Matches the invisible characters that ordinary text needs, such as the joiner in an emoji. */
+const INVISIBLE = /\p{Cf}/gu;
 const ESCAPED_BYTES: Readonly<Record<string, string>> = { "\\": "\\", r: "\r", n: "\n", t: "\t" };
 const ENCODER = new TextEncoder();
 
@@ -33,11 +34,23 @@ export function formatValue(data: Base64, isCut = false): FieldText {
   return toPlain(binary, isCut) ?? { text: toEscaped(binary, isCut), isEscaped: true };
 }
 
-/** Returns a key as one line of escaped text, which ends with "…" if it exceeds `maxBytes`. */
-export function formatKeyName(key: Base64, maxBytes = Infinity): string {
+/**
+ * Returns a key as one line, which is escaped only if it must be. The line ends with "…" if the key
+ * exceeds `maxBytes`.
+ */
+export function formatKeyName(key: Base64, maxBytes = Infinity): FieldText {
   const binary = decodeStart(key, maxBytes + 1);
   const isCut = binary.length > maxBytes;
-  return toLine(toEscaped(binary.slice(0, maxBytes), isCut), isCut);
+  const start = binary.slice(0, maxBytes);
+  const plain = /[\n\t]/.test(start) ? null : toPlain(start, isCut);
+  return { text: toLine(plain?.text ?? toEscaped(start, isCut), isCut), isEscaped: plain === null };
+}
+
+/** Returns the text with escapes for its invisible characters too, or null if it has none. */
+export function revealInvisible(field: FieldText): string | null {
+  if (field.text.search(INVISIBLE) < 0) return null;
+  const { text } = field.isEscaped ? field : toggleEscapes(field)!;
+  return text.replace(INVISIBLE, escapeCharacter);
 }
 
 /** Returns the beginning of a value as one line. */
@@ -67,6 +80,12 @@ export function toggleEscapes(field: FieldText): FieldText | null {
   return data === null ? null : toPlain(atob(data), false);
 }
 
+/** Does the same as {@link toggleEscapes} for the name of a key, whose field has only one line. */
+export function toggleKeyEscapes(field: FieldText): FieldText | null {
+  const toggled = toggleEscapes(field);
+  return field.isEscaped && /[\n\t]/.test(toggled?.text ?? "") ? null : toggled;
+}
+
 /** Formats the remaining time of a lease, such as "42 s" or "5 min 3 s". */
 export function formatCountdown(remainingMs: number): string {
   const seconds = Math.max(0, Math.ceil(remainingMs / 1_000));
@@ -83,16 +102,20 @@ function decodeStart(data: Base64, maxBytes: number): string {
 
 function toPlain(binary: string, isCut: boolean): FieldText | null {
   const text = decodeUtf8(binary, isCut);
-  return text !== null && text.search(HIDDEN) < 0 ? { text, isEscaped: false } : null;
+  return text !== null && printableLines(text) === text ? { text, isEscaped: false } : null;
 }
 
 function toEscaped(binary: string, isCut: boolean): string {
   const doubled = binary.replaceAll("\\", "\\\\");
   const text = decodeUtf8(doubled, isCut);
   if (text === null) return escapeBytes(toBytes(doubled));
-  return text.replace(HIDDEN, (hidden) =>
-    hidden === "\r" ? "\\r" : escapeBytes(ENCODER.encode(hidden)),
+  return text.replace(/[^\n\t -~]/gu, (character) =>
+    printable(character) === character ? character : escapeCharacter(character),
   );
+}
+
+function escapeCharacter(character: string): string {
+  return character === "\r" ? "\\r" : escapeBytes(ENCODER.encode(character));
 }
 
 function toLine(text: string, isCut: boolean): string {

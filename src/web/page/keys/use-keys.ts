@@ -11,6 +11,7 @@ import {
   type SendKeysRequest,
   type Viewport,
 } from "./reading.ts";
+import { useTabState } from "./tab-state.ts";
 import { type FieldText, parseText } from "./text.ts";
 
 /** The time from one reading to the next. It lets a countdown show every second. */
@@ -32,15 +33,14 @@ const RETRY_FAILED = "Your earlier attempt has no result, and this one has faile
 
 /** An edit that has not been saved. Only the user changes it. */
 export interface KeyDraft extends FieldText {
-  /** The escaped name of a new key, or null if the draft is for an existing key. */
+  /** The name of a new key, to which `isEscaped` applies too. Null for an existing key. */
   readonly name: string | null;
   readonly precondition: Precondition;
 }
 
 /** The state of the Keys view. It outlives the view, so a visit to another view keeps a draft. */
 export interface Keys {
-  /** The escaped text of the search field. */
-  readonly search: string;
+  readonly search: FieldText;
   /** The `from` of each page after the first, up to the current one. */
   readonly pageStarts: readonly Base64[];
   readonly viewport: Viewport;
@@ -54,7 +54,7 @@ export interface Keys {
   /** The state of the latest write to the selected key. */
   readonly status: KeysFailure | { outcome: "pending" | "done"; message: string } | null;
   readonly send: SendKeysRequest;
-  readonly browse: (search: string, pageStarts?: readonly Base64[]) => void;
+  readonly browse: (search: FieldText, pageStarts?: readonly Base64[]) => void;
   readonly select: (key: Base64) => void;
   readonly setDraft: (draft: KeyDraft | null) => void;
   /** Puts the selected key, or deletes it if `value` is null. Only a success ends the draft. */
@@ -63,10 +63,10 @@ export interface Keys {
 
 /** Returns the state of the Keys view. It reads the store only while `isShown` is true. */
 export function useKeys(token: string | null, generation: number, isShown: boolean): Keys {
-  const [search, setSearch] = useState("");
-  const [prefix, setPrefix] = useState("");
-  const [pageStarts, setPageStarts] = useState<readonly Base64[]>([]);
-  const [selected, setSelected] = useState("");
+  const [search, setSearch] = useTabState<FieldText>("search", { text: "", isEscaped: false });
+  const [prefix, setPrefix] = useTabState("prefix", "");
+  const [pageStarts, setPageStarts] = useTabState<readonly Base64[]>("pages", []);
+  const [selected, setSelected] = useTabState("selected", "");
   const [draft, setDraft] = useState<KeyDraft | null>(null);
   const [status, setStatus] = useState<Keys["status"]>(null);
   const [writes, setWrites] = useState(0);
@@ -82,9 +82,9 @@ export function useKeys(token: string | null, generation: number, isShown: boole
   return {
     ...useReading(isShown ? viewport : null, send),
     ...{ search, pageStarts, viewport, draft, status, send },
-    browse(text, starts = []) {
-      setSearch(text);
-      setPrefix(parseText({ text, isEscaped: true }) ?? prefix);
+    browse(field, starts = []) {
+      setSearch(field);
+      setPrefix(parseText(field) ?? prefix);
       setPageStarts(starts);
     },
     select(key) {

@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { buildReplay } from "../../../teaching/trace/replay.ts";
+import { useTabState } from "../keys/tab-state.ts";
 import { useKeys } from "../keys/use-keys.ts";
 import { KeysView } from "../keys/view.tsx";
 import { ReplayView } from "../replay/view.tsx";
@@ -33,7 +34,7 @@ export function LivePage(): VNode {
   const [opened, setOpened] = useState<{ history: PageHistory; recording: GrowingRecording }>();
   const { history, update, replacedAtMs, receivedAtMs } = state;
   const recording = opened?.history === history ? opened.recording : undefined;
-  const [wantsKeys, setWantsKeys] = useState(false);
+  const [wantsKeys, setWantsKeys] = useTabState("shows-keys", false);
   // Until the first update, the live view explains what is missing, such as the token.
   const showsKeys = wantsKeys && update !== null;
   const keys = useKeys(token, update?.generation ?? 0, showsKeys);

@@ -128,6 +128,7 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
         <section class="panel replay-logs" aria-label="Logs">
           <LogTable
             {...{ scene, labelOf, legend, actor, compared, highestIndex, focus, selection, marks }}
+            stepId={step.id}
           />
         </section>
       </div>

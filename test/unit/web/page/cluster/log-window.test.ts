@@ -6,6 +6,7 @@ import {
   chooseColumns,
   focusOf,
   foldColumns,
+  scrollColumns,
   type WindowOptions,
 } from "../../../../../src/web/page/cluster/log-window.ts";
 import { sceneOf } from "../../../../support/browser/scenes.ts";
@@ -60,6 +61,36 @@ describe("chooseColumns", () => {
     const scene = sceneOf({ role: "leader", lastIndex: 100 }, { lastIndex: 50 });
     expect(windowOf(scene, { focus: 94 })).toEqual([94, 100]);
     expect(windowOf(scene, { focus: 50 })).toEqual([47, 53]);
+  });
+});
+
+describe("scrollColumns", () => {
+  /** Scrolls four columns that end at index 20 by default. The indexes 10 to 15 are one fold. */
+  function scroll(scene: Scene, last: number | null, count: number, indexes = [17, 18, 19, 20]) {
+    const labelOf = (index: number, term: number) => {
+      return { index, term, kind: index >= 10 && index <= 15 ? "internal" : "entry", text: "" };
+    };
+    return scrollColumns({ scene, labelOf, indexes, foldsInternal: true }, last, count);
+  }
+
+  it("counts a fold as one column in both directions", () => {
+    expect(scroll(sceneOf({ lastIndex: 20 }), 16, -2)).toBe(9);
+    expect(scroll(sceneOf({ lastIndex: 20 }), 9, 2)).toBe(16);
+  });
+
+  it("stops at the first entry that a node lists", () => {
+    const scene = sceneOf({ lastIndex: 20, termRuns: [{ firstIndex: 9, term: 1 }] });
+    expect([-100, -Infinity].map((count) => scroll(scene, null, count))).toEqual([17, 17]);
+  });
+
+  it("stops at the default columns before it goes on to the end of a longer log", () => {
+    const scene = sceneOf({ lastIndex: 20 }, { lastIndex: 30 });
+    expect([scroll(scene, 5, 100), scroll(scene, null, 100)]).toEqual([null, 30]);
+  });
+
+  it.each([0, 4])("does not move if all %i entries fit", (lastIndex) => {
+    for (const count of [-1, 1])
+      expect(scroll(sceneOf({ lastIndex }), null, count, [1, 2, 3, 4])).toBeNull();
   });
 });
 
