@@ -1,12 +1,14 @@
 /** Tests in Chromium that a link to the playground shows what its sender sees. */
 
 import { describe, expect, it } from "vitest";
+import { RULES } from "../../src/teaching/playground/rules.ts";
 import {
   BrowserFixture,
   lacksBrowser,
   writeSimulation,
 } from "../support/browser/browser-fixture.ts";
 import { region } from "../support/browser/live-page.ts";
+import { positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
 import { PlaygroundDriver } from "../support/browser/playground-page.ts";
 
 function textOf({ page }: PlaygroundDriver): Promise<string | null> {
@@ -28,6 +30,14 @@ describe.skipIf(lacksBrowser("the links"))("a link to the playground", () => {
     const user = new PlaygroundDriver(await browser.open(url, { offline: true }));
     await user.waitUntilReady();
     return user;
+  }
+
+  /** Crashes the leader in free play, and closes the inspector, which is not part of a link. */
+  async function openCrash(): Promise<PlaygroundDriver> {
+    const sender = await open(await writeSimulation("--scenario", "sandbox-3"));
+    await sender.actOnNode(1, "Crash");
+    await sender.page.keyboard.press("Escape");
+    return sender;
   }
 
   /** Solves a challenge, and replays the solution with the rule on. */
@@ -64,5 +74,31 @@ describe.skipIf(lacksBrowser("the links"))("a link to the playground", () => {
       const { page } = await open(url);
       expect(await page.getByRole("alert").textContent()).toContain("incomplete or edited");
     }
+  });
+
+  it("reports what a flip has done, and lets Undo take the flip back", async () => {
+    const sender = await openCrash();
+    await sender.flip("durable-vote");
+    const recipient = await open(await linkOf(sender));
+    await recipient.press("Rules");
+    const dialog = recipient.page.getByRole("dialog");
+    expect(await dialog.textContent()).toContain("The run violates nothing so far");
+    await recipient.press("Back to the run");
+    expect(await textOf(recipient)).toContain(RULES["durable-vote"].title);
+    for (const user of [sender, recipient]) await user.press("Undo");
+    expect(await textOf(recipient)).toBe(await textOf(sender));
+  });
+
+  it("keeps its step in the page of --replay, until the address names another", async () => {
+    const sender = await openCrash();
+    const action = await sentenceOf(sender.page);
+    await stepUntil(sender.page, /becomes the leader/);
+    const link = await linkOf(sender);
+    const url = await writeSimulation("--replay", link);
+    expect(await textOf(await open(url))).toBe(await textOf(sender));
+    expect(await positionOf((await open(`${url}#step=0`)).page)).toBe(0);
+
+    const withoutStep = await writeSimulation("--replay", link.replace(/&step=\d+/, ""));
+    expect(await sentenceOf((await open(withoutStep)).page)).toBe(action);
   });
 });
