@@ -90,6 +90,11 @@ describe.skipIf(lacksBrowser("the text of the Keys view"))("the Keys view", () =
     expect(await page.getByRole("dialog").innerText()).toContain(String.raw`admin\xe2\x80\x8b`);
     await button(page, "Cancel").click();
 
+    for (const name of ["a", "b"]) await kv.put(`ad\u3164min/${name}`, "");
+    await rows(page).filter({ hasText: "2 keys" }).click();
+    const prefix = await page.getByLabel("Search by prefix").inputValue();
+    expect(prefix).toBe(String.raw`ad\xe3\x85\xa4min/`);
+
     await button(page, "Live").click();
     await page.locator(".entry-text", { hasText: "👩\u200d💻" }).waitFor();
   });

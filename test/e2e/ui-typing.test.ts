@@ -108,6 +108,20 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       expect(await field.inputValue()).toBe("next");
     });
 
+    it("keeps the order if the cluster fails while an entry is in flight", async () => {
+      const { fixture, page, field } = await openLivePage();
+      const typed = Promise.withResolvers<void>();
+      const json = { outcome: "failed", message: "There is no leader." };
+      await page.route(ACTION_URL, (route) => typed.promise.then(() => route.fulfill({ json })));
+      await field.click();
+      await page.keyboard.type("red\n");
+      await fixture.node(1).kill();
+      await page.getByRole("button", { name: "Append", disabled: true }).waitFor();
+      await page.keyboard.type("green\n");
+      typed.resolve();
+      await waitForRegion(page, PROBLEMS, /“red”.*“green”/);
+    });
+
     it("keeps the focus in the field after Enter and after a click on Append", async () => {
       const { fixture, page, field } = await openLivePage();
       await page.keyboard.type("1afirst\nsecond msg");
@@ -129,8 +143,9 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await page.keyboard.press("1");
       await freezeTime(page);
       await page.clock.runFor(100);
-      for (const text of ["skip it", "msg", "risk", "sg is short"]) {
+      for (const text of ["skip it", "msg", "risk", "sg is short", "sk"]) {
         await page.keyboard.type(text);
+        if (text === "sk") await page.keyboard.press("Backspace");
         await page.clock.runFor(3_000);
         expect(await page.getByRole("dialog").count(), text).toBe(1);
         await page.getByRole("button", { name: "Cancel" }).click();
@@ -180,7 +195,8 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await waitForRegion(page, PROBLEMS, "Outcome unknown");
       await page.keyboard.press("Escape");
       await actOnNode(page, id, "Restart");
-      await waitForRegion(page, "Actions", "Done: Restarted");
+      // A button beside "Done" would seem to dismiss that result, and not the entry.
+      await waitForRegion(page, "Actions", /Done: Restarted(?![^]*Dismiss)/);
       await waitForVerdict(page, "Healthy");
       expect(await page.locator("main").innerText()).toMatch(/Outcome unknown.*“maybe”/s);
       await pressKeyOf(page, "Retry");

@@ -12,6 +12,7 @@ import {
   ESCAPE_ADVICE,
   formatCountdown,
   formatKeyName,
+  formatPrefix,
   formatPreview,
   parseText,
   toggleKeyEscapes,
@@ -122,7 +123,7 @@ function Rows({ keys, reading }: { keys: Keys; reading: Reading }): VNode {
         const bytes = isKey ? row.key : row.prefix;
         const name = formatKeyName(btoa(atob(bytes).slice(folderBytes)) || bytes, PREVIEW_BYTES);
         const open = () => {
-          if (!isKey) keys.browse(formatKeyName(bytes));
+          if (!isKey) keys.browse(formatPrefix(bytes));
           else if (!isLocked) keys.select(bytes);
           else showNotice(keys.draft === null ? whyUnwritable(keys)! : FINISH_EDIT);
         };

@@ -20,7 +20,7 @@ export interface FieldText {
 export const ESCAPE_ADVICE = String.raw`A backslash must begin \\, \r, \n, \t or \xNN.`;
 
 /** Matches the invisible characters that ordinary text needs, such as the joiner in an emoji. */
-const INVISIBLE = /\p{Cf}/gu;
+const INVISIBLE = /[\p{Cf}\p{Default_Ignorable_Code_Point}]/gu;
 const ESCAPED_BYTES: Readonly<Record<string, string>> = { "\\": "\\", r: "\r", n: "\n", t: "\t" };
 const ENCODER = new TextEncoder();
 
@@ -51,6 +51,13 @@ export function revealInvisible(field: FieldText): string | null {
   if (field.text.search(INVISIBLE) < 0) return null;
   const { text } = field.isEscaped ? field : toggleEscapes(field)!;
   return text.replace(INVISIBLE, escapeCharacter);
+}
+
+/** Returns a prefix for the search field, which has no tag that could mark invisible characters. */
+export function formatPrefix(prefix: Base64): FieldText {
+  const name = formatKeyName(prefix);
+  const revealed = revealInvisible(name);
+  return revealed === null ? name : { text: revealed, isEscaped: true };
 }
 
 /** Returns the beginning of a value as one line. */

@@ -245,10 +245,10 @@ function Result(props: {
   const { appends, pending } = actions;
   const [unresolved] = appends.unresolved;
   const result = actions.result ?? unresolved?.problem ?? null;
-  const hasFailure = actions.result !== null && actions.result.outcome !== "done";
   const retry = { keys: ["t"], label: "Retry", isDestructive: true, run: props.onRetry };
-  // The failure of a later action goes first, so that an unresolved entry does not go with it.
-  const run = hasFailure || unresolved === undefined ? actions.dismiss : appends.dismiss;
+  // The result of a later action goes first, so that an unresolved entry does not go with it.
+  const run =
+    actions.result !== null || unresolved === undefined ? actions.dismiss : appends.dismiss;
   const dismiss = { keys: ["x"], label: "Dismiss", isDestructive: true, run };
   useShortcuts([
     ...(unresolved === undefined ? [] : [{ ...retry, label: "Retry the unresolved entries" }]),
@@ -271,7 +271,7 @@ function Result(props: {
     <div class="live-result" data-outcome={result?.outcome}>
       <p role="status">{content}</p>
       {unresolved !== undefined && <KeyButton shortcut={retry} disabledReason={appendObstacle} />}
-      {(hasFailure || unresolved !== undefined) && <KeyButton shortcut={dismiss} />}
+      {result !== null && result.outcome !== "done" && <KeyButton shortcut={dismiss} />}
     </div>
   );
 }

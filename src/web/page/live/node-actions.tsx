@@ -49,6 +49,7 @@ export function NodeActions(props: NodeActionsProps): VNode {
   const transfer = {
     keys: ["l"],
     label: "Make leader",
+    isDestructive: true,
     run: attempt("transfer", () => perform({ type: "transfer", to: id })),
   };
   useShortcuts([stop, restart, transfer]);

@@ -107,7 +107,8 @@ export function useAppends(
           problem: null,
         };
       setDraft("");
-      if (obstacle === null) enqueue([entry]);
+      // Behind an entry in flight, it shares that entry's fate, and so keeps its place.
+      if (obstacle === null || outbox.queue.length > 0) enqueue([entry]);
       else holdBack(outbox, [entry], { outcome: "failed", message: obstacle });
     },
     retry() {

@@ -3,7 +3,7 @@
  * stops no node and discards no draft.
  *
  * A character belongs to a text if it follows one that is no shortcut, as the K of "risk" does, or
- * if another character follows it immediately, as in "skip".
+ * if another character or Backspace follows it immediately, as in "skip".
  */
 
 import { showNotice } from "./notice.tsx";
@@ -53,7 +53,7 @@ function handleKeyDown(event: KeyboardEvent): void {
   const { key, repeat, target } = event;
   if (repeat) return;
   if (key === "Escape") lastTextMs = -Infinity;
-  else if (key.length !== 1) return;
+  else if (key.length !== 1 && key !== "Backspace") return;
   else if (waiting !== null || isTyping()) handleTextCharacter();
   // A space in a text must not press the focused button.
   if (key === " " && isTyping() && target instanceof HTMLButtonElement) event.preventDefault();
