@@ -65,7 +65,11 @@ describe.skipIf(lacksBrowser("the lessons"))("a lesson", () => {
     await user.flip("up-to-date-log");
     await page.keyboard.press("End");
     expect(await sentenceOf(page)).toContain("node 5 has won term 5 without it");
-    await page.reload();
+    // A link must be able to name the added steps. The address gets its step only after a delay.
+    await user.press("Share");
+    const link = await page.getByRole("textbox", { name: "Link", exact: true }).inputValue();
+    await page.goto("about:blank");
+    await page.goto(link);
     await user.waitUntilReady();
     await user.press("Replay with the rule on");
     expect(await region(page, "Result").textContent()).toContain("no longer violate");
