@@ -90,8 +90,12 @@ describe.skipIf(lacksBrowser("the text of the Keys view"))("the Keys view", () =
     expect(await page.getByRole("dialog").innerText()).toContain(String.raw`admin\xe2\x80\x8b`);
     await button(page, "Cancel").click();
 
-    for (const name of ["a", "b"]) await kv.put(`ad\u3164min/${name}`, "");
-    await rows(page).filter({ hasText: "2 keys" }).click();
+    const success = Array.from({ length: 60 }, (_, at) => ({
+      put: `ad\u3164min/${at}`,
+      value: "",
+    }));
+    await kv.transaction({ success });
+    await rows(page).filter({ hasText: "60 keys" }).click();
     const prefix = await page.getByLabel("Search by prefix").inputValue();
     expect(prefix).toBe(String.raw`ad\xe3\x85\xa4min/`);
 

@@ -108,6 +108,21 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       expect(await field.inputValue()).toBe("next");
     });
 
+    it("keeps the order if Enter repeats the text that has come back", async () => {
+      const { fixture, page, field } = await openLivePage();
+      const json = { outcome: "failed", message: "The disk is full." };
+      await page.route(ACTION_URL, (route) => route.fulfill({ json }));
+      await field.click();
+      for (const text of ["red", "green"]) {
+        await page.keyboard.type(`${text}\n`);
+        await waitForRegion(page, PROBLEMS, `“${text}”`);
+      }
+      await page.unroute(ACTION_URL);
+      await page.keyboard.press("Enter");
+      await waitForRegion(page, "Logs", "green");
+      expect(await readLog(fixture)).toEqual(["red", "green"]);
+    });
+
     it("keeps the order if the cluster fails while an entry is in flight", async () => {
       const { fixture, page, field } = await openLivePage();
       const typed = Promise.withResolvers<void>();
@@ -282,6 +297,18 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await driver.waitUntilReady();
       return { page, driver, field: page.getByRole("textbox", { name: "Entry" }) };
     }
+
+    it("replaces its suggestion, even after a click into the focused field", async () => {
+      const { page, driver, field } = await openPlayground();
+      await page.keyboard.press("End");
+      await page.keyboard.press("1");
+      await field.click();
+      await page.keyboard.type("one\n");
+      await driver.waitUntilReady();
+      await field.click();
+      await page.keyboard.type("two");
+      expect(await field.inputValue()).toBe("two");
+    });
 
     it("sends one entry after another, and refuses a long one without cutting it", async () => {
       const { page, driver, field } = await openPlayground();

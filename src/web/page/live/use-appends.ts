@@ -107,8 +107,12 @@ export function useAppends(
           problem: null,
         };
       setDraft("");
+      // To send an unresolved entry again is a retry, which must not overtake the earlier ones.
+      const entries = outbox.unresolved.includes(entry)
+        ? outbox.unresolved.filter((other) => !isQueued(other))
+        : [entry];
       // Behind an entry in flight, it shares that entry's fate, and so keeps its place.
-      if (obstacle === null || outbox.queue.length > 0) enqueue([entry]);
+      if (obstacle === null || outbox.queue.length > 0) enqueue(entries);
       else holdBack(outbox, [entry], { outcome: "failed", message: obstacle });
     },
     retry() {

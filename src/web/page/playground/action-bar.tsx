@@ -86,6 +86,10 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
   useLayoutEffect(() => {
     if (typed === null && document.activeElement === field.current) field.current!.select();
   }, [typed, entry.text]);
+  // The user's text replaces a suggestion, even if a click has removed the selection.
+  const handleBeforeInput = ({ inputType }: InputEvent) => {
+    if (typed === null && inputType.startsWith("insert")) field.current!.select();
+  };
   const handleKeyDown = (event: KeyboardEvent) => {
     if (event.isComposing) return;
     if (event.key === "Enter") send();
@@ -110,6 +114,7 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
             title="Esc leaves the field, so that the shortcuts work again."
             onPaste={refuseLineBreaks}
             onFocus={(event) => event.currentTarget.select()}
+            onBeforeInput={handleBeforeInput}
             onInput={(event) => setTyped(event.currentTarget.value)}
             onKeyDown={handleKeyDown}
           />

@@ -12,7 +12,7 @@ import { showNotice } from "./notice.tsx";
 const TEXT_PAUSE_MS = 2_000;
 
 /** The time for which a destructive shortcut waits to see whether a text continues. */
-const NEXT_CHARACTER_MS = 600;
+const NEXT_CHARACTER_MS = 1_000;
 
 /** The time of the latest character of a text, on the clock of `performance.now`. */
 let lastTextMs = -Infinity;
