@@ -55,7 +55,7 @@ import { explainLookupError } from "./host/lookup-failure.ts";
 import { explainSystemLimit } from "./host/system-limits.ts";
 import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "./host/paths.ts";
 import { openTerminal, type OutputFailure, VERBATIM } from "./output/terminal.ts";
-import { loadAllCommands, loadCommand, NAMES_AND_ALIASES } from "./registry.ts";
+import { COMMAND_NAMES, loadAllCommands, loadCommand } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
 const INTERRUPT_GRACE_MS = 1_000;
@@ -362,7 +362,7 @@ function unknownCommandError(first: string, rest: readonly string[]): UsageError
       `expected a command, but found the option ${shellQuote(first)}${suggestions}`,
     );
   }
-  const guesses = suggestCommand([first, ...rest], ["help", ...NAMES_AND_ALIASES]);
+  const guesses = suggestCommand([first, ...rest], ["help", ...COMMAND_NAMES]);
   const question = didYouMean(guesses.map((line) => `${executable} ${line}`));
   return new UsageError(`unknown command ${quoted(first)}${question}`);
 }
@@ -382,7 +382,7 @@ async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<str
   const guide = isSubcommand ? null : await formatGuide(topic, executable, words.join(" "));
   if (guide !== null && (command === null || words.length > 0)) return guide.trimEnd();
   if (command !== null) return joinTexts([formatCommandHelp(executable, command), guide]);
-  const topics = suggestTopic(topic, [...NAMES_AND_ALIASES, ...HELP_TOPICS]);
+  const topics = suggestTopic(topic, [...COMMAND_NAMES, ...HELP_TOPICS]);
   const question = didYouMean(topics.map((name) => `${executable} help ${name}`));
   const query = [topic, ...words].join(" ");
   const mentions = await formatMentions(query, executable);

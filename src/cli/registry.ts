@@ -143,19 +143,12 @@ export const COMMAND_GROUPS = Object.entries(GROUPS).map(([title, group]) => {
   return { title, commands };
 });
 
-/** Alternative command names, each mapped to the name of the command that it runs. */
-const ALIASES: Readonly<Record<string, string>> = { down: "stop" };
-
-/** The names of all commands, without aliases. */
+/** The names of all commands. */
 export const COMMAND_NAMES: readonly string[] = [...COMMANDS.keys()];
 
-/** All names by which the user can invoke a command, including aliases. */
-export const NAMES_AND_ALIASES: readonly string[] = [...COMMAND_NAMES, ...Object.keys(ALIASES)];
-
-/** Loads the command with the given name or alias. Returns null if there is no such command. */
-export async function loadCommand(nameOrAlias: string): Promise<ListedCommand | null> {
-  const name = Object.hasOwn(ALIASES, nameOrAlias) ? ALIASES[nameOrAlias] : nameOrAlias;
-  const entry = COMMANDS.get(name ?? "");
+/** Loads the command with the given name. Returns null if there is no such command. */
+export async function loadCommand(name: string): Promise<ListedCommand | null> {
+  const entry = COMMANDS.get(name);
   return entry === undefined ? null : loadEntry(entry);
 }
 

@@ -1,5 +1,5 @@
 /**
- * Tests a rolling upgrade from a real earlier release, and the way back. Set
+ * Tests a rolling upgrade from the baseline release, and the way back. Set
  * RAFT_TEST_EARLIER_RELEASE to the path of that release's executable.
  */
 import { resolve } from "node:path";
@@ -8,6 +8,9 @@ import type { RaftClient } from "../../src/index.ts";
 import { parseLog } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+
+/** The release with which this build must form a cluster, and the commit to build it from. */
+const BASELINE = { version: "2.3.3", commit: "9ee56d4e" };
 
 const earlierExecutable = process.env["RAFT_TEST_EARLIER_RELEASE"] ?? "";
 if (earlierExecutable === "")
@@ -34,6 +37,7 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
   it("keeps its entries, its keys and a held lock through an upgrade and back", async () => {
     const earlier = createFixture({ executable: resolve(earlierExecutable) });
     const current = createFixture({ cluster: earlier.cluster, env: earlier.env });
+    expect(await versionOf(earlier), `the build of ${BASELINE.commit}`).toBe(BASELINE.version);
     // Between releases, two builds differ only in their commit.
     const buildOf = (release: ProcessFixture) => release.mustRun(["version", "--json"]);
     expect(await buildOf(earlier), "the earlier build").not.toBe(await buildOf(current));

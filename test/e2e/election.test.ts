@@ -24,7 +24,7 @@ describe("a three-node cluster", () => {
     expect((await fixture.run(["stop", String(first)])).stderr).toBe(`Stopped node ${first}.\n`);
     expect((await fixture.node(first).exited).code).toBe(0);
     await fixture.restart(first).ready();
-    const crashed = await fixture.run(["down", String(second), "--kill"]);
+    const crashed = await fixture.run(["stop", String(second), "--kill"]);
     expect(crashed).toMatchObject({ code: 0, stderr: `Killed node ${second}.\n` });
     expect((await fixture.node(second).exited).code).toBe(0);
     expect(await fixture.leader()).toEqual(before);

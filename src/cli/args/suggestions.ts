@@ -32,7 +32,7 @@ export const COMMAND_GUESSES: Guesses = {
   "log --follow": "tail, follow, watch, subscribe, sub",
   status: "ps, ls, list, info, state, stats, top, monitor, endpoint, alarm, describe, cluster",
   "status --check": "health, healthcheck, ping, check, is-active, endpoint health",
-  stop: "kill, shutdown, halt, quit, exit, terminate",
+  stop: "down, kill, shutdown, halt, quit, exit, terminate",
   "stop --kill": "kill",
   "members list": "member, member list, nodes, peers, list-peers, operator, ls, list, members ls",
   "members add ID": "join, add, add-peer, member add, members join, members create",

@@ -15,9 +15,7 @@ describe("data format numbers", () => {
       2_003_004, 9_012, 0, 0,
     ]);
     expect(unsupportedFormatReason(2_003_004)).toBe("the data requires raft 2.3.4 or later");
-    expect(unsupportedFormatReason(1)).toBe(
-      "the data has the format of an earlier version of raft",
-    );
+    expect(unsupportedFormatReason(1)).toBe("the data has the unknown format 1");
     expect(supportsFormat(version, CURRENT_FORMAT)).toBe(true);
   });
 });

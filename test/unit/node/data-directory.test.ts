@@ -239,10 +239,10 @@ describe("startSystemNode", () => {
   });
 });
 
-describe("startSystemNode on the data of an earlier build", () => {
+describe("startSystemNode on the data of a future release", () => {
   it("fails with UNSUPPORTED_FORMAT before it locks the directory", async () => {
-    const dataDir = temporaryDirectory("earlier-build");
-    const identity = '{"format":10000}';
+    const dataDir = temporaryDirectory("future-release");
+    const identity = '{"format":999000000}';
     writeFileSync(join(dataDir, "identity"), `${identity}\n${textChecksum(identity)}\n`);
     // Taking the lock would replace this file, and releasing the lock would delete it.
     writeFileSync(join(dataDir, "lock.holder"), "{}");

@@ -12,7 +12,7 @@ import {
 } from "../../../../src/cli/args/suggestions.ts";
 import { nearestWord } from "../../../../src/base/nearest-word.ts";
 import { GUIDE_NAMES } from "../../../../src/cli/help/guides.ts";
-import { loadCommand, NAMES_AND_ALIASES, COMMAND_NAMES } from "../../../../src/cli/registry.ts";
+import { loadCommand, COMMAND_NAMES } from "../../../../src/cli/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 async function isAccepted(line: string): Promise<boolean> {
@@ -39,6 +39,7 @@ describe('"Did you mean" suggestions', () => {
     ["run", "up --id N", "lock NAME -- COMMAND"],
     ["serve", "up --id N", "http PORT"],
     ["init", "up --id N", "up --local 3"],
+    ["down", "stop"],
     ["append", "send ENTRY"],
     ["write", "send ENTRY"],
     ["read", "log"],
@@ -51,7 +52,7 @@ describe('"Did you mean" suggestions', () => {
   ])(
     "offer the equivalent raft commands for an unknown command (input: %s)",
     (input, ...expected) => {
-      expect(suggestCommand(input.split(" "), NAMES_AND_ALIASES)).toEqual(expected);
+      expect(suggestCommand(input.split(" "), COMMAND_NAMES)).toEqual(expected);
     },
   );
 });

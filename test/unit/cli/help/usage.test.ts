@@ -16,7 +16,7 @@ import {
   formatShortCommandHelp,
   formatVariablesAndExitCodes,
 } from "../../../../src/cli/help/usage.ts";
-import { COMMAND_NAMES, loadCommand, NAMES_AND_ALIASES } from "../../../../src/cli/registry.ts";
+import { COMMAND_NAMES, loadCommand } from "../../../../src/cli/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(
@@ -196,7 +196,7 @@ describe.each(commands.map((command) => [command.name, command] as const))(
 
     it("mentions only commands that exist", () => {
       for (const [, name] of help.matchAll(/\.\/raft ([a-z-]+)/g))
-        expect(NAMES_AND_ALIASES).toContain(name);
+        expect(COMMAND_NAMES).toContain(name);
     });
 
     it("shows only examples that the parser accepts", async () => {
@@ -234,8 +234,8 @@ describe("the command reference of raft help --all", () => {
 });
 
 describe("command registry", () => {
-  it('finds a command by its alias, but does not mistake "toString" for a command', async () => {
-    expect((await loadCommand("down"))?.name).toBe("stop");
+  it('finds a command by its name, but does not mistake "toString" for a command', async () => {
+    expect((await loadCommand("stop"))?.name).toBe("stop");
     expect(await loadCommand("toString")).toBe(null);
     expect(await loadCommand("constructor")).toBe(null);
   });

@@ -1,4 +1,4 @@
-/** Tests that the files of an earlier build are refused by name, and are left untouched. */
+/** Tests that the files of a future release are refused by name, and are left untouched. */
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
@@ -7,31 +7,30 @@ import { textChecksum } from "../../src/formats/bytes.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 
-const EARLIER_FORMAT = 2_000_000;
-const REFUSAL = /an earlier version of raft.* \(UNSUPPORTED_FORMAT\)\.?\n[^]*help troubleshooting/;
+const FUTURE_FORMAT = 999_000_000;
+const REFUSAL =
+  /requires raft 999\.0\.0 or later.* \(UNSUPPORTED_FORMAT\)\.?\n[^]*help troubleshooting/;
 const BAD_ADVICE = /corrupt|wipe|delete|\brm\b/i;
 
 /** Returns a segment whose header has only the fields that keep their positions in every format. */
-function earlierSegment(): Uint8Array {
+function futureSegment(): Uint8Array {
   const header = Buffer.alloc(256);
   header.write("RAFTSEG1");
-  header.writeUInt32BE(EARLIER_FORMAT, 8);
+  header.writeUInt32BE(FUTURE_FORMAT, 8);
   header.writeUInt32BE(header.length, 12);
   header.writeUInt32BE(crc32(header.subarray(0, -4)), header.length - 4);
   return header;
 }
 
-const IDENTITY = JSON.stringify({ format: EARLIER_FORMAT, file: "1:1", identity: {} });
-const BACKUP = { "0000000001.log": earlierSegment(), "0000000002.preparing.ab": "" };
-/** A node that crashed during a repair. A start would delete most of these files. */
+const IDENTITY = JSON.stringify({ format: FUTURE_FORMAT, file: "1:1", identity: {} });
+const BACKUP = { "0000000001.log": futureSegment(), "0000000002.preparing.ab": "" };
+/** A node that has crashed. A start would delete most of these files. */
 const NODE = {
   identity: `${IDENTITY}\n${textChecksum(IDENTITY)}\n`,
   "identity.new": "",
   hardstate: "",
-  damaged: "",
   "lock.holder": "{}",
-  "0000000001.log": earlierSegment(),
-  "0000000001.log.healing": "",
+  "0000000001.log": futureSegment(),
   "0000000002.preparing": "",
 };
 
@@ -51,7 +50,7 @@ function stateOf(directory: string): unknown {
   });
 }
 
-describe("the data of an earlier build", () => {
+describe("the data of a future release", () => {
   it.each([
     ["up --id 1", NODE],
     ["up --id 1 -d", NODE],
@@ -95,7 +94,7 @@ describe("the data of an earlier build", () => {
     const directory = create(fixture.dataDirOf(1), NODE);
     const before = stateOf(directory);
     const unconfirmed = await fixture.run(["wipe", "1"]);
-    expect(unconfirmed.stderr).toMatch(/Log: +unknown, because .*an earlier version of raft/);
+    expect(unconfirmed.stderr).toMatch(/Log: +unknown, because .*requires raft 999\.0\.0 or later/);
     expect(stateOf(directory)).toEqual(before);
     await fixture.mustRun(["wipe", "1", "--yes"]);
     expect(readdirSync(directory)).toEqual([]);
