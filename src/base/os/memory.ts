@@ -7,6 +7,8 @@ import { orNull } from "./disk.ts";
 /**
  * Returns the machine's memory in bytes, or the limit of a container or a systemd unit if that is
  * lower. Such a limit belongs to the process's control group or to an ancestor (cgroups(7)).
+ * `process.constrainedMemory()` is no substitute, because Bun's misses the limit of an ancestor
+ * under version 1 of cgroups, and keeps its first result if the limit changes.
  *
  * @param read - Returns the text of a file, or null if it cannot be read.
  */
