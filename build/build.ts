@@ -22,7 +22,7 @@ import { checkStartupFiles } from "./startup-files.ts";
 
 const root = resolve(import.meta.dir, "..");
 const OUT_DIRECTORY = join(root, "build", "out");
-const MAIN_ENTRY = join(root, "src", "cli", "main.ts");
+const MAIN_ENTRY = join(root, "src", "main", "main.ts");
 
 /** How long the compiled executable may take to print its version. */
 const VERSION_TIMEOUT_MS = 20_000;
@@ -37,7 +37,7 @@ const AHEAD_OF_TIME = { aot: true, aotHarden: "bounds-checks" };
 const AHEAD_OF_TIME_TARGET = "linux-x64";
 
 /** The modules whose exports are computed during the build, because they run build scripts. */
-const PRECOMPUTED_MODULES = /src[\\/](web[\\/]browser-code|cli[\\/]help[\\/]licenses)\.ts$/;
+const PRECOMPUTED_MODULES = /src[\\/](web[\\/]browser-code|main[\\/]help[\\/]licenses)\.ts$/;
 
 /**
  * Replaces each of `PRECOMPUTED_MODULES` with the values of its exports. Bun's macros would do the

@@ -117,7 +117,7 @@ function formatUnit(id: number): string {
 
 /** Returns a completion script. Runs the sources, because the executable may be cross-compiled. */
 function completion(shell: string): string {
-  return run(process.execPath, "src/cli/main.ts", "completion", shell);
+  return run(process.execPath, "src/main/main.ts", "completion", shell);
 }
 
 function run(program: string, ...args: readonly string[]): string {

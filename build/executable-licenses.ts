@@ -79,7 +79,7 @@ ${readRuntimeAdditions()}`;
 }
 
 const { metafile } = await Bun.build({
-  entrypoints: [join(root, "src/cli/main.ts")],
+  entrypoints: [join(root, "src/main/main.ts")],
   target: "bun",
   splitting: true,
   metafile: true,

@@ -2,9 +2,9 @@
 import { version } from "../package.json";
 import type { ListedCommand } from "../src/cli/command.ts";
 import { EXIT_MEANINGS } from "../src/cli/exit-codes.ts";
-import { GUIDES } from "../src/cli/help/guides.ts";
-import { describeOption } from "../src/cli/help/usage.ts";
-import { loadAllCommands } from "../src/cli/registry.ts";
+import { GUIDES } from "../src/main/help/guides.ts";
+import { describeOption } from "../src/main/help/usage.ts";
+import { loadAllCommands } from "../src/main/registry.ts";
 
 /** Returns the man page in roff, with `date` in its footer. */
 export async function formatManPage(date: Date): Promise<string> {

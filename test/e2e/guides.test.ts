@@ -3,7 +3,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { GUIDE_NAMES } from "../../src/cli/help/guides.ts";
+import { GUIDE_NAMES } from "../../src/main/help/guides.ts";
 import { commandsOf, partsOf, raftCommandsIn, readDocument, sectionOf } from "../support/guides.ts";
 import {
   startCluster,

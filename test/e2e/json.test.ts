@@ -1,6 +1,6 @@
 /** Tests that the help of each command lists the fields that its `--json` output contains. */
 import { describe, expect, it } from "vitest";
-import { COMMAND_NAMES, loadCommand } from "../../src/cli/registry.ts";
+import { COMMAND_NAMES, loadCommand } from "../../src/main/registry.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 import { startHolder } from "../support/e2e/lock-writer.ts";
 

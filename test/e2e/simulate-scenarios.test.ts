@@ -47,7 +47,7 @@ describe("raft simulate --scenario", () => {
 
   it("reports a violation in Figure 8 if a leader commits an older entry by counting copies", () => {
     const path = (relative: string) => fileURLToPath(new URL(relative, import.meta.url));
-    const program = ["--preload", path("../mutation/preload.ts"), path("../../src/cli/main.ts")];
+    const program = ["--preload", path("../mutation/preload.ts"), path("../../src/main/main.ts")];
     const { status, stdout } = spawnSync(
       process.execPath,
       [...program, ...argsOf("--scenario figure-8")],

@@ -1,7 +1,7 @@
 /**
  * Inserts the bug that RAFT_BUG names while Bun loads the source code, without changing any file:
  *
- *     RAFT_BUG=commit-older-term bun --preload ./test/mutation/preload.ts src/cli/main.ts ...
+ *     RAFT_BUG=commit-older-term bun --preload ./test/mutation/preload.ts src/main/main.ts ...
  */
 
 import { applyEdits, editingPlugin } from "../../build/source-edits.ts";

@@ -19,7 +19,7 @@ const SIDE_EFFECTS = [
   ["src/base/os/a.ts", 'import { dlopen } from "bun:ffi";'],
   ["src/base/os/clock.ts", "const nowMs = Date.now();"],
   ["src/base/os/entropy.ts", 'import { randomBytes } from "node:crypto";'],
-  ["src/cli/main.ts", "process.exit(1);"],
+  ["src/main/main.ts", "process.exit(1);"],
 ] as const;
 
 const INVALID: readonly Files[] = [

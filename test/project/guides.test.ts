@@ -5,9 +5,9 @@ import { join, posix } from "node:path";
 import { describe, expect, it } from "vitest";
 import { version } from "../../package.json";
 import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
-import { formatGuide, GUIDE_NAMES, HELP_TOPICS } from "../../src/cli/help/guides.ts";
-import { sectionsOf } from "../../src/cli/help/sections.ts";
-import { loadCommand } from "../../src/cli/registry.ts";
+import { formatGuide, GUIDE_NAMES, HELP_TOPICS } from "../../src/main/help/guides.ts";
+import { sectionsOf } from "../../src/main/help/sections.ts";
+import { loadCommand } from "../../src/main/registry.ts";
 import {
   commandsOf,
   guidePaths,

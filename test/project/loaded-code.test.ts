@@ -6,9 +6,13 @@
 
 import { spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
+import { COMMAND_NAMES } from "../../src/main/registry.ts";
 import { root } from "../support/guides.ts";
 
-const MAIN = "src/cli/main.ts";
+const MAIN = "src/main/main.ts";
+
+/** Matches the file that declares a command. */
+const COMMAND_FILE = new RegExp(`^src/\\w+/commands/(${COMMAND_NAMES.join("|")})\\.ts$`);
 
 /** The large parts of the executable, each with a pattern for its files and runtime modules. */
 const PARTS = {
@@ -46,7 +50,7 @@ function expectParts(loaded: readonly string[], expected: readonly Part[]): void
 describe("the code that a process loads", { timeout: 60_000 }, () => {
   it("includes no command for raft --help", () => {
     const loaded = listLoadedCode(MAIN, "--help");
-    expect(loaded.filter((name) => name.startsWith("src/cli/commands/"))).toEqual([]);
+    expect(loaded.filter((name) => COMMAND_FILE.test(name))).toEqual([]);
     expectParts(loaded, []);
   });
 
@@ -60,8 +64,8 @@ describe("the code that a process loads", { timeout: 60_000 }, () => {
     ["up", ["wire", "node", "logger", "terminal"]],
   ])("is limited for raft %s to the parts %j", (command, parts) => {
     const loaded = listLoadedCode(MAIN, command, "--help");
-    const commands = loaded.filter((name) => name.startsWith("src/cli/commands/"));
-    expect(commands).toEqual([`src/cli/commands/${command}.ts`]);
+    const commands = loaded.flatMap((name) => COMMAND_FILE.exec(name)?.[1] ?? []);
+    expect(commands).toEqual([command]);
     expectParts(loaded, parts);
   });
 

@@ -10,7 +10,7 @@ import { describe, expect, it } from "vitest";
 import { parseAst } from "vitest/node";
 import { formatRetryCommand, type CommandContext } from "../../src/cli/command.ts";
 import { EXIT_MEANINGS } from "../../src/cli/exit-codes.ts";
-import { loadAllCommands } from "../../src/cli/registry.ts";
+import { loadAllCommands } from "../../src/main/registry.ts";
 import { CommandSuggestions } from "../../src/diagnostics/command-suggestions.ts";
 import { formatWipeCommand } from "../../src/diagnostics/directory-errors.ts";
 import { guidePaths, readDocument, root } from "../support/guides.ts";
@@ -23,9 +23,9 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "cli/args/parser.ts: ${executable} ${command.name} ${programAfter} -- COMMAND...",
     "cli/args/suggestions.ts: ${executable} ${line}",
     "cli/kv/request.ts: ${executable} kv ${action} ${}",
-    "cli/main.ts: ${context.executable} ${first}",
-    "cli/main.ts: ${executable} ${line}",
-    "cli/main.ts: ${executable} kv serve",
+    "main/main.ts: ${context.executable} ${first}",
+    "main/main.ts: ${executable} ${line}",
+    "main/main.ts: ${executable} kv serve",
   ],
   "a command that only reads": [
     "cli/commands/log.ts: ${context.executable} ${command} --offline ${shellQuote}",
@@ -33,7 +33,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "cli/commands/simulate.ts: ${formatCommandLine}${}",
     "cli/kv/offline.ts: ${executable} kv ${} ${options}${argument}",
     "cli/kv/request.ts: ${executable} kv ${command}",
-    "cli/main.ts: ${formatCommandLine}",
+    "main/main.ts: ${formatCommandLine}",
   ],
   "a part of formatRetryCommand": [
     "cli/command.ts: ${executable} ${}",
@@ -45,9 +45,9 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "cli/cluster/user-switch.ts: raft lock",
     "cli/kv/failures.ts: raft lock",
     "cli/kv/serve.ts: raft kv",
-    'cli/main.ts: ${context.executable} lock" and cannot be run directly',
+    'main/main.ts: ${context.executable} lock" and cannot be run directly',
     "cli/output/supervisor-messages.ts: raft lock",
-    "cli/up/service-command.ts: raft up",
+    "cli/service/service-command.ts: raft up",
     "kv/etcd/transport/connections.ts: raft key cert",
     "kv/etcd/transport/json.ts: raft kv",
     "kv/run.ts: raft kv",
@@ -69,7 +69,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** The files that format the help, which is exempt like the guides and their example programs. */
-const HELP_FILES = /^src\/(cli\/help|docs)\//;
+const HELP_FILES = /^src\/(main\/help|docs)\//;
 
 /** The commands that change nothing themselves, although they have side effects as servers. */
 const SERVERS = ["http", "ui"];

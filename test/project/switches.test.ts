@@ -18,7 +18,7 @@ import { root } from "../support/guides.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const SWITCHES = "src/web/worker/adapter/switches.ts";
-const ENTRY_POINTS = ["src/cli/main.ts", "src/index.ts", "src/server.ts", "src/testing.ts"];
+const ENTRY_POINTS = ["src/main/main.ts", "src/index.ts", "src/server.ts", "src/testing.ts"];
 
 const read = (file: string): string => readFileSync(join(root, file), "utf8");
 

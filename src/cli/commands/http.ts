@@ -27,10 +27,10 @@ import type { RaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
 import { readTokenFile, type TokenFile } from "../host/token-file.ts";
-import { readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
-import { prepareService } from "../up/service-command.ts";
-import { startTls } from "../up/service-tls.ts";
-import { createLocalUsers } from "../up/service-users.ts";
+import { readPorts, TLS_FILE_FLAGS } from "../service/port-options.ts";
+import { prepareService } from "../service/service-command.ts";
+import { startTls } from "../service/service-tls.ts";
+import { createLocalUsers } from "../service/service-users.ts";
 
 /** The declaration of `raft http`. */
 export const httpCommand: RaftCommand = {

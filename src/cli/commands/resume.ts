@@ -21,7 +21,7 @@ import type { CommandContext, RaftCommand } from "../command.ts";
 import { promptUser } from "../confirmation.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
-import { suggestSaveDirectory } from "../recovery/save-directory.ts";
+import { suggestSaveDirectory } from "../host/save-directory.ts";
 
 /**
  * The maximum number of resume requests to one node. A node responds with "busy" while it has had

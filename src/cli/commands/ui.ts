@@ -14,7 +14,7 @@ import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
 import type { CommandContext, RaftCommand } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, formatProxyAdvice } from "../ui/browser.ts";
-import { isChildService, prepareService } from "../up/service-command.ts";
+import { isChildService, prepareService } from "../service/service-command.ts";
 
 /** The declaration of `raft ui`. */
 export const uiCommand: RaftCommand = {

@@ -18,10 +18,10 @@ import { type ClusterTarget, readTarget } from "../cluster/target.ts";
 import type { CommandContext, ListedCommand } from "../command.ts";
 import { EXIT } from "../exit-codes.ts";
 import type { Logger } from "../output/logger.ts";
-import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../up/port-options.ts";
-import { prepareService } from "../up/service-command.ts";
-import { startTls } from "../up/service-tls.ts";
-import { createLocalUsers } from "../up/service-users.ts";
+import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../service/port-options.ts";
+import { prepareService } from "../service/service-command.ts";
+import { startTls } from "../service/service-tls.ts";
+import { createLocalUsers } from "../service/service-users.ts";
 
 const RELEASE_MESSAGES: Readonly<Record<ReleaseCause, string>> = {
   "non-member": "leaving the etcd port to the other nodes, because this node is not a member",

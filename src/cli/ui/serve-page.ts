@@ -9,7 +9,7 @@ import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { formatForwardingAdvice, formatProxyAdvice, openBrowser } from "./browser.ts";
 import { openLessonFolder } from "./lesson-folder.ts";
-import { protectOutput } from "./secret-output.ts";
+import { protectOutput } from "../output/secret-output.ts";
 
 /** The user's choices about how to serve the page. */
 export interface PageOptions extends PageAddress {

@@ -8,7 +8,7 @@ import { formatVariable, readVariable, variableOf } from "../../client/lookup/va
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAG_VARIABLES, type FLAGS } from "../args/options.ts";
 import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
-import { TLS_FILE_FLAGS, usesTls } from "./port-options.ts";
+import { TLS_FILE_FLAGS, usesTls } from "../service/port-options.ts";
 
 type FlagName = keyof typeof FLAGS;
 

@@ -26,7 +26,7 @@ import {
   readLockState,
   tryInspect,
 } from "../host/local-nodes.ts";
-import { suggestSaveDirectory } from "../recovery/save-directory.ts";
+import { suggestSaveDirectory } from "../host/save-directory.ts";
 import type { Logger } from "../output/logger.ts";
 import { belongsToUnit, hasAbsoluteDataDir } from "./existing-data.ts";
 import type { NodeSettings, UpSettings } from "./node-options.ts";

@@ -36,7 +36,7 @@ import { sudoUserDataDirectory } from "../host/paths.ts";
 import { hasAbsoluteDataDir } from "./existing-data.ts";
 import { checkNoHiddenMember } from "./hidden-members.ts";
 import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
-import { TLS_FILE_FLAGS } from "./port-options.ts";
+import { TLS_FILE_FLAGS } from "../service/port-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 import { VERBATIM } from "../output/terminal.ts";
 

@@ -35,7 +35,7 @@ export function buildWithPatches(
     expect(text).toMatch(from);
     writeFileSync(join(directory, file), text.replace(from, to));
   }
-  const [entry, out] = [join(directory, "src/cli/main.ts"), join(directory, "raft")];
+  const [entry, out] = [join(directory, "src/main/main.ts"), join(directory, "raft")];
   const command = [process.execPath, join(root, "build/build.ts"), "--entry", entry, "--out", out];
   // With --jit, the build is much faster, and does not check the types of the patched code.
   const { stdout, stderr } = Bun.spawnSync([...command, "--jit"], {

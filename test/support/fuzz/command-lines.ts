@@ -4,7 +4,7 @@
 
 import * as fc from "fast-check";
 import type { RaftCommand } from "../../../src/cli/command.ts";
-import { COMMAND_NAMES, loadCommand } from "../../../src/cli/registry.ts";
+import { COMMAND_NAMES, loadCommand } from "../../../src/main/registry.ts";
 
 const VALUES = [
   ..."1 2 3 0 -1 999 1000 007 1e3 1.5 NaN Infinity 5s 500ms 0ms 5S 24h 86400s 10% 0.1".split(" "),

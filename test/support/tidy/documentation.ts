@@ -15,7 +15,7 @@ export const DOCUMENTATION_RULES: readonly Rule[] = [
       /^(#!.*\n)?\/\*\*\s+\S/.test(text) ? [] : ["does not open with a comment"],
     ),
     invalid: [{ "src/raft/a.ts": 'import { a } from "./b.ts";' }, { "src/web/page/a.tsx": "" }],
-    valid: [{ "src/cli/main.ts": "#!/usr/bin/env bun\n/** The entry point. */" }],
+    valid: [{ "src/main/main.ts": "#!/usr/bin/env bun\n/** The entry point. */" }],
   },
   {
     title: "every exported symbol has a TSDoc comment",

@@ -11,8 +11,8 @@ import {
   suggestCommand,
 } from "../../../../src/cli/args/suggestions.ts";
 import { nearestWord } from "../../../../src/base/nearest-word.ts";
-import { GUIDE_NAMES } from "../../../../src/cli/help/guides.ts";
-import { loadCommand, COMMAND_NAMES } from "../../../../src/cli/registry.ts";
+import { GUIDE_NAMES } from "../../../../src/main/help/guides.ts";
+import { loadCommand, COMMAND_NAMES } from "../../../../src/main/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 async function isAccepted(line: string): Promise<boolean> {

@@ -64,7 +64,7 @@ describe("the raft executable", () => {
   it.skipIf(process.platform !== "linux")(
     "prints an error and exits with code 4 if standard output goes to a full disk",
     () => {
-      const main = fileURLToPath(new URL("../../../../src/cli/main.ts", import.meta.url));
+      const main = fileURLToPath(new URL("../../../../src/main/main.ts", import.meta.url));
       const line = '"$0" "$1" simulate > /dev/full';
       const result = spawnSync("bash", ["-c", line, process.execPath, main], { encoding: "utf8" });
       expect(result).toMatchObject({

@@ -3,9 +3,9 @@
 
 import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
 import { ENV_FILE_VARIABLE, variableOf } from "../../client/lookup/variables.ts";
-import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../args/options.ts";
-import type { JsonHelp, ListedCommand, Subcommand } from "../command.ts";
-import { EXIT_MEANINGS, type ExitCode } from "../exit-codes.ts";
+import { FLAG_VARIABLES, FLAGS, type FlagDefinition } from "../../cli/args/options.ts";
+import type { JsonHelp, ListedCommand, Subcommand } from "../../cli/command.ts";
+import { EXIT_MEANINGS, type ExitCode } from "../../cli/exit-codes.ts";
 import { COMMAND_GROUPS, COMMAND_NAMES } from "../registry.ts";
 import { GUIDE_NAMES } from "./guides.ts";
 

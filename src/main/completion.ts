@@ -3,10 +3,10 @@
  * script is generated from the same declarations as `--help`.
  */
 
-import type { FlagDefinition } from "../args/options.ts";
-import type { CommandContext, ListedCommand, RaftCommand } from "../command.ts";
-import type { ExitCode } from "../exit-codes.ts";
-import { HELP_TOPICS } from "../help/guides.ts";
+import type { FlagDefinition } from "../cli/args/options.ts";
+import type { CommandContext, ListedCommand, RaftCommand } from "../cli/command.ts";
+import type { ExitCode } from "../cli/exit-codes.ts";
+import { HELP_TOPICS } from "./help/guides.ts";
 
 const SHELLS = ["bash", "zsh", "fish"] as const;
 

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { FLAG_VARIABLES, FLAGS } from "../../../../src/cli/args/options.ts";
 import type { ListedCommand } from "../../../../src/cli/command.ts";
 import { EXIT_MEANINGS } from "../../../../src/cli/exit-codes.ts";
-import { GUIDES, HELP_TOPICS } from "../../../../src/cli/help/guides.ts";
+import { GUIDES, HELP_TOPICS } from "../../../../src/main/help/guides.ts";
 import {
   formatCommandHelp,
   formatContents,
@@ -15,8 +15,8 @@ import {
   formatReference,
   formatShortCommandHelp,
   formatVariablesAndExitCodes,
-} from "../../../../src/cli/help/usage.ts";
-import { COMMAND_NAMES, loadCommand } from "../../../../src/cli/registry.ts";
+} from "../../../../src/main/help/usage.ts";
+import { COMMAND_NAMES, loadCommand } from "../../../../src/main/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 const commands = (await Promise.all(COMMAND_NAMES.map(loadCommand))).filter(

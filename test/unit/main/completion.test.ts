@@ -3,10 +3,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
-import type { CommandContext } from "../../../../src/cli/command.ts";
-import { loadCommand } from "../../../../src/cli/registry.ts";
-import { temporaryDirectory } from "../../../support/temporary-directory.ts";
+import { ArgumentReader } from "../../../src/cli/args/argument-reader.ts";
+import type { CommandContext } from "../../../src/cli/command.ts";
+import { loadCommand } from "../../../src/main/registry.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 /** Returns the script that `raft completion` prints for `shell`. */
 async function scriptFor(shell: string): Promise<string> {

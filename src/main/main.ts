@@ -29,18 +29,18 @@ import {
 } from "../base/os/signals.ts";
 import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../tools/lock-runner/watchdog-protocol.ts";
-import { ArgumentReader } from "./args/argument-reader.ts";
-import { FLAG_VARIABLES } from "./args/options.ts";
-import { inspectOptions, runStrictly } from "./args/parser.ts";
-import { didYouMean, suggestCommand, suggestTopic } from "./args/suggestions.ts";
+import { ArgumentReader } from "../cli/args/argument-reader.ts";
+import { FLAG_VARIABLES } from "../cli/args/options.ts";
+import { inspectOptions, runStrictly } from "../cli/args/parser.ts";
+import { didYouMean, suggestCommand, suggestTopic } from "../cli/args/suggestions.ts";
 import {
   formatCommandLine,
   formatRetryCommand,
   formatPermissionAdvice,
   type CommandContext,
   type ListedCommand,
-} from "./command.ts";
-import { CommandError, EXIT, UsageError, type ExitCode } from "./exit-codes.ts";
+} from "../cli/command.ts";
+import { CommandError, EXIT, UsageError, type ExitCode } from "../cli/exit-codes.ts";
 import { formatGuide, formatMentions, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
 import {
   formatCommandHelp,
@@ -51,10 +51,10 @@ import {
   formatVariablesAndExitCodes,
   formatWelcome,
 } from "./help/usage.ts";
-import { explainLookupError } from "./host/lookup-failure.ts";
-import { explainSystemLimit } from "./host/system-limits.ts";
-import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "./host/paths.ts";
-import { openTerminal, type OutputFailure, VERBATIM } from "./output/terminal.ts";
+import { explainLookupError } from "../cli/host/lookup-failure.ts";
+import { explainSystemLimit } from "../cli/host/system-limits.ts";
+import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "../cli/host/paths.ts";
+import { openTerminal, type OutputFailure, VERBATIM } from "../cli/output/terminal.ts";
 import { COMMAND_NAMES, loadAllCommands, loadCommand } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
@@ -150,7 +150,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
     if (first === LOOKUP_ARGUMENT) return await runAsLookup(rest[0] ?? "");
     if (first === "kv" && rest[0] === "serve") return await runAsStoreService(rest.slice(1));
     if (first === "up" && machine.environment[PROGRAM_VARIABLE] !== undefined)
-      return await (await import("./up/program-node.ts")).runProgramNode(context);
+      return await (await import("../cli/up/program-node.ts")).runProgramNode(context);
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatWelcome(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview());
@@ -192,13 +192,13 @@ async function runAsLookup(name: string): Promise<ExitCode> {
 /** Runs the store service that `raft up` starts. */
 async function runAsStoreService(rest: readonly string[]): Promise<number> {
   const { executable } = context;
-  const { isChildService } = await import("./up/service-command.ts");
+  const { isChildService } = await import("../cli/service/service-command.ts");
   if (!isChildService(context))
     throw new UsageError(
       "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd.",
       false,
     );
-  const { serveCommand } = await import("./kv/serve.ts");
+  const { serveCommand } = await import("../cli/kv/serve.ts");
   return runCommand(serveCommand, `${executable} kv serve`, rest);
 }
 
@@ -265,7 +265,7 @@ async function runUntilAborted(
   // A read-only command has nothing left to do once its standard output is closed.
   if (!hasSideEffects) outcomes.push(exitCodeAfterAbort(outputLoss.signal, 0));
   if (hasSideEffects && command.runsBesideDemo !== true)
-    (await import("./cluster/demo-name.ts")).checkNotMeantForDemo(args, commandContext);
+    (await import("../cli/cluster/demo-name.ts")).checkNotMeantForDemo(args, commandContext);
   return Promise.race([command.run(args, commandContext), ...outcomes]);
 }
 

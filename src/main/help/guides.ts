@@ -7,8 +7,8 @@
 
 import { quoted } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
-import { UsageError } from "../exit-codes.ts";
-import { terminalColumns } from "../output/terminal.ts";
+import { UsageError } from "../../cli/exit-codes.ts";
+import { terminalColumns } from "../../cli/output/terminal.ts";
 import { searchSections, sectionsOf, toSectionName } from "./sections.ts";
 
 interface Guide {
@@ -170,7 +170,7 @@ export async function formatGuide(
   if (guide === undefined) return null;
   const [file, { formatMarkdown }] = await Promise.all([
     guide.load(),
-    import("../output/markdown.ts"),
+    import("../../cli/output/markdown.ts"),
   ]);
   const available = terminalColumns();
   const columns = available === Infinity ? DEFAULT_COLUMNS : Math.min(available, MAX_COLUMNS);

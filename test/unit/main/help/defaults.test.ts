@@ -6,7 +6,7 @@ import type { RaftCommand } from "../../../../src/cli/command.ts";
 import { readBenchOptions } from "../../../../src/cli/commands/bench.ts";
 import { readSimulateOptions } from "../../../../src/cli/commands/simulate.ts";
 import { readLogSettings } from "../../../../src/cli/output/logger.ts";
-import { loadAllCommands } from "../../../../src/cli/registry.ts";
+import { loadAllCommands } from "../../../../src/main/registry.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";
 import { RaftClient } from "../../../../src/client/client.ts";
 import { DEFAULT_CALL_TIMEOUT_MS } from "../../../../src/client/timeouts.ts";

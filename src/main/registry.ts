@@ -1,6 +1,6 @@
 /** Lists the commands of the executable and loads them on demand. */
 
-import type { ListedCommand, RaftCommand } from "./command.ts";
+import type { ListedCommand, RaftCommand } from "../cli/command.ts";
 
 interface CommandEntry extends Pick<ListedCommand, "summary"> {
   readonly load: () => Promise<RaftCommand>;
@@ -17,120 +17,119 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   "Everyday commands": {
     up: {
       summary: "Start a node",
-      load: async () => (await import("./commands/up.ts")).upCommand,
+      load: async () => (await import("../cli/commands/up.ts")).upCommand,
     },
     send: {
       summary: "Append entries to the log",
-      load: async () => (await import("./commands/send.ts")).sendCommand,
+      load: async () => (await import("../cli/commands/send.ts")).sendCommand,
     },
     log: {
       summary: "Print or follow the log",
-      load: async () => (await import("./commands/log.ts")).logCommand,
+      load: async () => (await import("../cli/commands/log.ts")).logCommand,
     },
     kv: {
       summary: "Read, write and watch the key-value store",
-      load: async () => (await import("./commands/kv.ts")).kvCommand,
+      load: async () => (await import("../cli/commands/kv.ts")).kvCommand,
     },
     lock: {
       summary: "Run a command while holding a cluster-wide lock",
-      load: async () => (await import("./commands/lock.ts")).lockCommand,
+      load: async () => (await import("../cli/commands/lock.ts")).lockCommand,
     },
     status: {
       summary: "Show the state of each node and the health of the cluster",
-      load: async () => (await import("./commands/status.ts")).statusCommand,
+      load: async () => (await import("../cli/commands/status.ts")).statusCommand,
     },
     stop: {
       summary: "Stop a node",
-      load: async () => (await import("./commands/stop.ts")).stopCommand,
+      load: async () => (await import("../cli/commands/stop.ts")).stopCommand,
     },
   },
   "Learning Raft": {
     ui: {
       summary: "Watch the cluster in a browser, and replay its elections",
-      load: async () => (await import("./commands/ui.ts")).uiCommand,
+      load: async () => (await import("../cli/commands/ui.ts")).uiCommand,
     },
     simulate: {
       summary: "Run a deterministic simulation with injected faults",
-      load: async () => (await import("./commands/simulate.ts")).simulateCommand,
+      load: async () => (await import("../cli/commands/simulate.ts")).simulateCommand,
     },
     test: {
       summary: "Search for bugs in a Raft that you have written",
-      load: async () => (await import("./commands/test.ts")).testCommand,
+      load: async () => (await import("../cli/commands/test.ts")).testCommand,
     },
   },
   "Cluster management": {
     members: {
       summary: "List, add, promote, remove or replace members",
-      load: async () => (await import("./commands/members.ts")).membersCommand,
+      load: async () => (await import("../cli/commands/members.ts")).membersCommand,
     },
     leader: {
       summary: "Show the current leader",
-      load: async () => (await import("./commands/leader.ts")).leaderCommand,
+      load: async () => (await import("../cli/commands/leader.ts")).leaderCommand,
     },
     "transfer-leader": {
       summary: "Transfer leadership to another voter",
-      load: async () => (await import("./commands/leader.ts")).transferLeaderCommand,
+      load: async () => (await import("../cli/commands/leader.ts")).transferLeaderCommand,
     },
     clusters: {
       summary: "List the clusters discovered on this network",
-      load: async () => (await import("./commands/clusters.ts")).clustersCommand,
+      load: async () => (await import("../cli/commands/clusters.ts")).clustersCommand,
     },
     key: {
       summary: "Manage the cluster key and client certificates",
-      load: async () => (await import("./commands/key.ts")).keyCommand,
+      load: async () => (await import("../cli/commands/key.ts")).keyCommand,
     },
   },
   "Data management": {
     retention: {
       summary: "Show or set the retention policy",
-      load: async () => (await import("./commands/retention.ts")).retentionCommand,
+      load: async () => (await import("../cli/commands/retention.ts")).retentionCommand,
     },
     trim: {
       summary: "Delete all entries before a given index",
-      load: async () => (await import("./commands/trim.ts")).trimCommand,
+      load: async () => (await import("../cli/commands/trim.ts")).trimCommand,
     },
     backup: {
       summary: "Back up the log incrementally to a directory",
-      load: async () => (await import("./commands/backup.ts")).backupCommand,
+      load: async () => (await import("../cli/commands/backup.ts")).backupCommand,
     },
     restore: {
       summary: "Create a new cluster from a backup",
-      load: async () => (await import("./commands/restore.ts")).restoreCommand,
+      load: async () => (await import("../cli/commands/restore.ts")).restoreCommand,
     },
     recover: {
       summary: "Create a new cluster from a surviving node (may lose data)",
-      load: async () => (await import("./commands/recover.ts")).recoverCommand,
+      load: async () => (await import("../cli/commands/recover.ts")).recoverCommand,
     },
     resume: {
       summary: "Return to the original cluster after a restore or recovery",
-      load: async () => (await import("./commands/resume.ts")).resumeCommand,
+      load: async () => (await import("../cli/commands/resume.ts")).resumeCommand,
     },
     verify: {
       summary: "Check a data directory or backup for corruption",
-      load: async () => (await import("./commands/verify.ts")).verifyCommand,
+      load: async () => (await import("../cli/commands/verify.ts")).verifyCommand,
     },
     wipe: {
       summary: "Delete the data of a stopped node",
-      load: async () => (await import("./commands/wipe.ts")).wipeCommand,
+      load: async () => (await import("../cli/commands/wipe.ts")).wipeCommand,
     },
   },
   Tools: {
     http: {
       summary: "Serve the HTTP API",
-      load: async () => (await import("./commands/http.ts")).httpCommand,
+      load: async () => (await import("../cli/commands/http.ts")).httpCommand,
     },
     bench: {
       summary: "Measure the throughput and latency of a running cluster",
-      load: async () => (await import("./commands/bench.ts")).benchCommand,
+      load: async () => (await import("../cli/commands/bench.ts")).benchCommand,
     },
     completion: {
       summary: "Print a shell completion script",
-      load: async () =>
-        (await import("./commands/completion.ts")).createCompletionCommand(loadAllCommands),
+      load: async () => (await import("./completion.ts")).createCompletionCommand(loadAllCommands),
     },
     version: {
       summary: "Print version information",
-      load: async () => (await import("./commands/version.ts")).versionCommand,
+      load: async () => (await import("../cli/commands/version.ts")).versionCommand,
     },
   },
 };
