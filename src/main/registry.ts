@@ -91,27 +91,27 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     backup: {
       summary: "Back up the log incrementally to a directory",
-      load: async () => (await import("../cli/commands/backup.ts")).backupCommand,
+      load: async () => (await import("../backup/commands/backup.ts")).backupCommand,
     },
     restore: {
       summary: "Create a new cluster from a backup",
-      load: async () => (await import("../cli/commands/restore.ts")).restoreCommand,
+      load: async () => (await import("../backup/commands/restore.ts")).restoreCommand,
     },
     recover: {
       summary: "Create a new cluster from a surviving node (may lose data)",
-      load: async () => (await import("../cli/commands/recover.ts")).recoverCommand,
+      load: async () => (await import("../backup/commands/recover.ts")).recoverCommand,
     },
     resume: {
       summary: "Return to the original cluster after a restore or recovery",
-      load: async () => (await import("../cli/commands/resume.ts")).resumeCommand,
+      load: async () => (await import("../backup/commands/resume.ts")).resumeCommand,
     },
     verify: {
       summary: "Check a data directory or backup for corruption",
-      load: async () => (await import("../cli/commands/verify.ts")).verifyCommand,
+      load: async () => (await import("../backup/commands/verify.ts")).verifyCommand,
     },
     wipe: {
       summary: "Delete the data of a stopped node",
-      load: async () => (await import("../cli/commands/wipe.ts")).wipeCommand,
+      load: async () => (await import("../backup/commands/wipe.ts")).wipeCommand,
     },
   },
   Tools: {

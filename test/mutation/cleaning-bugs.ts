@@ -50,7 +50,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
   {
     name: "backup-drops-previous-state",
     description: "A backup cleans its history as soon as it has a new complete state.",
-    file: "src/tools/recovery/backup.ts",
+    file: "src/backup/rules/backup.ts",
     find: "await limitHistory(writer, firstNeeded, options)",
     replace: "await limitHistory(writer, firstNeeded && firstIndexOfLastState(disk), options)",
     detectedBy: [BACKUP_TEST],
@@ -58,7 +58,7 @@ export const CLEANING_BUGS: readonly Bug[] = [
   {
     name: "backup-skips-trimmed-user-entries",
     description: "A backup continues although the cluster has trimmed user entries that it lacks.",
-    file: "src/tools/recovery/backup.ts",
+    file: "src/backup/rules/backup.ts",
     find: "report.lastTrimmedClientIndex <= writer.lastIndex",
     replace: "report.lastTrimmedClientIndex <= report.lastIndex",
     detectedBy: [BACKUP_TEST],

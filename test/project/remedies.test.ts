@@ -203,10 +203,10 @@ function hasPlainWipe(text: string): boolean {
  * the messages of the diagnostics one by one.
  */
 const FILES_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
-  "the errors of the command itself": ["cli/commands/wipe.ts"],
-  "data that cannot be copied": ["cli/recovery/old-data.ts"],
+  "the errors of the command itself": ["backup/commands/wipe.ts"],
+  "data that cannot be copied": ["backup/commands/old-data.ts"],
   "a node without entries, or a log that the user gives up on purpose": [
-    "cli/commands/restore.ts",
+    "backup/commands/restore.ts",
     "cli/up/other-data.ts",
     "diagnostics/directory-errors.ts",
     "diagnostics/messages/bootstrap.ts",

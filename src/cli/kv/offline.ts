@@ -14,7 +14,7 @@ import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import type { RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
 import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import { incompleteReasonOf } from "../../formats/store-log.ts";
-import { findUnfinishedRun } from "../../tools/recovery/completeness.ts";
+import { findUnfinishedRun } from "../../offline/completeness.ts";
 import {
   type Deletion,
   findDeletion,
@@ -23,7 +23,7 @@ import {
   type LogSteps,
   mergeIntervals,
   type RevisionInterval,
-} from "../../tools/recovery/offline-store.ts";
+} from "../../offline/offline-store.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";

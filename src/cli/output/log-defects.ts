@@ -3,7 +3,7 @@
 import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount, formatSize, lines } from "../../diagnostics/format.ts";
-import type { LogDefect, StoreSummary, UnfinishedRun } from "../../tools/recovery/completeness.ts";
+import type { LogDefect, StoreSummary, UnfinishedRun } from "../../offline/completeness.ts";
 import { MANIFEST_FILE } from "../../storage/recovery/manifest.ts";
 import {
   formatIncompleteSummary,

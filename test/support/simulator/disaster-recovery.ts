@@ -16,7 +16,7 @@ import { HEALTHY_LINK } from "../../../src/teaching/simulator/network.ts";
 import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import { SafetyChecker } from "../../../src/teaching/simulator/safety-checker.ts";
 import { tryReadIdentity } from "../../../src/storage/directory/identity.ts";
-import type { LogCorruption } from "../../../src/tools/recovery/types.ts";
+import type { LogCorruption } from "../../../src/backup/rules/types.ts";
 import type { FaultyCluster } from "./faulty-cluster.ts";
 import type { FaultyMachine } from "./faulty-machine.ts";
 import { appendTrim, trimLimitOf } from "./nemesis/admin.ts";

@@ -2,13 +2,13 @@
 
 import type { Disk } from "../../../src/base/os/disk.ts";
 import { runToCompletion } from "../../../src/base/steps.ts";
-import { backUp, type BackupOptions } from "../../../src/tools/recovery/backup.ts";
-import { runRecovery } from "../../../src/tools/recovery/recover.ts";
+import { backUp, type BackupOptions } from "../../../src/backup/rules/backup.ts";
+import { runRecovery } from "../../../src/backup/rules/recover.ts";
 import type {
   RecoveryHost,
   RecoveryOptions,
   RecoveryOutcome,
-} from "../../../src/tools/recovery/types.ts";
+} from "../../../src/backup/rules/types.ts";
 import { entropyOf } from "../../../src/teaching/simulator/random-streams.ts";
 import { inspectDisk } from "../../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";

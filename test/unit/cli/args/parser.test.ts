@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
-import { backupCommand } from "../../../../src/cli/commands/backup.ts";
+import { backupCommand } from "../../../../src/backup/commands/backup.ts";
 import { lockCommand } from "../../../../src/cli/commands/lock.ts";
 import { logCommand } from "../../../../src/cli/commands/log.ts";
 import { sendCommand } from "../../../../src/cli/commands/send.ts";

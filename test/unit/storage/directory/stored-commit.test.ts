@@ -11,7 +11,7 @@ import { inspectDisk } from "../../../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../../../src/storage/offline/verify.ts";
 import { recover } from "../../../../src/storage/recovery/restore.ts";
-import { isJustRecovered } from "../../../../src/tools/recovery/checks.ts";
+import { isJustRecovered } from "../../../../src/backup/rules/checks.ts";
 import { FakeDisk } from "../../../support/storage/fake-disk.ts";
 import {
   appendAndFlush,

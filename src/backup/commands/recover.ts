@@ -31,13 +31,8 @@ import {
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { logIdOf } from "../../formats/cluster-id.ts";
 import { successorStartIndex } from "../../formats/successor.ts";
-import {
-  compareLogs,
-  isSurvivor,
-  type LogEnd,
-  reportsWithSameLog,
-} from "../../tools/recovery/checks.ts";
-import { runRecovery } from "../../tools/recovery/recover.ts";
+import { compareLogs, isSurvivor, type LogEnd, reportsWithSameLog } from "../rules/checks.ts";
+import { runRecovery } from "../rules/recover.ts";
 import type {
   LogCorruption,
   RecoveryHost,
@@ -45,16 +40,16 @@ import type {
   RecoveryRefusal,
   RemainingNodes,
   Survivor,
-} from "../../tools/recovery/types.ts";
+} from "../rules/types.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { type Inspection, isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
-import { stopNode } from "../cluster/stop-node.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import { type CommandContext, type RaftCommand, formatRetryCommand } from "../command.ts";
-import { promptUser } from "../confirmation.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { stopNode } from "../../cli/cluster/stop-node.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import { type CommandContext, type RaftCommand, formatRetryCommand } from "../../cli/command.ts";
+import { promptUser } from "../../cli/confirmation.ts";
+import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
 import {
   checkDataFormat,
   checkNoRemoteHolder,
@@ -66,26 +61,26 @@ import {
   filterRunningNodes,
   readLocalNode,
   nodeRunningError,
-} from "../host/local-nodes.ts";
-import { withCorruptionReport } from "../host/offline-log.ts";
+} from "../../cli/host/local-nodes.ts";
+import { withCorruptionReport } from "../../cli/host/offline-log.ts";
 import {
   listOtherCandidates,
   readChosenDirectory,
   unclearDirectoryError,
-} from "../host/other-candidates.ts";
-import { wrongClockError } from "../recovery/successor-clock.ts";
-import { formatOnlyMember, formatSuccessorSteps } from "../recovery/successor-steps.ts";
-import { formatIgnoredNeighbor } from "../recovery/neighbors.ts";
-import { formatLostCopies } from "../output/log-defects.ts";
-import { formatLostRevocations } from "../output/revocations.ts";
-import { formatDiagnosticParagraphs } from "../output/status-table.ts";
+} from "./other-candidates.ts";
+import { wrongClockError } from "./successor-clock.ts";
+import { formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
+import { formatIgnoredNeighbor } from "./neighbors.ts";
+import { formatLostCopies } from "../../cli/output/log-defects.ts";
+import { formatLostRevocations } from "../../cli/output/revocations.ts";
+import { formatDiagnosticParagraphs } from "../../cli/output/status-table.ts";
 import {
   withClearAdvice,
   formatComplete,
   formatIncompleteSummary,
   formatSnapshotStep,
   successorAdvice,
-} from "../output/store-in-log.ts";
+} from "../../cli/output/store-in-log.ts";
 
 const SPLIT_BRAIN_WARNING =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";

@@ -1,8 +1,8 @@
 /** Tests the check that keeps a machine which is off its network from recovering a cluster. */
 
 import { describe, expect, it } from "vitest";
-import { checkNetwork } from "../../../../src/tools/recovery/checks.ts";
-import type { RemainingNodes } from "../../../../src/tools/recovery/types.ts";
+import { checkNetwork } from "../../../../src/backup/rules/checks.ts";
+import type { RemainingNodes } from "../../../../src/backup/rules/types.ts";
 
 const NETMASK = {
   128: "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff",

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { CommandClient } from "../../../../src/cli/cluster/with-client.ts";
-import { recoverCluster } from "../../../../src/cli/commands/recover.ts";
+import { recoverCluster } from "../../../../src/backup/commands/recover.ts";
 import { lockDataDirectory } from "../../../../src/cli/host/local-nodes.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import { systemClock } from "../../../../src/base/os/clock.ts";

@@ -1,7 +1,7 @@
 /** Tests how `raft backup` reads the log from a simulated cluster. */
 
 import { describe, expect, it } from "vitest";
-import { readMissingPages, readRecordPages } from "../../../../src/tools/recovery/backup.ts";
+import { readMissingPages, readRecordPages } from "../../../../src/backup/rules/backup.ts";
 import type { RaftClient } from "../../../../src/client/client.ts";
 import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
 import { createClientWithEntries } from "../../../support/client/connect-client.ts";

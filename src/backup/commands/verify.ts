@@ -10,7 +10,7 @@ import { formatCorruption, rejoinAdvice } from "../../diagnostics/directory-erro
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { CorruptionError, type Disk } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { checkCompleteness, type Completeness } from "../../tools/recovery/completeness.ts";
+import { checkCompleteness, type Completeness } from "../../offline/completeness.ts";
 import { findMissingCopies } from "../../storage/offline/inspect.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import {
@@ -19,22 +19,22 @@ import {
   verifyInSteps,
 } from "../../storage/offline/verify.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag } from "../args/options.ts";
-import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import { EXIT, type ExitCode } from "../exit-codes.ts";
-import { findNodesWithData } from "../host/data-search.ts";
-import { listDefaultNodes, type LocalNode } from "../host/local-nodes.ts";
-import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../host/offline-log.ts";
-import { listOtherCandidates } from "../host/other-candidates.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag } from "../../cli/args/options.ts";
+import { readSpecifiedCluster, TARGET_FLAGS } from "../../cli/cluster/target.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { findNodesWithData } from "../../cli/host/data-search.ts";
+import { listDefaultNodes, type LocalNode } from "../../cli/host/local-nodes.ts";
+import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../../cli/host/offline-log.ts";
+import { listOtherCandidates } from "./other-candidates.ts";
 import {
   formatMissingCopies,
   formatStoreSummary,
   formatVerifyDefect,
-} from "../output/log-defects.ts";
-import { formatVerifyLoss } from "../output/lost-state-machines.ts";
-import { type Column, left, formatPlainTable } from "../output/table.ts";
+} from "../../cli/output/log-defects.ts";
+import { formatVerifyLoss } from "./lost-state-machines.ts";
+import { type Column, left, formatPlainTable } from "../../cli/output/table.ts";
 
 const CATCH_UP_ADVICE =
   "Start the node, and it receives the rest from the leader. Until then, use another node for a recovery.";

@@ -18,22 +18,22 @@ import { randomId, systemEntropy } from "../../base/os/entropy.ts";
 import { makeDirectory, maybeRemoveDirectory } from "../../base/os/file-system.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
-import { backUp, type BackupRefusal, type BackupResult } from "../../tools/recovery/backup.ts";
+import { backUp, type BackupRefusal, type BackupResult } from "../rules/backup.ts";
 import { isIncomplete } from "../../storage/offline/inspect.ts";
 import { ConcurrentBackupError } from "../../storage/recovery/pending-segment.ts";
-import { FLAGS } from "../args/options.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { checkDataFormat } from "../host/local-nodes.ts";
-import { CORRUPT_BACKUP_ADVICE } from "../host/offline-log.ts";
+import { FLAGS } from "../../cli/args/options.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
+import { checkDataFormat } from "../../cli/host/local-nodes.ts";
+import { CORRUPT_BACKUP_ADVICE } from "../../cli/host/offline-log.ts";
 import {
   formatComplete,
   formatIncompleteSummary,
   incompleteBackupAdvice,
   runningClusterAdvice,
-} from "../output/store-in-log.ts";
-import { formatRange } from "../output/retained-log.ts";
+} from "../../cli/output/store-in-log.ts";
+import { formatRange } from "../../cli/output/retained-log.ts";
 
 const NEW_DIRECTORY_ADVICE =
   "Leave the existing directory as it is, and back up to a new, empty directory.";

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { formatDirectoryReport } from "../../../../src/cli/commands/verify.ts";
+import { formatDirectoryReport } from "../../../../src/backup/commands/verify.ts";
 import { findNodesUnder } from "../../../../src/cli/host/data-search.ts";
 import type { FileReport } from "../../../../src/storage/offline/verify.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";

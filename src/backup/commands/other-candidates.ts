@@ -13,9 +13,9 @@ import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { OFF } from "../../client/lookup/variables.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { type CommandContext, formatRetryCommand } from "../command.ts";
-import { UsageError } from "../exit-codes.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { type CommandContext, formatRetryCommand } from "../../cli/command.ts";
+import { UsageError } from "../../cli/exit-codes.ts";
 
 /**
  * Returns the data directory that the user has chosen: the path in `--data-dir` or RAFT_DATA_DIR,

@@ -25,14 +25,14 @@ import {
   inspect,
   inspectStore,
 } from "../../storage/offline/real-directory.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
-import { parseNodeIdOr } from "../args/values.ts";
-import { readSpecifiedCluster, TARGET_FLAGS } from "../cluster/target.ts";
-import { type CommandContext, formatRetryCommand, type RaftCommand } from "../command.ts";
-import { confirmAction } from "../confirmation.ts";
-import { CommandError, UsageError } from "../exit-codes.ts";
-import { findNodesUnder } from "../host/data-search.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { parseNodeIdOr } from "../../cli/args/values.ts";
+import { readSpecifiedCluster, TARGET_FLAGS } from "../../cli/cluster/target.ts";
+import { type CommandContext, formatRetryCommand, type RaftCommand } from "../../cli/command.ts";
+import { confirmAction } from "../../cli/confirmation.ts";
+import { CommandError, UsageError } from "../../cli/exit-codes.ts";
+import { findNodesUnder } from "../../cli/host/data-search.ts";
 import {
   checkNoRemoteHolder,
   findLocalNodes,
@@ -46,16 +46,16 @@ import {
   filterRunningNodes,
   nodeRunningError,
   type LocalNode,
-} from "../host/local-nodes.ts";
-import { withLookupErrors } from "../host/lookup-failure.ts";
+} from "../../cli/host/local-nodes.ts";
+import { withLookupErrors } from "../../cli/host/lookup-failure.ts";
 import {
   type Candidate,
   listOtherCandidates,
   readChosenDirectory,
   unclearDirectoryError,
   withDistinctDirectories,
-} from "../host/other-candidates.ts";
-import { saveOldData } from "../recovery/old-data.ts";
+} from "./other-candidates.ts";
+import { saveOldData } from "./old-data.ts";
 
 /** The declaration of `raft wipe`. */
 export const wipeCommand: RaftCommand = {

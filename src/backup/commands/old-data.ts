@@ -17,9 +17,9 @@ import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { ShortLogError } from "../../storage/offline/short-log.ts";
 import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
-import { readLocalIdentity } from "../host/local-nodes.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT } from "../../cli/exit-codes.ts";
+import { readLocalIdentity } from "../../cli/host/local-nodes.ts";
 
 /**
  * Copies a data directory, whose lock the caller holds, and syncs the copy.

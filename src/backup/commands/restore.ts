@@ -31,12 +31,12 @@ import { isRegularFile, isSameFile } from "../../base/os/file-system.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
 import { startsSuccessorCluster } from "../../formats/record.ts";
-import { mayBeOwnCluster } from "../../tools/recovery/checks.ts";
+import { mayBeOwnCluster } from "../rules/checks.ts";
 import {
   checkCompleteness,
   type Completeness,
   findUnfinishedRun,
-} from "../../tools/recovery/completeness.ts";
+} from "../../offline/completeness.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";
@@ -54,13 +54,13 @@ import {
 } from "../../client/lookup/custom-directories.ts";
 import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
-import { parseIndex, parseNodeId } from "../args/values.ts";
-import { earlySuggestions } from "../cluster/target.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import { type CommandContext, formatRetryCommand, type RaftCommand } from "../command.ts";
-import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag, FLAGS, pickFlags } from "../../cli/args/options.ts";
+import { parseIndex, parseNodeId } from "../../cli/args/values.ts";
+import { earlySuggestions } from "../../cli/cluster/target.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import { type CommandContext, formatRetryCommand, type RaftCommand } from "../../cli/command.ts";
+import { CommandError, type ExitCode, EXIT } from "../../cli/exit-codes.ts";
 import {
   checkDataFormat,
   checkNoRemoteHolder,
@@ -69,33 +69,33 @@ import {
   findLocalNodes,
   readLocalIdentity,
   lockDataDirectory,
-} from "../host/local-nodes.ts";
+} from "../../cli/host/local-nodes.ts";
 import {
   type OfflineSource,
   openOfflineLog,
   runLogSteps,
   withCorruptionReport,
-} from "../host/offline-log.ts";
+} from "../../cli/host/offline-log.ts";
 import {
   listOtherCandidates,
   readChosenDirectory,
   unclearDirectoryError,
   withDistinctDirectories,
-} from "../host/other-candidates.ts";
-import { saveOldData } from "../recovery/old-data.ts";
-import { suggestSaveDirectory } from "../host/save-directory.ts";
-import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../host/paths.ts";
-import { checkSuccessorClock } from "../recovery/successor-clock.ts";
-import { formatOnlyMember, formatSuccessorSteps } from "../recovery/successor-steps.ts";
-import { formatIgnoredNeighbor } from "../recovery/neighbors.ts";
+} from "./other-candidates.ts";
+import { saveOldData } from "./old-data.ts";
+import { suggestSaveDirectory } from "../../cli/host/save-directory.ts";
+import { findPackagedService, isUserDataDirectory, SERVICE_USER } from "../../cli/host/paths.ts";
+import { checkSuccessorClock } from "./successor-clock.ts";
+import { formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
+import { formatIgnoredNeighbor } from "./neighbors.ts";
 import {
   formatLostCopies,
   formatRestoreDefect,
   formatUnfinishedRun,
-} from "../output/log-defects.ts";
-import { formatRestoreLoss } from "../output/lost-state-machines.ts";
-import { formatLostRevocations } from "../output/revocations.ts";
-import { formatComplete } from "../output/store-in-log.ts";
+} from "../../cli/output/log-defects.ts";
+import { formatRestoreLoss } from "./lost-state-machines.ts";
+import { formatLostRevocations } from "../../cli/output/revocations.ts";
+import { formatComplete } from "../../cli/output/store-in-log.ts";
 
 /** The declaration of `raft restore`. */
 export const restoreCommand: RaftCommand = {

@@ -15,13 +15,13 @@ import { familyOfNode } from "../../formats/hello.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";
 import type { Response } from "../../formats/responses.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
-import { FLAGS } from "../args/options.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import { promptUser } from "../confirmation.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { readLocalIdentity, findLocalNodes } from "../host/local-nodes.ts";
-import { suggestSaveDirectory } from "../host/save-directory.ts";
+import { FLAGS } from "../../cli/args/options.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { promptUser } from "../../cli/confirmation.ts";
+import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
+import { readLocalIdentity, findLocalNodes } from "../../cli/host/local-nodes.ts";
+import { suggestSaveDirectory } from "../../cli/host/save-directory.ts";
 
 /**
  * The maximum number of resume requests to one node. A node responds with "busy" while it has had

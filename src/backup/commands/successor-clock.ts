@@ -3,9 +3,9 @@
 import { advice } from "../../diagnostics/format.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { findClockProblem } from "../../tools/recovery/successor-clock.ts";
-import { type CommandContext, formatRetryCommand } from "../command.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
+import { findClockProblem } from "../rules/successor-clock.ts";
+import { type CommandContext, formatRetryCommand } from "../../cli/command.ts";
+import { CommandError, EXIT } from "../../cli/exit-codes.ts";
 
 /**
  * Compares this machine's clock with the last entry of the log in `directory`.

@@ -3,7 +3,7 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { chooseNodes, wipeCommand } from "../../../../src/cli/commands/wipe.ts";
+import { chooseNodes, wipeCommand } from "../../../../src/backup/commands/wipe.ts";
 import { recordCustomDirectory } from "../../../../src/client/lookup/custom-directories.ts";
 import { HARD_STATE_FILE } from "../../../../src/storage/directory/hard-state.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
