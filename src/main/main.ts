@@ -198,7 +198,7 @@ async function runAsStoreService(rest: readonly string[]): Promise<number> {
       "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd.",
       false,
     );
-  const { serveCommand } = await import("../cli/kv/serve.ts");
+  const { serveCommand } = await import("../kv/commands/serve.ts");
   return runCommand(serveCommand, `${executable} kv serve`, rest);
 }
 

@@ -29,7 +29,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     kv: {
       summary: "Read, write and watch the key-value store",
-      load: async () => (await import("../cli/commands/kv.ts")).kvCommand,
+      load: async () => (await import("../kv/commands/kv.ts")).kvCommand,
     },
     lock: {
       summary: "Run a command while holding a cluster-wide lock",

@@ -3,7 +3,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { assert, describe, expect, it, onTestFinished, vi } from "vitest";
-import { kvCommand } from "../../src/cli/commands/kv.ts";
+import { kvCommand } from "../../src/kv/commands/kv.ts";
 import { encodeCommand } from "../../src/formats/kv/commands.ts";
 import { Store } from "../../src/kv/store/store.ts";
 import { fakeCommandContext, fakeHost } from "../support/cli/fake-command-context.ts";

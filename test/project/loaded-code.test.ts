@@ -20,7 +20,7 @@ const PARTS = {
   client: /^src\/client\/client\.ts/,
   node: /^src\/(node\/node|raft\/core|storage\/log\/writer)\.ts/,
   logger: /consola/,
-  store: /^src\/kv\//,
+  store: /^src\/kv\/(?!commands\/)/,
   servers: /^src\/(tools\/http|web|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
   tls: /@peculiar|^node:tls/,
   metrics: /prom-client/,

@@ -6,14 +6,14 @@ import { findAll, stripCommentsAndStrings } from "./source-text.ts";
 /** The rules. oxlint's `no-restricted-imports` does not distinguish static and dynamic imports. */
 export const SYNTAX_RULES: readonly Rule[] = [
   {
-    title: "src/cli loads src/kv only on demand",
-    check: forEachFile(/^src\/cli\/.*\.ts$/, (text) =>
-      findAll(text, /^(import|export) (?!type )[^;]*\.\.\/kv\/(run|etcd|server|store)[^;]*;/gm),
+    title: "the commands of src/kv load the store only on demand",
+    check: forEachFile(/^src\/kv\/commands\/.*\.ts$/, (text) =>
+      findAll(text, /^(import|export) (?!type )[^;]*"\.\.\/(run|etcd|server|store)[^;]*;/gm),
     ),
-    invalid: [{ "src/cli/a.ts": 'import {\n  a,\n  type B,\n} from "../kv/run.ts";' }],
+    invalid: [{ "src/kv/commands/a.ts": 'import {\n  a,\n  type B,\n} from "../run.ts";' }],
     valid: [
-      { "src/cli/a.ts": 'import type { A } from "../kv/run.ts";' },
-      { "src/cli/a.ts": 'const { a } = await import("../kv/run.ts");' },
+      { "src/kv/commands/a.ts": 'import type { A } from "../run.ts";' },
+      { "src/kv/commands/a.ts": 'const { a } = await import("../run.ts");' },
     ],
   },
   {

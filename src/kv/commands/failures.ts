@@ -7,9 +7,9 @@ import type { KvEntry } from "../../client/kv/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
-import { formatBytes } from "../output/entries.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import { CommandError, EXIT } from "../../cli/exit-codes.ts";
+import { formatBytes } from "../../cli/output/entries.ts";
 import { formatRangeOptions, type KvRequest } from "./request.ts";
 
 /** The maximum number of terminal columns of a value that an error message repeats. */

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
-import { kvCommand } from "../../../../src/cli/commands/kv.ts";
-import { readKvRequest } from "../../../../src/cli/kv/request.ts";
+import { kvCommand } from "../../../../src/kv/commands/kv.ts";
+import { readKvRequest } from "../../../../src/kv/commands/request.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 async function read(line: string) {

@@ -6,10 +6,10 @@ import { isRaftError, type RaftError } from "../../client/errors.ts";
 import type { KvClient, KvWriteOptions } from "../../client/kv/types.ts";
 import { advice, formatCount, formatSize, labeled, lines } from "../../diagnostics/format.ts";
 import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
-import { inheritedFence } from "../cluster/inherited-cluster.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
+import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { ImportProgress } from "./import-progress.ts";
 import {
   type CheckedList,

@@ -3,10 +3,10 @@
 import { printableJson } from "../../base/text.ts";
 import { lines } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { confirmAction, reportCluster } from "../confirmation.ts";
-import { EXIT, type ExitCode } from "../exit-codes.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { confirmAction, reportCluster } from "../../cli/confirmation.ts";
+import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import type { KvRequest } from "./request.ts";
 
 /** Empties the key-value store, after confirmation. */

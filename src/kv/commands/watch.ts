@@ -3,10 +3,10 @@
 import { printableJson } from "../../base/text.ts";
 import { eventJson } from "../../client/json.ts";
 import type { KvClient, KvEvent } from "../../client/kv/types.ts";
-import type { CommandContext } from "../command.ts";
-import { EXIT, type ExitCode } from "../exit-codes.ts";
-import { formatBytes } from "../output/entries.ts";
-import type { Terminal } from "../output/terminal.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { formatBytes } from "../../cli/output/entries.ts";
+import type { Terminal } from "../../cli/output/terminal.ts";
 import { formatListedValue } from "./keys.ts";
 import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
 

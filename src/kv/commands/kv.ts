@@ -4,16 +4,16 @@ import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
-import { customFlag, FLAGS, pickFlags } from "../args/options.ts";
-import { inheritedFence } from "../cluster/inherited-cluster.ts";
-import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
-import type { RaftCommand } from "../command.ts";
-import { clearStore } from "../kv/clear.ts";
-import { explainKvError } from "../kv/failures.ts";
-import { defragment, deleteKeys, getKeys, putKey } from "../kv/operations.ts";
-import { showOrSetQuota } from "../kv/quota.ts";
-import { KV_ARGUMENTS, readKvRequest } from "../kv/request.ts";
-import { watchKeys } from "../kv/watch.ts";
+import { customFlag, FLAGS, pickFlags } from "../../cli/args/options.ts";
+import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
+import { CLIENT_FLAGS, withClient } from "../../cli/cluster/with-client.ts";
+import type { RaftCommand } from "../../cli/command.ts";
+import { clearStore } from "./clear.ts";
+import { explainKvError } from "./failures.ts";
+import { defragment, deleteKeys, getKeys, putKey } from "./operations.ts";
+import { showOrSetQuota } from "./quota.ts";
+import { KV_ARGUMENTS, readKvRequest } from "./request.ts";
+import { watchKeys } from "./watch.ts";
 
 const DASH_ADVICE =
   'To use a key or a value that starts with a dash, put "--" after all options and before the key.';
@@ -189,11 +189,11 @@ export const kvCommand: RaftCommand = {
     const offlineDirectory = args.text("offline");
     if (offlineDirectory !== null) {
       args.throwIfInvalid();
-      const { getKeysOffline } = await import("../kv/offline.ts");
+      const { getKeysOffline } = await import("./offline.ts");
       return getKeysOffline(request, offlineDirectory, context);
     }
     if (action === "import") {
-      const { importFile } = await import("../kv/import.ts");
+      const { importFile } = await import("./import.ts");
       return withClient(args, context, (client) => importFile(request, client, context), {
         defaultTimeoutMs: IMPORT_TIMEOUT_MS,
         reportsLongWait: false,

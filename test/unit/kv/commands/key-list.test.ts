@@ -2,7 +2,7 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseKeyList, toTransactions } from "../../../../src/cli/kv/key-list.ts";
+import { parseKeyList, toTransactions } from "../../../../src/kv/commands/key-list.ts";
 import { fieldJson } from "../../../../src/client/json.ts";
 import { printableJson } from "../../../../src/base/text.ts";
 import { toCommand, toTxn } from "../../../../src/client/kv/conversions.ts";

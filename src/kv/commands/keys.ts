@@ -2,8 +2,8 @@
 
 import { formatSize } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import { formatBytes } from "../output/entries.ts";
-import type { Terminal } from "../output/terminal.ts";
+import { formatBytes } from "../../cli/output/entries.ts";
+import type { Terminal } from "../../cli/output/terminal.ts";
 
 /** The size of the largest value that a terminal shows in full. It fills half of a small screen. */
 const MAX_SHOWN_VALUE_BYTES = 1_000;

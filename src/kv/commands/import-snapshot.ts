@@ -6,19 +6,19 @@ import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
 import { randomSenderId } from "../../base/os/entropy.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
-import type { ImportErrorCode } from "../../kv/etcd/snapshot-file/errors.ts";
-import type { ImportPhase } from "../../kv/etcd/snapshot-file/importer.ts";
-import type { SnapshotSummary } from "../../kv/etcd/snapshot-file/reader.ts";
+import type { ImportErrorCode } from "../etcd/snapshot-file/errors.ts";
+import type { ImportPhase } from "../etcd/snapshot-file/importer.ts";
+import type { SnapshotSummary } from "../etcd/snapshot-file/reader.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
 import type { DiskFile } from "../../base/os/disk.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { requiredQuotaBytes, type RevisionRange } from "../../formats/kv/import.ts";
 import { MAX_QUOTA_BYTES } from "../../formats/kv/limits.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { tryInspect } from "../host/local-nodes.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { tryInspect } from "../../cli/host/local-nodes.ts";
 import { ImportProgress } from "./import-progress.ts";
 import type { KvRequest } from "./request.ts";
 
@@ -42,9 +42,9 @@ export async function importSnapshot(
 ): Promise<ExitCode> {
   const { client, suggestions } = commandClient;
   // Load this code only now, because the import of a list does not need it.
-  const { ImportError } = await import("../../kv/etcd/snapshot-file/errors.ts");
-  const { Importer } = await import("../../kv/etcd/snapshot-file/importer.ts");
-  const { SnapshotFile } = await import("../../kv/etcd/snapshot-file/reader.ts");
+  const { ImportError } = await import("../etcd/snapshot-file/errors.ts");
+  const { Importer } = await import("../etcd/snapshot-file/importer.ts");
+  const { SnapshotFile } = await import("../etcd/snapshot-file/reader.ts");
   const { clock, signal } = context;
   const path = request.key;
   const progress = new ImportProgress(context);

@@ -5,23 +5,23 @@
 
 import { formatAddress } from "../../base/hosts.ts";
 import { assert } from "../../base/assert.ts";
-import type { PortSharing, ReleaseCause } from "../../kv/etcd/port.ts";
-import type { StoreEvent } from "../../kv/run.ts";
+import type { PortSharing, ReleaseCause } from "../etcd/port.ts";
+import type { StoreEvent } from "../run.ts";
 import type { ParentStatus } from "../../tools/http/parent-node.ts";
 import { FileLock } from "../../base/os/file-lock.ts";
 import { loopbackId } from "../../base/os/loopback-id.ts";
 import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
-import { pickFlags } from "../args/options.ts";
-import { parseEtcdAddress } from "../args/values.ts";
-import { type ClusterTarget, readTarget } from "../cluster/target.ts";
-import type { CommandContext, ListedCommand } from "../command.ts";
-import { EXIT } from "../exit-codes.ts";
-import type { Logger } from "../output/logger.ts";
-import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../service/port-options.ts";
-import { prepareService } from "../service/service-command.ts";
-import { startTls } from "../service/service-tls.ts";
-import { createLocalUsers } from "../service/service-users.ts";
+import { pickFlags } from "../../cli/args/options.ts";
+import { parseEtcdAddress } from "../../cli/args/values.ts";
+import { type ClusterTarget, readTarget } from "../../cli/cluster/target.ts";
+import type { CommandContext, ListedCommand } from "../../cli/command.ts";
+import { EXIT } from "../../cli/exit-codes.ts";
+import type { Logger } from "../../cli/output/logger.ts";
+import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../../cli/service/port-options.ts";
+import { prepareService } from "../../cli/service/service-command.ts";
+import { startTls } from "../../cli/service/service-tls.ts";
+import { createLocalUsers } from "../../cli/service/service-users.ts";
 
 const RELEASE_MESSAGES: Readonly<Record<ReleaseCause, string>> = {
   "non-member": "leaving the etcd port to the other nodes, because this node is not a member",
@@ -60,7 +60,7 @@ export const serveCommand: ListedCommand = {
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
     const lockPath = args.text("port-lock");
-    const { StoreService } = await import("../../kv/run.ts");
+    const { StoreService } = await import("../run.ts");
     const service = await StoreService.start({
       port: port && {
         endpoint: port,

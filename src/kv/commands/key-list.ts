@@ -13,7 +13,7 @@ import { encodeCommand } from "../../formats/kv/commands.ts";
 import { type KeyString, toKeyString } from "../../formats/kv/keys.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.ts";
 import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
-import { formatBytes } from "../output/entries.ts";
+import { formatBytes } from "../../cli/output/entries.ts";
 
 /** The size of the largest list, in bytes. The command holds all of it in memory to check it. */
 export const MAX_LIST_BYTES = 100_000_000;

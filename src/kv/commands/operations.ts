@@ -7,11 +7,11 @@ import type { HeldLock } from "../../client/lock/keys.ts";
 import { advice, formatCount, labeled } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { confirmAction, reportCluster } from "../confirmation.ts";
-import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
-import { formatBytes } from "../output/entries.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { confirmAction, reportCluster } from "../../cli/confirmation.ts";
+import { CommandError, EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
+import { formatBytes } from "../../cli/output/entries.ts";
 import { formatListedValue } from "./keys.ts";
 import {
   formatPrefixHint,

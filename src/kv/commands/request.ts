@@ -8,10 +8,10 @@ import type { KvListOptions, KvPutOptions, KvSelector } from "../../client/kv/ty
 import { advice } from "../../diagnostics/format.ts";
 import { MAX_QUOTA_BYTES, MIN_QUOTA_BYTES } from "../../formats/kv/limits.ts";
 import { parseTtlSeconds } from "../../formats/kv/ttl.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { FLAGS } from "../args/options.ts";
-import { formatCommaHint } from "../args/parser.ts";
-import type { CommandContext } from "../command.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { FLAGS } from "../../cli/args/options.ts";
+import { formatCommaHint } from "../../cli/args/parser.ts";
+import type { CommandContext } from "../../cli/command.ts";
 
 /** The arguments that follow each subcommand. */
 export const KV_ARGUMENTS = {

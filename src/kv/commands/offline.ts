@@ -6,8 +6,8 @@ import { toEntry, toKeyRange, toListQuery, toRangeQuery } from "../../client/kv/
 import { readListPages } from "../../client/kv/list-pages.ts";
 import type { KvEntry, KvList } from "../../client/kv/types.ts";
 import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
-import { UnusableEntryError } from "../../kv/replica/errors.ts";
-import type { Store } from "../../kv/store/store.ts";
+import { UnusableEntryError } from "../replica/errors.ts";
+import type { Store } from "../store/store.ts";
 import { CorruptionError } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
@@ -25,10 +25,10 @@ import {
   type RevisionInterval,
 } from "../../offline/offline-store.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { type OfflineSource, openOfflineLog, runLogSteps } from "../host/offline-log.ts";
-import { formatUnfinishedRun } from "../output/log-defects.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { type OfflineSource, openOfflineLog, runLogSteps } from "../../cli/host/offline-log.ts";
+import { formatUnfinishedRun } from "../../cli/output/log-defects.ts";
 import { keyNotFoundError, printKeys, printValue } from "./operations.ts";
 import { formatRangeOptions, type KvRequest, listOptionsOf } from "./request.ts";
 

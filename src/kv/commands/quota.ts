@@ -8,9 +8,9 @@ import { formatSize, labeled, lines } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { formatStoreSize } from "../../diagnostics/messages/services.ts";
 import { diagnoseStoreMemory, neededMemoryBytes } from "../../diagnostics/service-health.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { EXIT, type ExitCode } from "../exit-codes.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import type { KvRequest } from "./request.ts";
 
 /** Changes or shows the quota, and warns about the nodes that have too little memory for it. */
