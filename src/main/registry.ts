@@ -77,7 +77,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     key: {
       summary: "Manage the cluster key and client certificates",
-      load: async () => (await import("../cli/commands/key.ts")).keyCommand,
+      load: async () => (await import("../keys/commands/key.ts")).keyCommand,
     },
   },
   "Data management": {

@@ -41,7 +41,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
   ],
   "the name of a command, without the arguments that it needs to run": [
     "cli/cluster/client-failure.ts: raft lock",
-    "cli/cluster/revocation-target.ts: raft key cert",
+    "keys/commands/revocation-target.ts: raft key cert",
     "cli/cluster/user-switch.ts: raft lock",
     "kv/commands/failures.ts: raft lock",
     "kv/commands/serve.ts: raft kv",

@@ -10,7 +10,7 @@ import { describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../../../src/base/os/clock.ts";
 import { DiskFailure } from "../../../../src/base/os/disk.ts";
 import { CommandError } from "../../../../src/cli/exit-codes.ts";
-import { replaceKeyFile } from "../../../../src/cli/host/key-rotation.ts";
+import { replaceKeyFile } from "../../../../src/keys/commands/key-rotation.ts";
 import { KeyWatcher } from "../../../../src/cli/up/key-watcher.ts";
 import { withEnvFile } from "../../../../src/client/lookup/env-file.ts";
 import { findKey } from "../../../../src/client/lookup/key-file.ts";

@@ -23,12 +23,12 @@ import { toKeyString } from "../../formats/kv/keys.ts";
 import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
 import { type CredentialPaths, parseCertificates, decodePem } from "../../service/tls/files.ts";
 import type { AccessLimits } from "../../service/tls/limits.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { DEFAULT_ETCD_PORT } from "../args/options.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { readUserFile } from "./user-file.ts";
-import { printPaths } from "../output/terminal.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { DEFAULT_ETCD_PORT } from "../../cli/args/options.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { readUserFile } from "../../cli/host/user-file.ts";
+import { printPaths } from "../../cli/output/terminal.ts";
 
 const MAX_CA_FILE_BYTES = 1 << 20;
 /**

@@ -17,13 +17,13 @@ import {
   type RevocationList,
 } from "../../formats/revocations.ts";
 import { hasCheckDigits } from "../../service/tls/serials.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { type CommandContext, formatRetryCommand } from "../command.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { diagnoseOpenPorts } from "../output/open-ports.ts";
-import { formatCertificate } from "../output/revocations.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { type CommandContext, formatRetryCommand } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { diagnoseOpenPorts } from "../../cli/output/open-ports.ts";
+import { formatCertificate } from "../../cli/output/revocations.ts";
 import { findDoubt, readRevocationTarget, type RevocationTarget } from "./revocation-target.ts";
-import { type CommandClient, withClient } from "./with-client.ts";
+import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
 
 /** The time for which the command waits for the servers. They normally need up to 1.5 s. */
 const CONFIRMATION_TIMEOUT_MS = 6_000;

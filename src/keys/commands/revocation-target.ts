@@ -9,8 +9,8 @@ import { authoritySecrets } from "../../service/tls/credentials.ts";
 import { parseCertificates, decodePem } from "../../service/tls/files.ts";
 import { hasCheckDigits, parseSerial, summarizeCertificate } from "../../service/tls/serials.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
-import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { readUserFile } from "../host/user-file.ts";
+import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
+import { readUserFile } from "../../cli/host/user-file.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
 /** The extended key usages "clientAuth" and "any" (RFC 5280 §4.2.1.12). */

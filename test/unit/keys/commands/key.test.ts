@@ -12,7 +12,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { keyCommand } from "../../../../src/cli/commands/key.ts";
+import { keyCommand } from "../../../../src/keys/commands/key.ts";
 import { findKey } from "../../../../src/client/lookup/key-file.ts";
 import { acquireLock } from "../../../../src/storage/directory/lock.ts";
 import { formatKeyFile } from "../../../../src/network/transport/key-file.ts";

@@ -20,14 +20,18 @@ import {
   isSameKey,
   withoutPreviousKey,
 } from "../../network/transport/key.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { fetchStatus } from "../cluster/fetch-status.ts";
-import { readTarget } from "../cluster/target.ts";
-import { type CommandClient, readClientSettings, withClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { SERVICE_USER } from "./paths.ts";
-import { printPaths } from "../output/terminal.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { fetchStatus } from "../../cli/cluster/fetch-status.ts";
+import { readTarget } from "../../cli/cluster/target.ts";
+import {
+  type CommandClient,
+  readClientSettings,
+  withClient,
+} from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { SERVICE_USER } from "../../cli/host/paths.ts";
+import { printPaths } from "../../cli/output/terminal.ts";
 
 /** The time for which `--finish` waits for the members to load a file that was just copied. */
 const LOAD_TIMEOUT_MS = 3_000;

@@ -41,23 +41,23 @@ import {
   withPreviousKey,
   type ClusterKey,
 } from "../../network/transport/key.ts";
-import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../args/options.ts";
-import { parseClusterName } from "../args/values.ts";
-import { earlySuggestions } from "../cluster/target.ts";
-import { CHANGE_FLAGS } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import { confirmAction } from "../confirmation.ts";
-import { CommandError, UsageError, type ExitCode } from "../exit-codes.ts";
-import { createClientCertificate, readCertificateRequest } from "../host/client-certificate.ts";
+import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../../cli/args/options.ts";
+import { parseClusterName } from "../../cli/args/values.ts";
+import { earlySuggestions } from "../../cli/cluster/target.ts";
+import { CHANGE_FLAGS } from "../../cli/cluster/with-client.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { confirmAction } from "../../cli/confirmation.ts";
+import { CommandError, UsageError, type ExitCode } from "../../cli/exit-codes.ts";
+import { createClientCertificate, readCertificateRequest } from "./client-certificate.ts";
 import {
   finishRotation,
   formatRotationSteps,
   formatServiceKeyAdvice,
   replaceKeyFile,
-} from "../host/key-rotation.ts";
-import { findLocalNodes, readOwnNodes } from "../host/local-nodes.ts";
-import { readUserFile } from "../host/user-file.ts";
-import { printPaths } from "../output/terminal.ts";
+} from "./key-rotation.ts";
+import { findLocalNodes, readOwnNodes } from "../../cli/host/local-nodes.ts";
+import { readUserFile } from "../../cli/host/user-file.ts";
+import { printPaths } from "../../cli/output/terminal.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
 const CLIENT_KEY_FILE_NAME = "client.key";
@@ -165,8 +165,7 @@ export const keyCommand: RaftCommand = {
     const isFinish = args.isEnabled("finish");
     if (isFinish && action !== "rotate")
       args.problems.push("--finish applies only to 'key rotate'");
-    if (action === "revoke")
-      return (await import("../cluster/revocation.ts")).runRevoke(args, context);
+    if (action === "revoke") return (await import("./revocation.ts")).runRevoke(args, context);
     if (args.isSpecified("undo")) args.problems.push("--undo applies only to 'key revoke'");
     args.throwIfInvalid();
     if (isFinish) return finishRotation(args, context);
