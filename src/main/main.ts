@@ -28,7 +28,7 @@ import {
   onTerminationSignal,
 } from "../base/os/signals.ts";
 import { ListenError } from "../service/listen.ts";
-import { WATCHDOG_ARGUMENT } from "../tools/lock-runner/watchdog-protocol.ts";
+import { WATCHDOG_ARGUMENT } from "../lock/watchdog-protocol.ts";
 import { ArgumentReader } from "../cli/args/argument-reader.ts";
 import { FLAG_VARIABLES } from "../cli/args/options.ts";
 import { inspectOptions, runStrictly } from "../cli/args/parser.ts";
@@ -52,7 +52,7 @@ import {
   formatWelcome,
 } from "./help/usage.ts";
 import { explainLookupError } from "../cli/host/lookup-failure.ts";
-import { explainSystemLimit } from "../cli/host/system-limits.ts";
+import { explainSystemLimit } from "../lock/commands/system-limits.ts";
 import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "../cli/host/paths.ts";
 import { openTerminal, type OutputFailure, VERBATIM } from "../cli/output/terminal.ts";
 import { COMMAND_NAMES, loadAllCommands, loadCommand } from "./registry.ts";
@@ -165,7 +165,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
 
 /** Runs the watchdog process that `raft lock` starts. */
 async function runAsWatchdog(): Promise<ExitCode> {
-  const { refuseCommands, runWatchdog } = await import("../tools/lock-runner/watchdog.ts");
+  const { refuseCommands, runWatchdog } = await import("../lock/watchdog.ts");
   if (process.send === undefined)
     throw new UsageError(
       `the watchdog is an internal process of "${context.executable} lock" and cannot be run directly`,

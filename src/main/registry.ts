@@ -33,7 +33,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     lock: {
       summary: "Run a command while holding a cluster-wide lock",
-      load: async () => (await import("../cli/commands/lock.ts")).lockCommand,
+      load: async () => (await import("../lock/commands/lock.ts")).lockCommand,
     },
     status: {
       summary: "Show the state of each node and the health of the cluster",

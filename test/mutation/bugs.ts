@@ -593,10 +593,10 @@ export const BUGS: readonly Bug[] = [
   {
     name: "command-outlives-lost-lock",
     description: "A command is not stopped when the cluster reports that its lock is lost.",
-    file: "src/tools/lock-runner/lock.ts",
+    file: "src/lock/lock.ts",
     find: "        command.handleLeaseLost();\n",
     replace: "",
-    detectedBy: ["test/unit/tools/lock-runner/lock.test.ts"],
+    detectedBy: ["test/unit/lock/lock.test.ts"],
   },
   {
     name: "http-proxy-counts-as-local",

@@ -25,7 +25,7 @@ const PARTS = {
   tls: /@peculiar|^node:tls/,
   metrics: /prom-client/,
   simulator: /^src\/teaching\/simulator\/(?!scenarios\/names)/,
-  supervisor: /^src\/tools\/lock-runner\/(?!watchdog-protocol)/,
+  supervisor: /^src\/lock\/(?!watchdog-protocol|commands\/)/,
   terminal: /^node:(readline|worker_threads)/,
 };
 

@@ -42,11 +42,11 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
   "the name of a command, without the arguments that it needs to run": [
     "cli/cluster/client-failure.ts: raft lock",
     "keys/commands/revocation-target.ts: raft key cert",
-    "cli/cluster/user-switch.ts: raft lock",
+    "lock/commands/user-switch.ts: raft lock",
     "kv/commands/failures.ts: raft lock",
     "kv/commands/serve.ts: raft kv",
     'main/main.ts: ${context.executable} lock" and cannot be run directly',
-    "cli/output/supervisor-messages.ts: raft lock",
+    "lock/commands/supervisor-messages.ts: raft lock",
     "cli/service/service-command.ts: raft up",
     "kv/etcd/transport/connections.ts: raft key cert",
     "kv/etcd/transport/json.ts: raft kv",

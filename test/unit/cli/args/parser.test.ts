@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
 import { backupCommand } from "../../../../src/backup/commands/backup.ts";
-import { lockCommand } from "../../../../src/cli/commands/lock.ts";
+import { lockCommand } from "../../../../src/lock/commands/lock.ts";
 import { logCommand } from "../../../../src/cli/commands/log.ts";
 import { sendCommand } from "../../../../src/cli/commands/send.ts";
 import { upCommand } from "../../../../src/cli/commands/up.ts";

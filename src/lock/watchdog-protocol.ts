@@ -1,8 +1,8 @@
 /** The messages and constants that the watchdog process and its parent process share. */
 
 import { constants } from "node:os";
-import type { Launch } from "../../base/os/posix/launch.ts";
-import type { TrackedProcess } from "../../base/os/posix/process-tracker.ts";
+import type { Launch } from "../base/os/posix/launch.ts";
+import type { TrackedProcess } from "../base/os/posix/process-tracker.ts";
 import type { ProcessEvent, RunResult } from "./types.ts";
 
 /** The hidden command-line argument that makes the raft executable run as a watchdog. */

@@ -11,16 +11,16 @@
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
-import type { Clock } from "../../base/os/clock.ts";
-import { systemEntropy } from "../../base/os/entropy.ts";
-import { type Launch, prepareLaunch, toByteString } from "../../base/os/posix/launch.ts";
-import { IS_LINUX } from "../../base/os/posix/libc.ts";
-import { ProcessTracker } from "../../base/os/posix/process-tracker.ts";
-import { adoptOrphans, listChildren, reapChildren } from "../../base/os/posix/process-tree.ts";
-import { catchSignals } from "../../base/os/posix/signals.ts";
-import { keepTerminalSettingsOnExit } from "../../base/os/posix/spawn.ts";
-import { isSuspended } from "../../base/os/process.ts";
-import { type OwnProgram, spawnSameBuild } from "../../base/os/same-build.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { systemEntropy } from "../base/os/entropy.ts";
+import { type Launch, prepareLaunch, toByteString } from "../base/os/posix/launch.ts";
+import { IS_LINUX } from "../base/os/posix/libc.ts";
+import { ProcessTracker } from "../base/os/posix/process-tracker.ts";
+import { adoptOrphans, listChildren, reapChildren } from "../base/os/posix/process-tree.ts";
+import { catchSignals } from "../base/os/posix/signals.ts";
+import { keepTerminalSettingsOnExit } from "../base/os/posix/spawn.ts";
+import { isSuspended } from "../base/os/process.ts";
+import { type OwnProgram, spawnSameBuild } from "../base/os/same-build.ts";
 import { killProcesses } from "./kill.ts";
 import type {
   ProcessEvent,

@@ -8,9 +8,9 @@ import { formatLatency } from "../../diagnostics/durations.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { ExecutableLookupError } from "../../base/os/posix/launch.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../../tools/lock-runner/types.ts";
-import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
-import { formatClientError } from "./client-errors.ts";
+import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../types.ts";
+import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { formatClientError } from "../../cli/output/client-errors.ts";
 
 /** Returns the message for a progress report about a lease. */
 export function formatLeaseEvent(

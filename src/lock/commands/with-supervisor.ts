@@ -8,24 +8,24 @@ import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
 import { ExecutableLookupError } from "../../base/os/posix/launch.ts";
 import { createDuplicateDetector } from "../../base/os/launcher-signals.ts";
 import { libcProblem } from "../../base/os/posix/libc.ts";
-import { CommandRunner, type Program } from "../../tools/lock-runner/command-runner.ts";
-import { Supervisor } from "../../tools/lock-runner/supervisor.ts";
-import type { RunOptions, SupervisorOutcome } from "../../tools/lock-runner/types.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { explainSystemLimit } from "../host/system-limits.ts";
-import { createAvailabilityReporter } from "../output/availability.ts";
+import { CommandRunner, type Program } from "../command-runner.ts";
+import { Supervisor } from "../supervisor.ts";
+import type { RunOptions, SupervisorOutcome } from "../types.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
+import { explainSystemLimit } from "./system-limits.ts";
+import { createAvailabilityReporter } from "../../cli/output/availability.ts";
 import {
   formatLeaseEvent,
   formatProcessEvent,
   lookupFailure,
   reportOutcome,
-} from "../output/supervisor-messages.ts";
-import { clusterVariables, inheritedLock } from "./inherited-cluster.ts";
-import { earlySuggestions } from "./target.ts";
+} from "./supervisor-messages.ts";
+import { clusterVariables, inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
+import { earlySuggestions } from "../../cli/cluster/target.ts";
 import { checkNoUserSwitch } from "./user-switch.ts";
-import { type CommandClient, withClient } from "./with-client.ts";
+import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
 
 /** The user's program, and the name of the lock under which it runs. */
 export interface SupervisedProgram extends Program {

@@ -8,20 +8,20 @@
  */
 
 import { constants } from "node:os";
-import { LeaseDeadlines } from "../../client/lock/lease-deadlines.ts";
-import type { Clock } from "../../base/os/clock.ts";
-import { sinceBootMs } from "../../base/os/posix/boot-clock.ts";
-import { IS_LINUX } from "../../base/os/posix/libc.ts";
-import { ProcessTracker } from "../../base/os/posix/process-tracker.ts";
-import { adoptOrphans, reapChildren, setProcessName } from "../../base/os/posix/process-tree.ts";
+import { LeaseDeadlines } from "../client/lock/lease-deadlines.ts";
+import type { Clock } from "../base/os/clock.ts";
+import { sinceBootMs } from "../base/os/posix/boot-clock.ts";
+import { IS_LINUX } from "../base/os/posix/libc.ts";
+import { ProcessTracker } from "../base/os/posix/process-tracker.ts";
+import { adoptOrphans, reapChildren, setProcessName } from "../base/os/posix/process-tree.ts";
 import {
   catchSignals,
   ignoreSignals,
   isInOwnProcessGroup,
   sendSignal,
-} from "../../base/os/posix/signals.ts";
-import { killWhenThisProcessDies, spawnCommand } from "../../base/os/posix/spawn.ts";
-import { isIgnoringSignal } from "../../base/os/process.ts";
+} from "../base/os/posix/signals.ts";
+import { killWhenThisProcessDies, spawnCommand } from "../base/os/posix/spawn.ts";
+import { isIgnoringSignal } from "../base/os/process.ts";
 import { killProcesses } from "./kill.ts";
 import type { KillCause, RunResult } from "./types.ts";
 import {

@@ -2,10 +2,10 @@
 
 import { basename } from "node:path";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import type { CommandContext } from "../command.ts";
-import { CommandError, EXIT } from "../exit-codes.ts";
-import { readTarget } from "./target.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { CommandError, EXIT } from "../../cli/exit-codes.ts";
+import { readTarget } from "../../cli/cluster/target.ts";
 
 /** The programs that run a job as another user. */
 const USER_SWITCHERS = ["sudo", "doas", "su", "pkexec"];

@@ -1,6 +1,6 @@
 /** Classifies the errors of the client library for the supervisor's retry loops. */
 
-import { RaftError, isClusterReplaced, isRaftError } from "../../client/errors.ts";
+import { RaftError, isClusterReplaced, isRaftError } from "../client/errors.ts";
 
 /** Reports whether a request failed only because the cluster is unreachable or has no leader. */
 export function isTransient(error: unknown): error is RaftError {

@@ -3,8 +3,8 @@
  * that holds a lease and the code that runs a command.
  */
 
-import type { RaftError } from "../../client/errors.ts";
-import type { HeldLock, LockInfo } from "../../client/lock/keys.ts";
+import type { RaftError } from "../client/errors.ts";
+import type { HeldLock, LockInfo } from "../client/lock/keys.ts";
 
 /** The final result of running a command under a lock. */
 export type SupervisorOutcome =

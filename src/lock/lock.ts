@@ -1,7 +1,7 @@
 /** Runs a command while holding a cluster-wide lock, for `raft lock`. */
 
-import { KILL_FRACTION, TERMINATE_FRACTION } from "../../client/lock/lease-deadlines.ts";
-import type { AcquiredLock } from "../../client/lock/contender.ts";
+import { KILL_FRACTION, TERMINATE_FRACTION } from "../client/lock/lease-deadlines.ts";
+import type { AcquiredLock } from "../client/lock/contender.ts";
 import type { Contender, Supervisor } from "./supervisor.ts";
 import type { RunResult, SupervisorOutcome } from "./types.ts";
 

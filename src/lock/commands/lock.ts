@@ -1,18 +1,18 @@
-/** `raft lock` runs a program on one machine at a time. src/tools/lock-runner runs the program. */
+/** `raft lock` runs a program on one machine at a time. src/lock runs the program. */
 
 import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../../base/limits.ts";
 import { parseDuration } from "../../base/parse.ts";
 import { printableJson } from "../../base/text.ts";
 import type { LockInfo } from "../../client/lock/keys.ts";
-import { runWithLock } from "../../tools/lock-runner/lock.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
-import { CLIENT_FLAGS, withClient } from "../cluster/with-client.ts";
-import { withSupervisor } from "../cluster/with-supervisor.ts";
-import type { CommandContext, JsonHelp, RaftCommand } from "../command.ts";
-import { CommandError, type ExitCode, UsageError, EXIT } from "../exit-codes.ts";
-import { type Column, left, formatTable, right } from "../output/table.ts";
-import { VERBATIM } from "../output/terminal.ts";
+import { runWithLock } from "../lock.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { CLIENT_FLAGS, withClient } from "../../cli/cluster/with-client.ts";
+import { withSupervisor } from "./with-supervisor.ts";
+import type { CommandContext, JsonHelp, RaftCommand } from "../../cli/command.ts";
+import { CommandError, type ExitCode, UsageError, EXIT } from "../../cli/exit-codes.ts";
+import { type Column, left, formatTable, right } from "../../cli/output/table.ts";
+import { VERBATIM } from "../../cli/output/terminal.ts";
 
 const LOCKS_JSON_HELP: JsonHelp = {
   shape: "{locks: [{name, holder, token, key, waiting}]}",

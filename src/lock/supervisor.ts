@@ -3,10 +3,10 @@
  * to signals.
  */
 
-import { RaftError, isClusterReplaced } from "../../client/errors.ts";
-import type { AcquireResult, LockContender } from "../../client/lock/contender.ts";
-import type { LockInfo } from "../../client/lock/keys.ts";
-import { type Clock, sleep } from "../../base/os/clock.ts";
+import { RaftError, isClusterReplaced } from "../client/errors.ts";
+import type { AcquireResult, LockContender } from "../client/lock/contender.ts";
+import type { LockInfo } from "../client/lock/keys.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 import { isNameConflict, isTransient } from "./client-errors.ts";
 import type {
   LeaseEvent,

@@ -1,8 +1,8 @@
 /** Kills the processes of a command, and finds out whether that has worked. */
 
 import { constants } from "node:os";
-import { type Clock, sleep } from "../../base/os/clock.ts";
-import { sendSignal } from "../../base/os/posix/signals.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
+import { sendSignal } from "../base/os/posix/signals.ts";
 
 /** The interval at which SIGKILL is repeated, for processes that were forked in the meantime. */
 const KILL_INTERVAL_MS = 20;

@@ -2,21 +2,21 @@
 
 import { constants } from "node:os";
 import { describe, expect, it } from "vitest";
-import { exitCodeOf } from "../../../../src/cli/exit-codes.ts";
-import { formatLeaseEvent, reportOutcome } from "../../../../src/cli/output/supervisor-messages.ts";
-import { RaftError } from "../../../../src/client/errors.ts";
-import { outcomeUnknownError } from "../../../../src/client/failures.ts";
-import type { HoldOptions } from "../../../../src/client/lock/contender.ts";
-import { runWithLock } from "../../../../src/tools/lock-runner/lock.ts";
-import { type Contender, Supervisor } from "../../../../src/tools/lock-runner/supervisor.ts";
+import { exitCodeOf } from "../../../src/cli/exit-codes.ts";
+import { formatLeaseEvent, reportOutcome } from "../../../src/lock/commands/supervisor-messages.ts";
+import { RaftError } from "../../../src/client/errors.ts";
+import { outcomeUnknownError } from "../../../src/client/failures.ts";
+import type { HoldOptions } from "../../../src/client/lock/contender.ts";
+import { runWithLock } from "../../../src/lock/lock.ts";
+import { type Contender, Supervisor } from "../../../src/lock/supervisor.ts";
 import type {
   ReceivedSignal,
   RunOptions,
   RunResult,
   SupervisorOutcome,
-} from "../../../../src/tools/lock-runner/types.ts";
-import { suggestions } from "../../../support/cli/sample-data.ts";
-import { FakeTime } from "../../../support/client/fake-time.ts";
+} from "../../../src/lock/types.ts";
+import { suggestions } from "../../support/cli/sample-data.ts";
+import { FakeTime } from "../../support/client/fake-time.ts";
 
 /** The TTL of the leases in the supervisor tests. */
 const TTL_MS = 5_000;
