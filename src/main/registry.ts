@@ -117,7 +117,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   Tools: {
     http: {
       summary: "Serve the HTTP API",
-      load: async () => (await import("../cli/commands/http.ts")).httpCommand,
+      load: async () => (await import("../http/commands/http.ts")).httpCommand,
     },
     bench: {
       summary: "Measure the throughput and latency of a running cluster",

@@ -14,7 +14,7 @@ const root = join(import.meta.dirname, "../..");
 /** For each kind of side effect, a file that may have it, and a line of code that has it. */
 const SIDE_EFFECTS = [
   ["src/network/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
-  ["src/tools/http/gateway.ts", 'import { createServer } from "node:http";'],
+  ["src/http/gateway.ts", 'import { createServer } from "node:http";'],
   ["src/base/os/a.ts", 'import { readFileSync } from "node:fs";'],
   ["src/base/os/a.ts", 'import { dlopen } from "bun:ffi";'],
   ["src/base/os/clock.ts", "const nowMs = Date.now();"],
@@ -37,7 +37,7 @@ const INVALID: readonly Files[] = [
   { "src/kv/etcd/transport/a.ts": 'import { b } from "../../store/b.ts";' },
   { "src/kv/store/a.ts": 'import { b } from "../../base/os/b.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../../index.ts";' },
-  { "src/tools/http/a.ts": 'import { b } from "../../index.ts";' },
+  { "src/http/a.ts": 'import { b } from "../../index.ts";' },
   { "src/web/a.ts": 'import { b } from "../cli/b.ts";' },
   { "src/web/a.ts": 'import { b } from "../teaching/simulator/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "../web/worker/adapter/b.ts";' },
@@ -49,7 +49,7 @@ const INVALID: readonly Files[] = [
   { "src/web/page/a.tsx": 'import { b } from "../../raft/b.ts";' },
   { "src/web/page/a.tsx": 'import { b } from "node:fs";' },
   ...["raft", "node", "storage", "network/transport"].flatMap((folder) =>
-    ["kv/store", "teaching/trace", "tools/http", "cli"].map((target) => ({
+    ["kv/store", "teaching/trace", "http", "cli"].map((target) => ({
       [`src/${folder}/a.ts`]: `import type { B } from "${folder.replace(/\w+/g, "..")}/${target}/b.ts";`,
     })),
   ),

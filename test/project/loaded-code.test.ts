@@ -21,7 +21,7 @@ const PARTS = {
   node: /^src\/(node\/node|raft\/core|storage\/log\/writer)\.ts/,
   logger: /consola/,
   store: /^src\/kv\/(?!commands\/)/,
-  servers: /^src\/(tools\/http|web|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
+  servers: /^src\/(http|web|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
   tls: /@peculiar|^node:tls/,
   metrics: /prom-client/,
   simulator: /^src\/teaching\/simulator\/(?!scenarios\/names)/,

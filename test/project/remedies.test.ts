@@ -56,7 +56,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "web/page/keys/editor.tsx: raft kv put",
     "web/page/live/availability.ts: raft up",
     "web/page/live/stop-dialog.tsx: raft up",
-    "tools/http/append-route.ts: raft send",
+    "http/append-route.ts: raft send",
   ],
   "the record of a command that has already run": [
     "cli/output/event-messages.ts: raft stop ${}${}",

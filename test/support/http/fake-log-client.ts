@@ -4,7 +4,7 @@ import { RaftError } from "../../../src/client/errors.ts";
 import type { SendOptions, PagesOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
 import type { ClusterStatus, LogEntry, LogPage } from "../../../src/client/types.ts";
-import type { GatewayOptions } from "../../../src/tools/http/gateway.ts";
+import type { GatewayOptions } from "../../../src/http/gateway.ts";
 import { stub } from "../stub.ts";
 
 /** The maximum number of entries in a page, which is about the same as in the real client. */

@@ -5,7 +5,7 @@ import { diagnoseStatus } from "../../../../src/client/status/diagnosis.ts";
 import { diagnoseCluster } from "../../../../src/client/status/diagnostics.ts";
 import { mergeStatus } from "../../../../src/client/status/status.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
-import { clusterReadiness, nodeReadiness } from "../../../../src/tools/http/readiness.ts";
+import { clusterReadiness, nodeReadiness } from "../../../../src/http/readiness.ts";
 import type {
   NodeReport,
   ServiceReport,

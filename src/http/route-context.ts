@@ -1,0 +1,28 @@
+/** Declares the types that the handlers of the HTTP routes share. */
+
+import type { Context, Hono } from "hono";
+import type { RaftClient } from "../client/client.ts";
+import type { KvClient } from "../client/kv/types.ts";
+import type { Clock } from "../base/os/clock.ts";
+import type { TlsTerminator } from "../service/tls/terminator.ts";
+import type { ParentNode } from "./parent-node.ts";
+import type { HttpExchange } from "./transfer-budget.ts";
+
+/** The objects and settings that the route handlers need. */
+export interface RouteDependencies {
+  readonly client: Pick<RaftClient, "send" | "pages" | "entry" | "leader" | "status">;
+  /** The key-value store, or null without `--http-kv`. */
+  readonly kv: KvClient | null;
+  /** The node that started this gateway. Null for `raft http` and `raft up --local`. */
+  readonly node: ParentNode | null;
+  /** The version of this executable, which `GET /metrics` reports if the gateway has no node. */
+  readonly version: string;
+  readonly clock: Clock;
+  /** The terminator for mutual TLS, which the gateway closes. Without one, the port is plain. */
+  readonly tls?: TlsTerminator | null;
+}
+
+/** The Hono application that routes requests. Each request carries its `HttpExchange` in `env`. */
+export type HttpRouter = Hono<{ Bindings: HttpExchange }>;
+/** The argument of a route handler. `req` is the request, and `env` controls its connection. */
+export type RouteContext = Context<{ Bindings: HttpExchange }>;

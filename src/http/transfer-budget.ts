@@ -1,0 +1,115 @@
+/** Limits the memory that the bodies of HTTP requests and responses can occupy. */
+
+import { describeShortage, Pool, type PoolUser, poolUserOf } from "../service/pool.ts";
+import type { CertifiedClient } from "../service/tls/clients.ts";
+import { Problem } from "./problem.ts";
+
+/** The maximum total size of the request and response bodies that are in transit. */
+const MAX_TRANSFER_BYTES = 64 << 20;
+/**
+ * The size up to which a body does not count against the transfer budget. Slow clients therefore
+ * cannot lock out small requests.
+ */
+export const SMALL_BODY_BYTES = 16 << 10;
+/**
+ * The idle timeout for large transfers while the budget is exhausted, in seconds. Bun checks its
+ * timeouts every 4 s.
+ */
+const STALL_TIMEOUT_S = 5;
+/** The default idle timeout of a connection, in seconds. */
+export const IDLE_TIMEOUT_S = 20;
+
+/** The controls for the connection that carries one HTTP request and its response. */
+export interface HttpExchange {
+  /** Returns false once the response has been sent or the connection has been closed. */
+  readonly isActive: () => boolean;
+  /** Closes the connection after this many seconds without traffic; 0 disables the timeout. */
+  readonly setIdleTimeout: (seconds: number) => void;
+  /**
+   * Rejects with a 403 if the client's user may not use the data. It is absent if the client has a
+   * credential. A request that waits must call it again, because the cluster may have got a key.
+   */
+  readonly checkUser?: (() => Promise<void>) | undefined;
+  /** The client as its certificate describes it. Absent if the port has no TLS. */
+  readonly certified?: CertifiedClient | undefined;
+}
+
+interface Transfer {
+  readonly user: PoolUser;
+  readonly bytes: number;
+  hasStallTimeout: boolean;
+}
+
+/**
+ * Bounds the memory held by unfinished uploads and unread responses. While the budget is exhausted,
+ * new large transfers are rejected and stalled ones are disconnected. The same happens to the name
+ * of a limited certificate if it has used up its share.
+ */
+export class TransferBudget {
+  readonly #transfers = new Map<HttpExchange, Transfer>();
+  readonly #pool = new Pool(MAX_TRANSFER_BYTES, "bytes of requests and unread responses");
+
+  /**
+   * Counts `bytes` against the budget until `release` is called or the exchange ends.
+   *
+   * @throws {Problem} 503 if the budget has too little space left.
+   */
+  reserve(exchange: HttpExchange, bytes: number): void {
+    if (bytes <= SMALL_BODY_BYTES) return;
+    const user = userOf(exchange);
+    if (this.#pool.findExceeded(user, bytes) !== null) this.reclaim(bytes, user);
+    if (!this.#pool.hasRoom(user, bytes)) {
+      throw new Problem(
+        503,
+        "The HTTP gateway is overloaded, because too many large requests and responses are in flight. This request had no effect, so it is safe to retry.",
+      );
+    }
+    this.track(exchange, bytes);
+  }
+
+  /**
+   * Counts further `bytes` against the budget, even if that exceeds the limit. Use this method for
+   * the response to a request that has already been accepted.
+   */
+  track(exchange: HttpExchange, bytes: number): void {
+    if (bytes <= SMALL_BODY_BYTES) return;
+    const { user = userOf(exchange), bytes: earlierBytes = 0 } =
+      this.#transfers.get(exchange) ?? {};
+    this.#transfers.set(exchange, { user, bytes: earlierBytes + bytes, hasStallTimeout: false });
+    this.#pool.add(user, bytes);
+  }
+
+  /** Stops counting the exchange, and restores its idle timeout if `reclaim` shortened it. */
+  release(exchange: HttpExchange): void {
+    const transfer = this.#transfers.get(exchange);
+    if (transfer === undefined) return;
+    this.#transfers.delete(exchange);
+    this.#pool.remove(transfer.user, transfer.bytes);
+    if (transfer.hasStallTimeout) exchange.setIdleTimeout(IDLE_TIMEOUT_S);
+  }
+
+  /**
+   * Releases the exchanges that have ended. If the budget or a share still has no space, shortens
+   * the idle timeout of its remaining exchanges, which disconnects the stalled ones.
+   *
+   * @param neededBytes - The space that `user` needs in addition.
+   */
+  reclaim(neededBytes = 0, user?: PoolUser): void {
+    for (const exchange of this.#transfers.keys()) if (!exchange.isActive()) this.release(exchange);
+    const isFull = this.#pool.findExceeded(user, neededBytes) === "pool";
+    for (const [exchange, transfer] of this.#transfers) {
+      const ownBytes = transfer.user.label === user?.label ? neededBytes : 0;
+      if (!isFull && this.#pool.findExceeded(transfer.user, ownBytes) === null) continue;
+      // Setting the timeout again would restart it.
+      if (!transfer.hasStallTimeout) exchange.setIdleTimeout(STALL_TIMEOUT_S);
+      transfer.hasStallTimeout = true;
+    }
+  }
+}
+
+/** Only certificates have shares, so all clients without one count as a single user. */
+function userOf({ certified }: HttpExchange): PoolUser {
+  return poolUserOf(certified ?? null, "of any client", (shortage) =>
+    certified?.report("refused", "transfer", () => describeShortage(shortage)),
+  );
+}
