@@ -121,7 +121,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     bench: {
       summary: "Measure the throughput and latency of a running cluster",
-      load: async () => (await import("../cli/commands/bench.ts")).benchCommand,
+      load: async () => (await import("../bench/commands/bench.ts")).benchCommand,
     },
     completion: {
       summary: "Print a shell completion script",

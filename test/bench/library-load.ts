@@ -2,9 +2,9 @@
  * Generates load from within this process, through our client library or through one of the clients
  * in `against/`.
  */
-import { EntryFormat, createRunId } from "../../src/tools/bench/entry-format.ts";
-import { LoadGenerator } from "../../src/tools/bench/load-generator.ts";
-import type { LoadStats, LoadTarget } from "../../src/tools/bench/types.ts";
+import { EntryFormat, createRunId } from "../../src/bench/entry-format.ts";
+import { LoadGenerator } from "../../src/bench/load-generator.ts";
+import type { LoadStats, LoadTarget } from "../../src/bench/types.ts";
 import type { LogIndex } from "../../src/index.ts";
 import { systemClock } from "../../src/base/os/clock.ts";
 import { systemEntropy } from "../../src/base/os/entropy.ts";

@@ -15,7 +15,7 @@ import {
 } from "../../base/limits.ts";
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
-import { MIN_BENCH_ENTRY_BYTES } from "../../tools/bench/entry-format.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../bench/entry-format.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import {
   CLUSTER_VARIABLE,

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { createInterface } from "node:readline";
-import type { LoadTarget } from "../../../src/tools/bench/types.ts";
+import type { LoadTarget } from "../../../src/bench/types.ts";
 import type { RaftClient } from "../../../src/index.ts";
 import { LibraryLoad, type ReadableTarget } from "../library-load.ts";
 import type { DriverOptions, DriverRequest, DriverResult } from "./driver-process.ts";

@@ -1,5 +1,5 @@
 /** Maps the benchmark's entries to etcd's keys, and reads them back through its JSON gateway. */
-import { MIN_BENCH_ENTRY_BYTES } from "../../../src/tools/bench/entry-format.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import type { LogIndex } from "../../../src/index.ts";
 
 /**

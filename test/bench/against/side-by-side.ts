@@ -51,7 +51,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { MAX_ENTRY_BYTES, MAX_MEMBERS } from "../../../src/base/limits.ts";
-import { MIN_BENCH_ENTRY_BYTES } from "../../../src/tools/bench/entry-format.ts";
+import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
 import { BENCH } from "../../../src/cli/args/options.ts";
 import {
   parsePositiveNumber,

@@ -1,6 +1,6 @@
 /** Tests the latency percentiles of the benchmark. */
 import { describe, expect, it } from "vitest";
-import { createLatencyHistogram, percentilesOf } from "../../../../src/tools/bench/latency.ts";
+import { createLatencyHistogram, percentilesOf } from "../../../src/bench/latency.ts";
 
 describe("percentilesOf", () => {
   it("reports the percentiles and the maximum with an error below 0.1%", () => {

@@ -4,13 +4,13 @@ import { trimmedError } from "../../../../src/client/failures.ts";
 import type { LogOptions } from "../../../../src/client/options.ts";
 import type { LogEntry } from "../../../../src/client/types.ts";
 import { stub } from "../../../support/stub.ts";
-import type { LoadStats } from "../../../../src/tools/bench/types.ts";
+import type { LoadStats } from "../../../../src/bench/types.ts";
 import {
   benchJson,
   readPastTrims,
   type BenchResult,
   formatBenchReport,
-} from "../../../../src/cli/commands/bench.ts";
+} from "../../../../src/bench/commands/bench.ts";
 
 const CLOSED_LOOP = { outstanding: 64, rate: null, size: 100, seconds: 5, clients: 1 };
 const OPEN_LOOP = { ...CLOSED_LOOP, outstanding: null, rate: 5_000, clients: 3 };

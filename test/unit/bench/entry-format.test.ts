@@ -1,6 +1,6 @@
 /** Tests the format of benchmark entries. */
 import { describe, expect, it } from "vitest";
-import { createRunId, EntryFormat } from "../../../../src/tools/bench/entry-format.ts";
+import { createRunId, EntryFormat } from "../../../src/bench/entry-format.ts";
 
 const FORMAT = new EntryFormat("k3f9q", 30);
 

@@ -1,6 +1,6 @@
 /** Collects the latencies of a benchmark in a histogram and calculates their percentiles. */
 
-import { exponentialBounds, Histogram } from "../../base/histogram.ts";
+import { exponentialBounds, Histogram } from "../base/histogram.ts";
 
 /** Latency percentiles and the maximum, in microseconds with one decimal place. */
 export interface Percentiles {

@@ -1,9 +1,9 @@
 /** Tests the load generator in virtual time against a fake cluster. */
 import { describe, expect, it } from "vitest";
-import { EntryFormat } from "../../../../src/tools/bench/entry-format.ts";
-import { LoadGenerator } from "../../../../src/tools/bench/load-generator.ts";
-import type { LoadTarget } from "../../../../src/tools/bench/types.ts";
-import { FakeTime } from "../../../support/client/fake-time.ts";
+import { EntryFormat } from "../../../src/bench/entry-format.ts";
+import { LoadGenerator } from "../../../src/bench/load-generator.ts";
+import type { LoadTarget } from "../../../src/bench/types.ts";
+import { FakeTime } from "../../support/client/fake-time.ts";
 
 const SIZE = 40;
 /** An entry size at which the open loop's byte limit allows only 96 entries in flight. */

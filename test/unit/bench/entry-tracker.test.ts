@@ -1,7 +1,7 @@
 /** Tests the verification of benchmark entries against correct and incorrect logs. */
 import { describe, expect, it } from "vitest";
-import { EntryFormat } from "../../../../src/tools/bench/entry-format.ts";
-import { EntryTracker, type TrimmedRange } from "../../../../src/tools/bench/entry-tracker.ts";
+import { EntryFormat } from "../../../src/bench/entry-format.ts";
+import { EntryTracker, type TrimmedRange } from "../../../src/bench/entry-tracker.ts";
 
 const FORMAT = new EntryFormat("k3f9q", 30);
 const COUNT = 100;

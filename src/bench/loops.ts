@@ -5,7 +5,7 @@
  * cheap. A loop only writes a sequence number into a reused buffer and reads the clock.
  */
 
-import type { MonotonicMs } from "../../base/types.ts";
+import type { MonotonicMs } from "../base/types.ts";
 import type { EntryTracker } from "./entry-tracker.ts";
 import { createLatencyHistogram, percentilesOf } from "./latency.ts";
 import { PauseTracker } from "./pause-tracker.ts";

@@ -1,6 +1,6 @@
 /** Detects pauses and leader changes from the acknowledgments that a benchmark receives. */
 
-import type { MonotonicMs, Term } from "../../base/types.ts";
+import type { MonotonicMs, Term } from "../base/types.ts";
 
 /**
  * Statistics about pauses and leader changes. They complement the latencies, in which a leader

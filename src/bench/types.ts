@@ -1,7 +1,7 @@
 /** The inputs and results that the load generator shares with its loops and its callers. */
 
-import type { LogIndex, Term } from "../../base/types.ts";
-import type { Clock } from "../../base/os/clock.ts";
+import type { LogIndex, Term } from "../base/types.ts";
+import type { Clock } from "../base/os/clock.ts";
 import type { EntryFormat } from "./entry-format.ts";
 import type { Percentiles } from "./latency.ts";
 import type { PauseStats } from "./pause-tracker.ts";

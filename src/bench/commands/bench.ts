@@ -6,10 +6,10 @@
 import { MAX_ENTRY_BYTES } from "../../base/limits.ts";
 import { capitalize } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
-import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../../tools/bench/entry-format.ts";
-import type { TrimmedRange, Verification } from "../../tools/bench/entry-tracker.ts";
-import { LoadGenerator } from "../../tools/bench/load-generator.ts";
-import type { LoadStats } from "../../tools/bench/types.ts";
+import { MIN_BENCH_ENTRY_BYTES, EntryFormat, createRunId } from "../entry-format.ts";
+import type { TrimmedRange, Verification } from "../entry-tracker.ts";
+import { LoadGenerator } from "../load-generator.ts";
+import type { LoadStats } from "../types.ts";
 import type { RaftClient } from "../../client/client.ts";
 import { isRaftError } from "../../client/errors.ts";
 import type { LogEntry } from "../../client/types.ts";
@@ -18,15 +18,15 @@ import { formatLatency } from "../../diagnostics/durations.ts";
 import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/format.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { BENCH, ENTRY_TIMEOUT_FLAG, pickFlags } from "../args/options.ts";
-import { parseSeconds } from "../args/values.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import { confirmAction } from "../confirmation.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { type Column, formatTable, right } from "../output/table.ts";
-import { VERBATIM } from "../output/terminal.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { BENCH, ENTRY_TIMEOUT_FLAG, pickFlags } from "../../cli/args/options.ts";
+import { parseSeconds } from "../../cli/args/values.ts";
+import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { confirmAction } from "../../cli/confirmation.ts";
+import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
+import { type Column, formatTable, right } from "../../cli/output/table.ts";
+import { VERBATIM } from "../../cli/output/terminal.ts";
 
 /** The declaration of `raft bench`. */
 export const benchCommand: RaftCommand = {

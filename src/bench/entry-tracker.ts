@@ -3,7 +3,7 @@
  * record. Entries from other clients are ignored, so a cluster that is in use can be measured.
  */
 
-import type { LogIndex } from "../../base/types.ts";
+import type { LogIndex } from "../base/types.ts";
 import type { EntryFormat } from "./entry-format.ts";
 
 /** The result of comparing the log with the acknowledgments that the benchmark received. */
