@@ -29,8 +29,8 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
   ],
   "a command that only reads": [
     "cli/commands/log.ts: ${context.executable} ${command} --offline ${shellQuote}",
-    "cli/commands/simulate.ts: ${formatCommandLine}",
-    "cli/commands/simulate.ts: ${formatCommandLine}${}",
+    "teaching/commands/simulate.ts: ${formatCommandLine}",
+    "teaching/commands/simulate.ts: ${formatCommandLine}${}",
     "kv/commands/offline.ts: ${executable} kv ${} ${options}${argument}",
     "kv/commands/request.ts: ${executable} kv ${command}",
     "main/main.ts: ${formatCommandLine}",

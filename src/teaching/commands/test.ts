@@ -6,8 +6,8 @@ import type { Parsed } from "../../base/parse.ts";
 import { formatNumber, messageOf, printableJson, quoted } from "../../base/text.ts";
 import { advice, formatCount, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
-import { Processes } from "../../teaching/tester/processes.ts";
-import { replayOf } from "../../teaching/tester/replay.ts";
+import { Processes } from "../tester/processes.ts";
+import { replayOf } from "../tester/replay.ts";
 import {
   LAST_PART,
   MAX_SEED,
@@ -16,14 +16,14 @@ import {
   type SearchOptions,
   type SearchResult,
   type Tried,
-} from "../../teaching/tester/search.ts";
-import { formatStory, type Story, tellStory } from "../../teaching/tester/story.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import { CommandError, EXIT, type ExitCode, UsageError } from "../exit-codes.ts";
-import { terminalColumns } from "../output/terminal.ts";
-import { pageFlags, readPageOutput, showPage } from "../ui/page-output.ts";
+} from "../tester/search.ts";
+import { formatStory, type Story, tellStory } from "../tester/story.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
+import { terminalColumns } from "../../cli/output/terminal.ts";
+import { pageFlags, readPageOutput, showPage } from "./page-output.ts";
 
 /**
  * The number of runs of a search without `--seconds`. A Python program needs about half a minute
@@ -35,11 +35,10 @@ const MAX_SECONDS = 86_400;
 const PROGRESS_INTERVAL_MS = 100;
 
 const SKELETONS = {
-  python: () => import("../../teaching/tester/skeletons/python.txt", { with: { type: "text" } }),
-  javascript: () =>
-    import("../../teaching/tester/skeletons/javascript.txt", { with: { type: "text" } }),
-  go: () => import("../../teaching/tester/skeletons/go.txt", { with: { type: "text" } }),
-  runner: () => import("../../teaching/tester/skeletons/runner.txt", { with: { type: "text" } }),
+  python: () => import("../tester/skeletons/python.txt", { with: { type: "text" } }),
+  javascript: () => import("../tester/skeletons/javascript.txt", { with: { type: "text" } }),
+  go: () => import("../tester/skeletons/go.txt", { with: { type: "text" } }),
+  runner: () => import("../tester/skeletons/runner.txt", { with: { type: "text" } }),
 };
 
 /** The subject of each part of the guide, as a pass names it. */

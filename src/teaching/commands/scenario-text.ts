@@ -1,16 +1,16 @@
 /** Formats the recording of a scenario or a link for the terminal, with the logs side by side. */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { type RuleName, RULES } from "../../teaching/playground/rules.ts";
-import type { ChallengeState } from "../../teaching/playground/run.ts";
-import { formatEntryText } from "../../teaching/trace/entry-text.ts";
+import { type RuleName, RULES } from "../playground/rules.ts";
+import type { ChallengeState } from "../playground/run.ts";
+import { formatEntryText } from "../trace/entry-text.ts";
 import type { DownCause, NodeState, Recording } from "../../formats/trace/events.ts";
-import { isOldLeader, latestLeaderTerm, termAt } from "../../teaching/trace/node-state.ts";
-import { buildReplay, formatNote, indexLabels } from "../../teaching/trace/replay.ts";
-import type { Replay } from "../../teaching/trace/steps.ts";
+import { isOldLeader, latestLeaderTerm, termAt } from "../trace/node-state.ts";
+import { buildReplay, formatNote, indexLabels } from "../trace/replay.ts";
+import type { Replay } from "../trace/steps.ts";
 import { SimulationLines } from "./simulation-lines.ts";
-import { MAX_TABLE_WIDTH } from "./table.ts";
-import { terminalColumns } from "./terminal.ts";
+import { MAX_TABLE_WIDTH } from "../../cli/output/table.ts";
+import { terminalColumns } from "../../cli/output/terminal.ts";
 
 const LEGEND =
   "A cell has the term and the text of an entry. [Brackets] mean that the node knows that the entry is committed. A node forgets this when it restarts.";

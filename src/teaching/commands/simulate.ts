@@ -7,33 +7,28 @@ import { formatList } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../teaching/playground/lessons.ts";
-import {
-  type Destination,
-  findMismatch,
-  type Link,
-  parseLink,
-} from "../../teaching/playground/link.ts";
-import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../../teaching/playground/run.ts";
-import type { Violation } from "../../teaching/playground/safety.ts";
-import { demonstrate, type DemonstrationOptions } from "../../teaching/simulator/demonstration.ts";
-import { type DetailedOutcome, simulate } from "../../teaching/simulator/simulate.ts";
-import { isTraceEvent, type SimulationResult } from "../../teaching/simulator/simulation.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { pickFlags, SIMULATE } from "../args/options.ts";
-import { didYouMean } from "../args/suggestions.ts";
-import { parseFraction } from "../args/values.ts";
-import { type CommandContext, type RaftCommand, formatCommandLine } from "../command.ts";
-import { UsageError } from "../exit-codes.ts";
+import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../playground/lessons.ts";
+import { type Destination, findMismatch, type Link, parseLink } from "../playground/link.ts";
+import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../playground/run.ts";
+import type { Violation } from "../playground/safety.ts";
+import { demonstrate, type DemonstrationOptions } from "../simulator/demonstration.ts";
+import { type DetailedOutcome, simulate } from "../simulator/simulate.ts";
+import { isTraceEvent, type SimulationResult } from "../simulator/simulation.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { pickFlags, SIMULATE } from "../../cli/args/options.ts";
+import { didYouMean } from "../../cli/args/suggestions.ts";
+import { parseFraction } from "../../cli/args/values.ts";
+import { type CommandContext, type RaftCommand, formatCommandLine } from "../../cli/command.ts";
+import { UsageError } from "../../cli/exit-codes.ts";
 import {
   formatChallenge,
   formatLoss,
   formatRulesOff,
   formatScenario,
   formatSteps,
-} from "../output/scenario-text.ts";
-import { SimulationLines } from "../output/simulation-lines.ts";
-import { pageFlags, readPageOutput, showPage } from "../ui/page-output.ts";
+} from "./scenario-text.ts";
+import { SimulationLines } from "./simulation-lines.ts";
+import { pageFlags, readPageOutput, showPage } from "./page-output.ts";
 
 /** The options that describe a run with random faults. A scenario decides all of them itself. */
 const RANDOM_RUN_FLAGS = [

@@ -1,13 +1,13 @@
 /** The options `--html` and `--ui`, with which `raft simulate` and `raft test` show a run. */
 
 import { PAGE_SIGNATURE, type StaticContent } from "../../web/portable/api.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, type FlagDefinition } from "../args/options.ts";
-import { parseOrigin } from "../args/values.ts";
-import type { CommandContext } from "../command.ts";
-import { UsageError } from "../exit-codes.ts";
-import { checkOutputFile, hasOtherContents, writeOutputFile } from "../host/user-file.ts";
-import type { PageOptions } from "./serve-page.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag, type FlagDefinition } from "../../cli/args/options.ts";
+import { parseOrigin } from "../../cli/args/values.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { UsageError } from "../../cli/exit-codes.ts";
+import { checkOutputFile, hasOtherContents, writeOutputFile } from "../../cli/host/user-file.ts";
+import type { PageOptions } from "../../cli/ui/serve-page.ts";
 
 /** Where the user wants the page. */
 export interface PageOutput {
@@ -70,7 +70,7 @@ export async function showPage(
       context.terminal.printMessage(`Wrote ${subject} to ${htmlPath}. Open it in a browser.`);
   }
   if (server !== null && !context.signal.aborted) {
-    const { serveStaticPage } = await import("./serve-page.ts");
+    const { serveStaticPage } = await import("../../cli/ui/serve-page.ts");
     await serveStaticPage(content, subject, server, context);
   }
 }
