@@ -47,7 +47,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
   "Learning Raft": {
     ui: {
       summary: "Watch the cluster in a browser, and replay its elections",
-      load: async () => (await import("../cli/commands/ui.ts")).uiCommand,
+      load: async () => (await import("../web/commands/ui.ts")).uiCommand,
     },
     simulate: {
       summary: "Run a deterministic simulation with injected faults",

@@ -7,7 +7,7 @@ import { parseOrigin } from "../../cli/args/values.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { UsageError } from "../../cli/exit-codes.ts";
 import { checkOutputFile, hasOtherContents, writeOutputFile } from "../../cli/host/user-file.ts";
-import type { PageOptions } from "../../cli/ui/serve-page.ts";
+import type { PageOptions } from "../../web/commands/serve-page.ts";
 
 /** Where the user wants the page. */
 export interface PageOutput {
@@ -70,7 +70,7 @@ export async function showPage(
       context.terminal.printMessage(`Wrote ${subject} to ${htmlPath}. Open it in a browser.`);
   }
   if (server !== null && !context.signal.aborted) {
-    const { serveStaticPage } = await import("../../cli/ui/serve-page.ts");
+    const { serveStaticPage } = await import("../../web/commands/serve-page.ts");
     await serveStaticPage(content, subject, server, context);
   }
 }

@@ -17,12 +17,12 @@ export const SYNTAX_RULES: readonly Rule[] = [
     ],
   },
   {
-    title: "src/cli loads the web page only on demand",
-    check: forEachFile(/^src\/cli\/(?!ui\/).*\.ts$/, (text) =>
-      findAll(text, /^import (?!type )[^;]*\/ui\/(html|server|serve-page)\.ts";/gm),
+    title: "other folders load the web page only on demand",
+    check: forEachFile(/^src\/(?!web\/|main\/help\/).*\.ts$/, (text) =>
+      findAll(text, /^import (?!type )[^;]*\/web\/(html|server|commands\/serve-page)\.ts";/gm),
     ),
-    invalid: [{ "src/cli/commands/a.ts": 'import { a } from "../ui/serve-page.ts";' }],
-    valid: [{ "src/cli/commands/a.ts": 'const { a } = await import("../../web/html.ts");' }],
+    invalid: [{ "src/teaching/a.ts": 'import { a } from "../web/commands/serve-page.ts";' }],
+    valid: [{ "src/teaching/a.ts": 'const { a } = await import("../web/html.ts");' }],
   },
   {
     title: "code that the simulator runs does not read the clock with new Date()",

@@ -11,8 +11,8 @@ import { messageOf } from "../../base/text.ts";
 import { findStateDirectory } from "../../client/lookup/paths.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { SCENARIO_NAMES } from "../../teaching/playground/lessons.ts";
-import type { LessonStore } from "../../web/server.ts";
-import type { CommandContext } from "../command.ts";
+import type { LessonStore } from "../server.ts";
+import type { CommandContext } from "../../cli/command.ts";
 
 /** The folder's name is not a valid cluster name, so it cannot collide with a cluster's data. */
 const FOLDER_NAME = ".finished-lessons";

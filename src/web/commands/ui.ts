@@ -6,15 +6,15 @@
 import { userAtHost } from "../../base/os/host.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { type Service, servingAt, withFindings } from "../../service/service.ts";
-import type { PageAddress } from "../../web/server.ts";
-import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
-import { parseClusterName, parseOrigin } from "../args/values.ts";
-import { CLIENT_FLAGS, readClientSettings } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
-import type { ExitCode } from "../exit-codes.ts";
-import { formatForwardingAdvice, formatProxyAdvice } from "../ui/browser.ts";
-import { isChildService, prepareService } from "../service/service-command.ts";
+import type { PageAddress } from "../server.ts";
+import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { parseClusterName, parseOrigin } from "../../cli/args/values.ts";
+import { CLIENT_FLAGS, readClientSettings } from "../../cli/cluster/with-client.ts";
+import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import type { ExitCode } from "../../cli/exit-codes.ts";
+import { formatForwardingAdvice, formatProxyAdvice } from "./browser.ts";
+import { isChildService, prepareService } from "../../cli/service/service-command.ts";
 
 /** The declaration of `raft ui`. */
 export const uiCommand: RaftCommand = {
@@ -63,7 +63,7 @@ export const uiCommand: RaftCommand = {
     if (isChildService(context)) return runAsChild(address, args, context);
     // Report invalid options and an unusable key before the address.
     readClientSettings(args, context, {});
-    const { presentPage } = await import("../ui/serve-page.ts");
+    const { presentPage } = await import("./serve-page.ts");
     const { server, service } = await startPage(address, null, args, context);
     const options = {
       ...address,
@@ -83,8 +83,8 @@ async function startPage(
   args: ArgumentReader,
   context: CommandContext,
 ) {
-  const { LiveCluster } = await import("../ui/live-cluster.ts");
-  const { openPageServer } = await import("../../web/server.ts");
+  const { LiveCluster } = await import("./live-cluster.ts");
+  const { openPageServer } = await import("../server.ts");
   const live = new LiveCluster(args, context, parent?.nodeId === null ? parent : undefined);
   const server = openPageServer(address, { live }, context.clock);
   const closing = new AbortController();

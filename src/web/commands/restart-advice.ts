@@ -3,7 +3,7 @@
 import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import { PARTITION_CAVEAT } from "../../diagnostics/format.ts";
-import type { Health, LiveUpdate, MessageLines } from "../../web/portable/api.ts";
+import type { Health, LiveUpdate, MessageLines } from "../portable/api.ts";
 
 /** Returns the health with the page's button in place of the advice to start a node. */
 export function withRestartAdvice(

@@ -3,13 +3,13 @@
 import { once } from "node:events";
 import { labeled } from "../../diagnostics/format.ts";
 import { userAtHost } from "../../base/os/host.ts";
-import type { StaticContent } from "../../web/portable/api.ts";
-import { openPageServer, type PageAddress, type PageServer } from "../../web/server.ts";
-import type { CommandContext } from "../command.ts";
-import type { ExitCode } from "../exit-codes.ts";
+import type { StaticContent } from "../portable/api.ts";
+import { openPageServer, type PageAddress, type PageServer } from "../server.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import type { ExitCode } from "../../cli/exit-codes.ts";
 import { formatForwardingAdvice, formatProxyAdvice, openBrowser } from "./browser.ts";
 import { openLessonFolder } from "./lesson-folder.ts";
-import { protectOutput } from "../output/secret-output.ts";
+import { protectOutput } from "../../cli/output/secret-output.ts";
 
 /** The user's choices about how to serve the page. */
 export interface PageOptions extends PageAddress {

@@ -1,7 +1,7 @@
 /** Tests the port-forwarding command that `raft ui` prints over SSH. */
 
 import { describe, expect, it } from "vitest";
-import { formatForwardingAdvice } from "../../../../src/cli/ui/browser.ts";
+import { formatForwardingAdvice } from "../../../../src/web/commands/browser.ts";
 
 describe("formatForwardingAdvice", () => {
   it.each([

@@ -7,15 +7,15 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import { asParagraph } from "../../diagnostics/format.ts";
 import { restartAdvice } from "../../diagnostics/remedies.ts";
 import { messageOf } from "../../base/text.ts";
-import type { ActionFormatter } from "../../web/actions.ts";
-import type { HealthFormatter } from "../../web/collector.ts";
-import { toLines } from "../../web/portable/message-lines.ts";
-import { explainNameConflict } from "../cluster/fetch-status.ts";
-import type { CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext } from "../command.ts";
-import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
-import { diagnoseFromThisMachine } from "../output/status-report.ts";
-import { formatSummary, healthOf } from "../output/status-table.ts";
+import type { ActionFormatter } from "../actions.ts";
+import type { HealthFormatter } from "../collector.ts";
+import { toLines } from "../portable/message-lines.ts";
+import { explainNameConflict } from "../../cli/cluster/fetch-status.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { formatClientError, formatErrorSummary } from "../../cli/output/client-errors.ts";
+import { diagnoseFromThisMachine } from "../../cli/output/status-report.ts";
+import { formatSummary, healthOf } from "../../cli/output/status-table.ts";
 
 /** Returns the functions with which the server of `raft ui` formats its messages. */
 export function createPageFormatter(
