@@ -82,7 +82,7 @@ async function bundleServer(): Promise<void> {
   const file = join(SERVER_DIRECTORY, "raft.cjs");
   await build({
     ...INPUT,
-    input: "src/tools/npm/launcher.ts",
+    input: "src/npm/launcher.ts",
     output: { file, format: "cjs", strict: true, postBanner: "#!/usr/bin/env node" },
   });
 }

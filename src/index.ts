@@ -45,7 +45,7 @@ export type {
   TransferResult,
   UnreachableDetails,
 } from "./client/types.ts";
-export { formatKeyFile, generateKey, parseKeyFile, unauthenticatedKey } from "./tools/npm/keys.ts";
+export { formatKeyFile, generateKey, parseKeyFile, unauthenticatedKey } from "./npm/keys.ts";
 export type { Configuration, Member, RaftTimings } from "./raft/types.ts";
 export type { Entry, Session } from "./client/session.ts";
 export type { StateMachineReplica } from "./client/state-machine/replica.ts";

@@ -3,8 +3,8 @@
  * process, on Node.js and on Bun. Keys and `RaftError` come from the package `raft-lan`.
  */
 
-export type { RunningNode } from "./tools/npm/node-process.ts";
-export { startNode, type StartOptions } from "./tools/npm/start-node.ts";
+export type { RunningNode } from "./npm/node-process.ts";
+export { startNode, type StartOptions } from "./npm/start-node.ts";
 export type { NodeEnd, NodeEvent } from "./node/events.ts";
 export { StartError, type StartErrorCode } from "./node/start-error.ts";
 export { DEFAULT_TIMINGS, type NodeMetrics, type NodeStats } from "./node/types.ts";

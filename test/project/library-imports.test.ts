@@ -23,7 +23,7 @@ async function findUsesOfBun(entryPoint: string): Promise<string[]> {
 }
 
 describe("the search for uses of Bun", () => {
-  it.each(["src/index.ts", "src/server.ts", "src/tools/npm/launcher.ts"])(
+  it.each(["src/index.ts", "src/server.ts", "src/npm/launcher.ts"])(
     "finds none in the modules that %s loads",
     async (entryPoint) => expect(await findUsesOfBun(entryPoint)).toEqual([]),
   );

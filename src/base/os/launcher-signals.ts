@@ -6,7 +6,7 @@
 import { constants } from "node:os";
 import type { Clock } from "./clock.ts";
 
-/** The environment variable in which the launcher (tools/npm/launcher.ts) states its process ID. */
+/** The environment variable in which the launcher (npm/launcher.ts) states its process ID. */
 export const LAUNCHER_VARIABLE = "RAFT_LAUNCHER_PID";
 
 /** The signals that the launcher forwards, except on Windows. */

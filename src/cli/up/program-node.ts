@@ -5,8 +5,8 @@
 
 import { assert } from "../../base/assert.ts";
 import type { WallMs } from "../../base/types.ts";
-import { JSON_CODEC } from "../../tools/npm/node-pipe.ts";
-import type { NodeMethods, ProgramMethods, ProgramSettings } from "../../tools/npm/node-pipe.ts";
+import { JSON_CODEC } from "../../npm/node-pipe.ts";
+import type { NodeMethods, ProgramMethods, ProgramSettings } from "../../npm/node-pipe.ts";
 import type { NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import { startSystemNode } from "../../node/system.ts";

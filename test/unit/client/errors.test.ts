@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError, RaftError } from "../../../src/client/errors.ts";
-import { generateKey } from "../../../src/tools/npm/keys.ts";
+import { generateKey } from "../../../src/npm/keys.ts";
 import { createClientWithEntry, expectFailure } from "../../support/client/connect-client.ts";
 import { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
 

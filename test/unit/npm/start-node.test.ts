@@ -6,9 +6,9 @@ import {
   generateKey,
   parseKeyFile,
   unauthenticatedKey,
-} from "../../../../src/index.ts";
-import { startNode } from "../../../../src/server.ts";
-import { toClientKey } from "../../../../src/network/transport/key.ts";
+} from "../../../src/index.ts";
+import { startNode } from "../../../src/server.ts";
+import { toClientKey } from "../../../src/network/transport/key.ts";
 
 const key = generateKey("library");
 

@@ -1,11 +1,11 @@
 /** Provides the library's public `startNode`, which validates its options and applies defaults. */
 
 import { resolve } from "node:path";
-import { DISCOVERY_PORT, parseIp } from "../../base/hosts.ts";
-import { MAX_MEMBERS, MIN_MTU_BYTES } from "../../base/limits.ts";
-import { defaultVoters } from "../../base/peer-spec.ts";
-import type { NodeId } from "../../base/types.ts";
-import { RaftError } from "../../client/errors.ts";
+import { DISCOVERY_PORT, parseIp } from "../base/hosts.ts";
+import { MAX_MEMBERS, MIN_MTU_BYTES } from "../base/limits.ts";
+import { defaultVoters } from "../base/peer-spec.ts";
+import type { NodeId } from "../base/types.ts";
+import { RaftError } from "../client/errors.ts";
 import {
   arrayOf,
   checkOptions,
@@ -17,13 +17,13 @@ import {
   RULES,
   type Rules,
   stringWhere,
-} from "../../client/validation.ts";
-import type { NodeEventListener } from "../../node/events.ts";
-import { DEFAULT_TIMINGS } from "../../node/types.ts";
-import { MAX_DATAGRAM_BYTES } from "../../formats/frames.ts";
-import type { RaftTimings } from "../../raft/types.ts";
-import { formatKeyFile } from "../../network/transport/key-file.ts";
-import type { ClusterKey } from "../../network/transport/key.ts";
+} from "../client/validation.ts";
+import type { NodeEventListener } from "../node/events.ts";
+import { DEFAULT_TIMINGS } from "../node/types.ts";
+import { MAX_DATAGRAM_BYTES } from "../formats/frames.ts";
+import type { RaftTimings } from "../raft/types.ts";
+import { formatKeyFile } from "../network/transport/key-file.ts";
+import type { ClusterKey } from "../network/transport/key.ts";
 import { findExecutable } from "./executable.ts";
 import type { ProgramSettings } from "./node-pipe.ts";
 import { NodeProcess, type RunningNode } from "./node-process.ts";

@@ -3,13 +3,13 @@
  * They use the `Pipe` of the services. Both sides are the same release, so they need no versions.
  */
 
-import type { Address } from "../../base/hosts.ts";
-import type { WallMs } from "../../base/types.ts";
-import type { NodeEnd, NodeEvent } from "../../node/events.ts";
-import type { StartErrorCode } from "../../node/start-error.ts";
-import type { NodeMetrics, NodeOptions, NodeStats } from "../../node/types.ts";
-import type { NodeReport } from "../../formats/status-report.ts";
-import type { PipeCodec } from "../../service/pipe.ts";
+import type { Address } from "../base/hosts.ts";
+import type { WallMs } from "../base/types.ts";
+import type { NodeEnd, NodeEvent } from "../node/events.ts";
+import type { StartErrorCode } from "../node/start-error.ts";
+import type { NodeMetrics, NodeOptions, NodeStats } from "../node/types.ts";
+import type { NodeReport } from "../formats/status-report.ts";
+import type { PipeCodec } from "../service/pipe.ts";
 
 /** The encoding of the requests. Node.js and Bun cannot read each other's structured clones. */
 export const JSON_CODEC: PipeCodec = {

@@ -8,12 +8,12 @@ import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { StartError } from "../../node/start-error.ts";
-import { realPath } from "../../base/os/file-system.ts";
-import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../../base/os/launcher-signals.ts";
-import { executableNameOf, hostTarget, NPX_COMMAND } from "../../base/os/npm.ts";
+import { StartError } from "../node/start-error.ts";
+import { realPath } from "../base/os/file-system.ts";
+import { FORWARDED_SIGNALS, LAUNCHER_VARIABLE } from "../base/os/launcher-signals.ts";
+import { executableNameOf, hostTarget, NPX_COMMAND } from "../base/os/npm.ts";
 import { findExecutable, spawnError } from "./executable.ts";
-import { printableLines } from "../../base/text.ts";
+import { printableLines } from "../base/text.ts";
 
 /** The exit code if the executable cannot run. Shells use it for a missing command. */
 const EXIT_NOT_FOUND = 127;

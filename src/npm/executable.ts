@@ -1,10 +1,10 @@
 /** Finds the executable that npm has installed for this machine, and explains why it cannot run. */
 
 import { join } from "node:path";
-import { version } from "../../../package.json";
-import { StartError } from "../../node/start-error.ts";
-import { executableNameOf, findPackage, hostTarget } from "../../base/os/npm.ts";
-import { platformPackageOf, SERVER_PACKAGE, TARGETS } from "../../base/os/npm.ts";
+import { version } from "../../package.json";
+import { StartError } from "../node/start-error.ts";
+import { executableNameOf, findPackage, hostTarget } from "../base/os/npm.ts";
+import { platformPackageOf, SERVER_PACKAGE, TARGETS } from "../base/os/npm.ts";
 
 /**
  * Returns the path of the executable.

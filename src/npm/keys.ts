@@ -1,9 +1,9 @@
 /** Provides the library's public functions for creating, reading and writing cluster keys. */
 
-import { checkArgument, RULES } from "../../client/validation.ts";
-import { systemEntropy } from "../../base/os/entropy.ts";
-import * as keyFiles from "../../network/transport/key-file.ts";
-import * as keys from "../../network/transport/key.ts";
+import { checkArgument, RULES } from "../client/validation.ts";
+import { systemEntropy } from "../base/os/entropy.ts";
+import * as keyFiles from "../network/transport/key-file.ts";
+import * as keys from "../network/transport/key.ts";
 
 /**
  * Generates a random secret key, which gives full access to the cluster called `cluster`.

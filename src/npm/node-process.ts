@@ -1,15 +1,15 @@
 /** Supervises the process in which a node of `startNode` runs. */
 
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
-import { Histogram } from "../../base/histogram.ts";
-import type { Address } from "../../base/hosts.ts";
-import { RaftError } from "../../client/errors.ts";
-import { PROGRAM_VARIABLE } from "../../client/lookup/variables.ts";
-import type { NodeEnd, NodeEventListener } from "../../node/events.ts";
-import { StartError } from "../../node/start-error.ts";
-import type { NodeMetrics, NodeStats } from "../../node/types.ts";
-import type { NodeReport } from "../../formats/status-report.ts";
-import { Pipe } from "../../service/pipe.ts";
+import { Histogram } from "../base/histogram.ts";
+import type { Address } from "../base/hosts.ts";
+import { RaftError } from "../client/errors.ts";
+import { PROGRAM_VARIABLE } from "../client/lookup/variables.ts";
+import type { NodeEnd, NodeEventListener } from "../node/events.ts";
+import { StartError } from "../node/start-error.ts";
+import type { NodeMetrics, NodeStats } from "../node/types.ts";
+import type { NodeReport } from "../formats/status-report.ts";
+import { Pipe } from "../service/pipe.ts";
 import { spawnError } from "./executable.ts";
 import { JSON_CODEC } from "./node-pipe.ts";
 import type { NodeMethods, ProgramMethods, ProgramSettings } from "./node-pipe.ts";
