@@ -1,5 +1,7 @@
 /** Counts values in buckets, to summarize a distribution in a fixed amount of memory. */
 
+import { partitionPoint } from "./lists.ts";
+
 /** The weight of a new value in {@link Histogram.recent}. */
 const RECENT_WEIGHT = 0.1;
 
@@ -28,14 +30,7 @@ export class Histogram {
 
   /** Counts one value in the first bucket whose bound is at least `value`. */
   add(value: number): void {
-    let low = 0;
-    let high = this.bounds.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (value > this.bounds[middle]!) low = middle + 1;
-      else high = middle;
-    }
-    this.counts[low]! += 1;
+    this.counts[partitionPoint(this.bounds, (bound) => bound < value)]! += 1;
     this.count += 1;
     this.sum += value;
     this.max = Math.max(this.max, value);

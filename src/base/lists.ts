@@ -33,14 +33,7 @@ export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K,
  * for which `isBefore` is true must be at the start of the list.
  */
 export function partitionPoint<T>(list: readonly T[], isBefore: (item: T) => boolean): number {
-  let low = 0;
-  let high = list.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isBefore(list[middle]!)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionRange(0, list.length, (position) => isBefore(list[position]!));
 }
 
 /** Like `partitionPoint`, but searches the integers from `from` up to, but not including, `to`. */

@@ -94,6 +94,11 @@ export function formatNumber(integer: number): string {
   return String(integer).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
+/** Formats a time as "14:05:02" in the local time zone. */
+export function formatTimeOfDay(time: Date): string {
+  return time.toTimeString().slice(0, 8);
+}
+
 function codeOf(character: string): number {
   return character.codePointAt(0) ?? 0;
 }

@@ -4,9 +4,9 @@
  */
 
 import { type Address, splitUserHost } from "../base/hosts.ts";
-import { capitalize, shellQuote as quoteFor } from "../base/text.ts";
+import { capitalize, formatTimeOfDay, shellQuote as quoteFor } from "../base/text.ts";
 import type { RetentionPolicy, NodeId, WallMs } from "../base/types.ts";
-import { formatHourAndMinute, formatTimeOfDay } from "../base/os/clock.ts";
+import { formatHourAndMinute } from "../base/os/clock.ts";
 import { DAY_MS, HOUR_MS } from "./durations.ts";
 
 /** The details that identify a node in a message, as in "node 2 (ana@lab-08, 10.0.0.8)". */
@@ -57,8 +57,8 @@ export function formatDay(wallMs: WallMs): string {
 /** Formats a past time as a time of day. Adds the date if that time was at least 24 hours ago. */
 export function formatPastTime(wallMs: WallMs, nowMs: WallMs): string {
   return nowMs - wallMs < DAY_MS
-    ? formatTimeOfDay(wallMs)
-    : `${formatDay(wallMs)} ${formatTimeOfDay(wallMs)}`;
+    ? formatTimeOfDay(new Date(wallMs))
+    : `${formatDay(wallMs)} ${formatTimeOfDay(new Date(wallMs))}`;
 }
 
 /** Formats a retention age in whole days if possible, and otherwise in hours: "30 days". */

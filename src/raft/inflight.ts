@@ -204,7 +204,7 @@ export class Inflight {
     this.#lost.push(range);
   }
 
-  /** Finds the range that contains `index` by binary search. */
+  /** Finds the range that contains `index` by binary search, faster than `partitionRange`. */
   #rangeAt(index: LogIndex): SentRange | undefined {
     let low = this.#start;
     let high = this.#ranges.length;

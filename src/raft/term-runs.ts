@@ -143,7 +143,7 @@ export class TermRuns {
 
   /**
    * Returns the array position of the run that contains `index`. Checks the last run before it
-   * searches, because most lookups are for recent entries.
+   * searches, because most lookups are for recent entries. `partitionRange` would be slower.
    */
   #runOf(index: LogIndex): number {
     let high = this.#firstIndexes.length - 1;

@@ -1,6 +1,14 @@
 /** Tests nodes whose disk is full, small or read-only. */
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
@@ -73,9 +81,12 @@ describe.skipIf(!canMount)("raft up on an unusable disk", () => {
     await fixture.bootstrap(1, ...dataDirFlag);
     await fixture.node(1).stop();
     spawnSync("mount", ["-o", "remount,ro", disk]);
+    // The command must name the mount point, even if a link leads to a directory below it.
+    const link = join(fixture.directory, "link");
+    symlinkSync(join(disk, "1"), link);
     const stderr = await expectFailure(
       fixture,
-      ["up", "--id", "1", ...dataDirFlag],
+      ["up", "--id", "1", "--data-dir", link],
       8,
       /read-only \(EROFS\)/,
     );

@@ -5,6 +5,7 @@
  */
 
 import { onAbort } from "../abort.ts";
+import { formatTimeOfDay } from "../text.ts";
 import type { MonotonicMs, WallMs } from "../types.ts";
 
 /** A source of time and timers. */
@@ -121,14 +122,9 @@ export const systemClock: Clock = {
   },
 };
 
-/** Formats a wall-clock time as "14:05:02" in the local time zone. */
-export function formatTimeOfDay(wallMs: WallMs): string {
-  return new Date(wallMs).toTimeString().slice(0, 8);
-}
-
 /** Formats a wall-clock time as "14:05" in the local time zone. */
 export function formatHourAndMinute(wallMs: WallMs): string {
-  return formatTimeOfDay(wallMs).slice(0, 5);
+  return formatTimeOfDay(new Date(wallMs)).slice(0, 5);
 }
 
 /**

@@ -1,12 +1,25 @@
-/** Measures the free space on a disk. */
+/** Finds the disk that holds a path, and measures its free space. */
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
-import type { DiskSpace } from "./disk.ts";
+import { type DiskSpace, orNull } from "./disk.ts";
 
 /** Returns `path` if it exists, and otherwise its nearest ancestor that this user can see. */
 export function nearestExistingPath(path: string): string {
   return fs.existsSync(path) || path === dirname(path) ? path : nearestExistingPath(dirname(path));
+}
+
+/**
+ * Returns the top directory of the file system that contains `path`, without symbolic links.
+ * Returns null if the path cannot be examined.
+ */
+export function mountPointOf(path: string): string | null {
+  return orNull(() => {
+    let top = fs.realpathSync(path);
+    const { dev } = fs.statSync(top);
+    while (dirname(top) !== top && fs.statSync(dirname(top)).dev === dev) top = dirname(top);
+    return top;
+  });
 }
 
 /**

@@ -3,7 +3,7 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { shellQuote } from "../text.ts";
-import { nearestExistingPath, freeSpaceAt } from "./disk-space.ts";
+import { freeSpaceAt, mountPointOf, nearestExistingPath } from "./disk-space.ts";
 import { DiskFailure, orNull, toDiskError } from "./disk.ts";
 
 /**
@@ -43,7 +43,8 @@ export function explainFailure(
         `disk quota exceeded (${code})\nFree some space on that disk, or raise the quota.`,
       );
     case "EROFS": {
-      const remount = `sudo mount -o remount,rw ${shellQuote(mountPointOf(path))}`;
+      const mountPoint = mountPointOf(nearestExistingPath(path)) ?? path;
+      const remount = `sudo mount -o remount,rw ${shellQuote(mountPoint)}`;
       return failureWith(
         `the file system is mounted read-only (${code})\nTo remount it as writable:\n    ${remount}`,
       );
@@ -104,15 +105,6 @@ export function isAccessible(path: string, mode = fs.constants.R_OK | fs.constan
 /** Reports whether a directory exists, and this user may enter it. */
 export function mayEnter(directory: string): boolean {
   return isAccessible(directory, fs.constants.X_OK);
-}
-
-/** Returns the mount point of the file system that holds `path`. */
-function mountPointOf(path: string): string {
-  const existing = nearestExistingPath(path);
-  const parent = dirname(existing);
-  return existing === parent || fs.statSync(parent).dev !== fs.statSync(existing).dev
-    ? existing
-    : mountPointOf(parent);
 }
 
 /**

@@ -277,19 +277,6 @@ export function allowGroupToRead(path: string): void {
   });
 }
 
-/**
- * Returns the top directory of the file system that contains `path`, without symbolic links.
- * Returns null if the path cannot be examined.
- */
-export function mountPointOf(path: string): string | null {
-  return orNull(() => {
-    let top = fs.realpathSync(path);
-    const { dev } = fs.statSync(top);
-    while (dirname(top) !== top && fs.statSync(dirname(top)).dev === dev) top = dirname(top);
-    return top;
-  });
-}
-
 /** Deletes a file or a symbolic link. Does nothing if the path does not exist. */
 export function removeFile(path: string): void {
   withDiskErrors(path, () => retryWhileFileBusy(() => fs.rmSync(path, { force: true })));

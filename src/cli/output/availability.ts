@@ -2,7 +2,7 @@
 
 import type { RaftError } from "../../client/errors.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { formatTimeOfDay } from "../../base/os/clock.ts";
+import { formatTimeOfDay } from "../../base/text.ts";
 import type { CommandClient } from "../cluster/with-client.ts";
 import type { CommandContext } from "../command.ts";
 import { createDatedPrinter } from "./terminal.ts";
@@ -26,6 +26,6 @@ export function createAvailabilityReporter(
       explained instanceof Error
         ? labeled("warning", `waiting for the cluster: ${explained.message}`)
         : "The cluster is available again.";
-    print(`${formatTimeOfDay(clock.wallMs())}  ${text}`);
+    print(`${formatTimeOfDay(new Date(clock.wallMs()))}  ${text}`);
   };
 }

@@ -15,7 +15,8 @@ import { formatList } from "../../base/lists.ts";
 import { type Parsed, parseFailure } from "../../base/parse.ts";
 import type { NodeId, WallMs } from "../../base/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { formatTimeOfDay, formatTimestamp } from "../../base/os/clock.ts";
+import { formatTimestamp } from "../../base/os/clock.ts";
+import { formatTimeOfDay } from "../../base/text.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import {
@@ -196,7 +197,7 @@ const formatPlain: LineFormatter = (line, options) => {
 const formatForTerminal: LineFormatter = (line, options) => {
   const { level } = line;
   const message = textOf(line);
-  const prefix = `${nodeLabel(line, options)}${formatTimeOfDay(line.timeMs)}  `;
+  const prefix = `${nodeLabel(line, options)}${formatTimeOfDay(new Date(line.timeMs))}  `;
   const label = level === "warn" ? "warning" : level === "error" ? level : null;
   return prefix + (label === null ? message.replaceAll("\n", "\n  ") : labeled(label, message));
 };

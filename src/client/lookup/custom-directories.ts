@@ -8,13 +8,13 @@
 import { createHash } from "node:crypto";
 import { hostname } from "node:os";
 import { basename, join } from "node:path";
+import { mountPointOf } from "../../base/os/disk-space.ts";
 import { orNull } from "../../base/os/disk.ts";
 import {
   isDirectory,
   isSameFile,
   listNames,
   makeDirectory,
-  mountPointOf,
   readSmallFile,
   removeFile,
   writeFileAtomically,

@@ -1,10 +1,4 @@
-/** Conversions between bytes, integers and hexadecimal text for datagrams and keys. */
-
-/** Reads a big-endian unsigned 32-bit integer. */
-export function readUint32(bytes: Uint8Array, offset = 0): number {
-  const low = (bytes[offset + 1]! << 16) | (bytes[offset + 2]! << 8) | bytes[offset + 3]!;
-  return bytes[offset]! * 2 ** 24 + low;
-}
+/** Conversions between bytes and hexadecimal text for datagrams and keys. */
 
 /** Decodes an even number of hexadecimal digits into bytes. */
 export function fromHex(hex: string): Uint8Array {

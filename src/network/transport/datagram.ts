@@ -2,7 +2,7 @@
 
 import { createCipheriv, createDecipheriv, type KeyObject, timingSafeEqual } from "node:crypto";
 import { freeMemory, acquireBuffer } from "./buffer-pool.ts";
-import { readUint32 } from "./bytes.ts";
+import { readU32, writeU32 } from "../../formats/bytes.ts";
 import { MAC_BYTES, computeMac } from "./crypto.ts";
 
 /**
@@ -81,13 +81,13 @@ export function writeCookieRequest(
   currentIndex: number,
 ): Uint8Array {
   const content = Buffer.alloc(4);
-  writeUint32(content, 0, currentIndex);
+  writeU32(content, 0, currentIndex);
   return writeCookieMessage(key, MESSAGE_TYPE.cookieRequest, sessionIndex, [content]);
 }
 
 /** Returns the index of the existing session that a cookie request asks about, or 0 for none. */
 export function readCurrentIndex(datagram: Uint8Array): number {
-  return readUint32(datagram, COOKIE_CONTENT_OFFSET);
+  return readU32(datagram, COOKIE_CONTENT_OFFSET);
 }
 
 /**
@@ -125,7 +125,7 @@ export function readCookieReply(datagram: Uint8Array): readonly [Uint8Array, Uin
 /** Encodes the initiator's session index and ephemeral public key for a handshake initiation. */
 export function writeInitiationCleartext(sessionIndex: number, publicKey: Uint8Array): Uint8Array {
   const cleartext = Buffer.alloc(INITIATION_MAC_OFFSET - HEADER_BYTES);
-  writeUint32(cleartext, 0, sessionIndex);
+  writeU32(cleartext, 0, sessionIndex);
   cleartext.set(publicKey, 4);
   return cleartext;
 }
@@ -168,8 +168,8 @@ export function encryptDatagram(
   const bodyOffset = bodyOffsetOf(header.type);
   const datagram = acquireBuffer(bodyOffset + body.length + TAG_BYTES);
   writePrefix(datagram, header.type, header.sessionIndex);
-  writeUint32(datagram, 8, Math.floor(header.counter / 2 ** 32));
-  writeUint32(datagram, 12, header.counter);
+  writeU32(datagram, 8, Math.floor(header.counter / 2 ** 32));
+  writeU32(datagram, 12, header.counter);
   if (initiation !== null) {
     datagram.set(initiation.cleartext, HEADER_BYTES);
     datagram.set(
@@ -203,18 +203,18 @@ export function readHeader(datagram: Uint8Array): DatagramHeader | string {
   const type = datagram[TYPE_OFFSET]!;
   if (type < MESSAGE_TYPE.cookieRequest || type > MESSAGE_TYPE.fragment)
     return "unknown message type";
-  const sessionIndex = readUint32(datagram, 4);
+  const sessionIndex = readU32(datagram, 4);
   if (type === MESSAGE_TYPE.cookieRequest || type === MESSAGE_TYPE.cookieReply)
     return datagram.length === COOKIE_MESSAGE_BYTES
       ? { type, sessionIndex, counter: 0 }
       : "wrong length";
   if (datagram.length < bodyOffsetOf(type) + TAG_BYTES) return "too short";
-  const high = readUint32(datagram, 8);
+  const high = readU32(datagram, 8);
   if (high > 0x1f_ffff) return "counter out of range";
   return {
     type,
     sessionIndex,
-    counter: high * 2 ** 32 + readUint32(datagram, 12),
+    counter: high * 2 ** 32 + readU32(datagram, 12),
   };
 }
 
@@ -247,15 +247,7 @@ function writePrefix(datagram: Uint8Array, type: number, sessionIndex: number): 
   datagram[1] = MAGIC_1;
   datagram[2] = WIRE_VERSION;
   datagram[TYPE_OFFSET] = type;
-  writeUint32(datagram, 4, sessionIndex);
-}
-
-/** Writes the low 32 bits of `value` in big-endian order. */
-function writeUint32(bytes: Uint8Array, offset: number, value: number): void {
-  bytes[offset] = value >>> 24;
-  bytes[offset + 1] = value >>> 16;
-  bytes[offset + 2] = value >>> 8;
-  bytes[offset + 3] = value;
+  writeU32(datagram, 4, sessionIndex);
 }
 
 const nonce = new Uint8Array(12);

@@ -16,8 +16,9 @@ import { type Address, formatAddress, isSameAddress } from "../../base/hosts.ts"
 import { decode, encode } from "../../base/schema.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
+import { readU32 } from "../../formats/bytes.ts";
 import { peerInfoSchema, type PeerInfo } from "../../formats/hello.ts";
-import { toHex, readUint32 } from "./bytes.ts";
+import { toHex } from "./bytes.ts";
 import {
   deriveSessionKeys,
   type SessionKeys,
@@ -397,7 +398,7 @@ export class Handshake {
     const shared = sharedSecret(epoch.ephemeral, responderPublicKey);
     if (shared === null) return countDrop("invalid public key");
     const { address } = handshake;
-    const indexes = { localIndex: handshake.localIndex, remoteIndex: readUint32(cookie), address };
+    const indexes = { localIndex: handshake.localIndex, remoteIndex: readU32(cookie, 0), address };
     const session = new SecureSession<Peer>(
       { isInitiator: true, ...indexes, hasNodeKey: key.node !== null, key, createdMs: nowMs },
       deriveSessionKeys(
@@ -429,10 +430,10 @@ export class Handshake {
     const { key, isNode, countDrop } = this.#options;
     if (!isNode || key.node === null) return countDrop("handshake sent to a client");
     const cleartext = readInitiationCleartext(datagram);
-    const remoteIndex = readUint32(cleartext);
+    const remoteIndex = readU32(cleartext, 0);
     const epoch = this.#epochs.find(
       (candidate) =>
-        readUint32(computeCookie(candidate, from, remoteIndex)) === header.sessionIndex &&
+        readU32(computeCookie(candidate, from, remoteIndex), 0) === header.sessionIndex &&
         nowMs < candidate.createdMs + KEY_EPOCH_LIFETIME_MS,
     );
     if (epoch === undefined) return countDrop("invalid cookie");
@@ -526,7 +527,7 @@ export class Handshake {
       this.#pending.delete((handshakes.find(isExhausted) ?? handshakes[0]!).localIndex);
     }
     const handshake: PendingHandshake = {
-      localIndex: readUint32(this.#options.entropy(4)),
+      localIndex: readU32(this.#options.entropy(4), 0),
       address,
       startedMs: 0,
       currentSession: null,

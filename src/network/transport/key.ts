@@ -3,8 +3,8 @@
 import { isClusterName } from "../../base/limits.ts";
 import { printableJson } from "../../base/text.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
+import { readU32 } from "../../formats/bytes.ts";
 import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
-import { readUint32 } from "./bytes.ts";
 import { hkdf, KEY_BYTES, type KeyPair, keyPairFrom } from "./crypto.ts";
 
 /** The long-term keys that a process has for its cluster. Every key is 32 bytes long. */
@@ -150,7 +150,7 @@ export function hasKeyTag(key: ClusterKey, tag: number): boolean {
 const tagCache = new WeakMap<Uint8Array, number>();
 
 function tagOf(client: Uint8Array): number {
-  const tag = tagCache.get(client) ?? readUint32(hkdf(client, "tag"));
+  const tag = tagCache.get(client) ?? readU32(hkdf(client, "tag"), 0);
   tagCache.set(client, tag);
   return tag;
 }

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { formatNumber, printable } from "../../../base/text.ts";
+import { formatNumber, formatTimeOfDay, printable } from "../../../base/text.ts";
 import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
 import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
@@ -11,7 +11,6 @@ import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.ts
 import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { type NodeActionType, obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
-import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
 import { type Appends, type TimedResult, useAppends } from "./use-appends.ts";
 
@@ -63,7 +62,7 @@ export function useActions(token: string | null, generation: number): Actions {
   const [pending, setPending] = useState<ActionOnNode | null>(null);
   const [result, setResult] = useState<TimedResult | null>(null);
   const report = (response: ActionResult) =>
-    setResult({ ...response, time: formatTimeOfDay(Date.now()) });
+    setResult({ ...response, time: formatTimeOfDay(new Date()) });
   const appends = useAppends(token, generation, (response) =>
     response.outcome === "done" ? report(response) : setResult(null),
   );

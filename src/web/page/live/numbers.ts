@@ -15,8 +15,3 @@ export function roundUpScale(value: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(1, value)));
   return power * ([1, 2, 5].find((factor) => power * factor >= value) ?? 10);
 }
-
-/** Formats a wall-clock time, given in milliseconds since 1970, as "14:03:27" in local time. */
-export function formatTimeOfDay(timeMs: number): string {
-  return new Date(timeMs).toTimeString().slice(0, 8);
-}

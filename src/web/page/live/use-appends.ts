@@ -1,9 +1,9 @@
 /** Appends the entries that the user types, in order, and keeps each until its outcome is known. */
 
 import { useRef, useState } from "preact/hooks";
+import { formatTimeOfDay } from "../../../base/text.ts";
 import type { ActionResult } from "../../portable/api.ts";
 import { useUnloadWarning } from "../shell/unload-warning.ts";
-import { formatTimeOfDay } from "./numbers.ts";
 import { requestAction } from "./requests.ts";
 
 /** A result with its local time of day. */
@@ -134,7 +134,7 @@ export function useAppends(
  * @param result - The result of the first entry. The others were not sent, to preserve the order.
  */
 function holdBack(outbox: Outbox, entries: readonly SubmittedEntry[], result: ActionResult): void {
-  const time = formatTimeOfDay(Date.now());
+  const time = formatTimeOfDay(new Date());
   for (const [position, entry] of entries.entries()) {
     // An attempt that fails says nothing about an earlier one whose outcome is unknown.
     const isInDoubt = entry.problem?.outcome === "unknown";

@@ -1,8 +1,7 @@
 /** Decides what the top of the live view says about the cluster and the connection to it. */
 
-import { capitalize } from "../../../base/text.ts";
+import { capitalize, formatTimeOfDay } from "../../../base/text.ts";
 import type { LiveUpdate, MessageLines } from "../../portable/api.ts";
-import { formatTimeOfDay } from "./numbers.ts";
 import type { LiveState } from "./use-live-updates.ts";
 
 /** The most important fact about the cluster or the connection, with what to do about it. */
@@ -60,7 +59,7 @@ export function verdictOf(state: LiveState, isPaused: boolean): HealthVerdict {
   const footnote =
     update === null
       ? ""
-      : `The page shows the cluster as of ${formatTimeOfDay(state.receivedAtMs)}.`;
+      : `The page shows the cluster as of ${formatTimeOfDay(new Date(state.receivedAtMs))}.`;
   const waiting = (title: string, detail: string): HealthVerdict => ({
     tone: "neutral",
     title,
