@@ -119,9 +119,15 @@ describe("the README", () => {
 
     const code = await nodes.stop("SIGINT");
     expect(code, nodes.lines.slice(-5).join("\n")).toBe(130);
+
+    // The first step toward three machines deletes the stopped demo.
+    const [step = ""] = partsOf(sectionOf(readme, "Run it on three machines")).codeSpans;
+    const [program, ...wipe] = step.replace(/\blocal$/, fixture.cluster).split(" ");
+    expect(program).toBe("build/out/raft");
+    expect((await fixture.run([...wipe, "--yes"])).stderr.match(/^Wiped/gm)).toHaveLength(3);
   });
 
-  it("has a course assignment that works after the demo, and leaves the demo as it was", async () => {
+  it("has a table of tasks that works after the demo, and leaves the demo as it was", async () => {
     const fixture = createFixture({ env: { RAFT_CLUSTER: "" } });
     const rows = sectionOf(readme, "For students").match(/^\|.*/gm) ?? [];
     const spans = rows.flatMap((row) => partsOf(row).codeSpans);

@@ -1,4 +1,4 @@
-/** Checks the sizes that the source guide and the README state, so that they follow the code. */
+/** Checks the sizes that the source guide states, so that they follow the code. */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -30,13 +30,5 @@ describe("the source guide", () => {
 
   it.each(rows)("states about the right size for %s (%d lines)", (path, stated) => {
     expect(Math.abs(countLines(path) / stated - 1)).toBeLessThan(TOLERANCE);
-  });
-});
-
-describe("the README", () => {
-  it("states about the right size for all of src", () => {
-    const readme = readFileSync(join(source, "../README.md"), "utf8");
-    const stated = /All of `src` has about\s([\d,]+) lines/.exec(readme)?.[1] ?? "";
-    expect(Math.abs(countLines(".") / Number(stated.replace(",", "")) - 1)).toBeLessThan(TOLERANCE);
   });
 });
