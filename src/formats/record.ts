@@ -284,8 +284,7 @@ export function encodeRecord(
 /**
  * Encodes a record into `bytes` at the offset `at`. The caller must provide enough space.
  *
- * @returns The record's header, so that the caller need not parse it again. Parsing took 7% of a
- *   leader's time when each record had one entry.
+ * @returns The record's header, so that the caller need not parse it again.
  */
 export function writeRecord(
   bytes: Uint8Array,

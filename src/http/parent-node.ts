@@ -49,8 +49,8 @@ function formatState({ state, role, exclusion }: NodeReport): string {
 }
 
 /**
- * Returns the body of `GET /status`. The keys `id`, `state`, `term` and `voted_for` have the same
- * names as in the older, HTTP-based version of this program.
+ * Returns the body of `GET /status`. The keys `id`, `state`, `term` and `voted_for` are documented
+ * in the HTTP guide, so their names must not change.
  */
 export function nodeStatusJson({ report, measures }: ParentStatus): Record<string, unknown> {
   return {

@@ -29,7 +29,7 @@ import type { KeyWatcher } from "./key-watcher.ts";
  * heap, although they cost a collection nothing. The first setting applies on large machines.
  *
  * The last setting is the heap size below which the runtime need not collect. With its default of
- * 8 MiB, a small store was collected so often that a put cost 25 to 65% more CPU time. The price is
+ * 8 MiB, a small store is collected so often that a put costs 25 to 65% more CPU time. The price is
  * that a small, busy store's service needs 200 MB instead of 110 MB.
  */
 const STORE_HEAP_SETTINGS = {

@@ -1,7 +1,7 @@
 /**
- * Runs `raft test` with its default number of runs on every planted bug, and prints the table of
- * src/teaching/tester/README.md. Build first. Usage: `bun test/support/tester/bug-table.ts
- * [SEED...]`
+ * Runs `raft test` with its default number of runs on every planted bug, and prints a table of the
+ * results, which src/teaching/tester/README.md summarizes. Build first. Usage:
+ * `bun test/support/tester/bug-table.ts [SEED...]`
  */
 
 import { spawnSync } from "node:child_process";

@@ -1,7 +1,7 @@
 /**
  * Compares whole files, and the values that are derived from keys and names, with
- * `golden-files.txt`. Release 2.0.0 freezes them, so add an entry for a new form, and never change
- * one. The single messages and structures are in ../transport/golden.test.ts.
+ * `golden-files.txt`. They are frozen, so add an entry for a new form, and never change one.
+ * The single messages and structures are in ../transport/golden.test.ts.
  */
 
 import { X509Certificate } from "node:crypto";

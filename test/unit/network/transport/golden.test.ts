@@ -3,7 +3,7 @@
  * Round-trip tests are not enough, because they still pass if both the encoder and the decoder swap
  * two fields.
  *
- * Release 2.0.0 freezes these formats, because releases share clusters and data directories. Add a
+ * These formats are frozen, because releases share clusters and data directories. Add a
  * sample at the end, record it with `vitest -u`, and check that no other entry has changed. Whole
  * files are in ../../formats/golden-files.test.ts.
  */

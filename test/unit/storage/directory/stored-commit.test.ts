@@ -142,7 +142,7 @@ describe("StoredCommit", () => {
     expect(minCommitIndexToVote(disk)).toBe(0);
   });
 
-  it("accepts a shorter log that a later leader has continued, as after a run of 2.3.3", async () => {
+  it("accepts a shorter log that a later leader has continued, under an outdated commit index", async () => {
     const disk = await createShortLog();
     const stored = contentsOf(disk, STORED_COMMIT_FILE);
     disk.overwrite(STORED_COMMIT_FILE, 0, new Uint8Array(stored.length));
