@@ -41,9 +41,9 @@ describe("formatVerboseEntryLine", () => {
 
 describe("formatEntryLine for a format entry", () => {
   it("names the release that the later entries require", () => {
-    const format = { index: 9, term: 3, timeMs: 0, kind: "format", format: 2_001_000 } as const;
+    const format = { index: 9, term: 3, timeMs: 0, kind: "format", format: 4_001_000 } as const;
     expect(formatEntryLine({ ...format, bytes: new Uint8Array(0) })).toBe(
-      "9  (log format: later entries require raft 2.1.0 or newer)",
+      "9  (log format: later entries require raft 4.1.0 or newer)",
     );
   });
 });
