@@ -52,7 +52,7 @@ import {
   formatWelcome,
 } from "./help/usage.ts";
 import { explainLookupError } from "../cli/host/lookup-failure.ts";
-import { explainSystemLimit } from "../lock/commands/system-limits.ts";
+import { explainSystemLimit } from "../cli/host/system-limits.ts";
 import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "../cli/host/paths.ts";
 import { openTerminal, type OutputFailure, VERBATIM } from "../cli/output/terminal.ts";
 import { COMMAND_NAMES, loadAllCommands, loadCommand } from "./registry.ts";

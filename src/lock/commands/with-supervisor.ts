@@ -14,7 +14,7 @@ import type { RunOptions, SupervisorOutcome } from "../types.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
-import { explainSystemLimit } from "./system-limits.ts";
+import { explainSystemLimit } from "../../cli/host/system-limits.ts";
 import { createAvailabilityReporter } from "../../cli/output/availability.ts";
 import {
   formatLeaseEvent,

@@ -1,6 +1,6 @@
 /** Explains the errors with which the operating system refuses a resource. They are not bugs. */
 
-import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
+import { CommandError, type ExitCode } from "../exit-codes.ts";
 
 const REMEDY_BY_CODE = new Map<unknown, string>([
   ["EMFILE", "Raise the limit on open files (ulimit -n, LimitNOFILE=)."],

@@ -1,6 +1,6 @@
 /** Tests the errors for resources that the operating system refuses. */
 import { describe, expect, it } from "vitest";
-import { explainSystemLimit } from "../../../../src/lock/commands/system-limits.ts";
+import { explainSystemLimit } from "../../../../src/cli/host/system-limits.ts";
 
 const failure = (code: string) => Object.assign(new Error(`spawn ${code}`), { code });
 
