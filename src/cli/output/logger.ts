@@ -27,7 +27,8 @@ import {
   type LogFormat,
   type LogLevel,
 } from "./log-events.ts";
-import { formatDroppedNotice, createDatedPrinter } from "./terminal.ts";
+import { formatDroppedNotice } from "./output-thread.ts";
+import { createDatedPrinter } from "./terminal.ts";
 
 /** One event, ready to be logged. */
 export interface LogMessage {
