@@ -5,65 +5,37 @@
 
 import { constants } from "node:os";
 import { version } from "../../package.json";
-import { printableJson, quoted, shellQuote } from "../base/text.ts";
-import { advice, labeled } from "../diagnostics/format.ts";
+import { printableJson } from "../base/text.ts";
+import { labeled } from "../diagnostics/format.ts";
 import { withEnvFile } from "../client/lookup/env-file.ts";
-import { LookupError } from "../client/lookup/lookup-error.ts";
 import { currentHost, type HostEnvironment } from "../client/lookup/paths.ts";
 import { PROGRAM_VARIABLE } from "../client/lookup/variables.ts";
 import { systemClock } from "../base/os/clock.ts";
-import { DiskFailure, isDiskFull } from "../base/os/disk.ts";
 import { OFFLOAD_VARIABLE } from "../base/os/host.ts";
 import { createDuplicateDetector, hasLauncher } from "../base/os/launcher-signals.ts";
-import {
-  checkParentBuild,
-  isStartedByLoader,
-  LOOKUP_ARGUMENT,
-  restoreProcessName,
-} from "../base/os/same-build.ts";
+import { isStartedByLoader, LOOKUP_ARGUMENT, restoreProcessName } from "../base/os/same-build.ts";
 import {
   exitBySignal,
   hasControllingTerminal,
   type TerminationSignal,
   onTerminationSignal,
 } from "../base/os/signals.ts";
-import { ListenError } from "../service/listen.ts";
 import { WATCHDOG_ARGUMENT } from "../lock/watchdog-protocol.ts";
 import { ArgumentReader } from "../cli/args/argument-reader.ts";
 import { FLAG_VARIABLES } from "../cli/args/options.ts";
 import { inspectOptions, runStrictly } from "../cli/args/parser.ts";
-import { didYouMean, suggestCommand, suggestTopic } from "../cli/args/suggestions.ts";
-import {
-  formatCommandLine,
-  formatRetryCommand,
-  formatPermissionAdvice,
-  type CommandContext,
-  type ListedCommand,
-} from "../cli/command.ts";
+import type { CommandContext, ListedCommand } from "../cli/command.ts";
 import { CommandError, EXIT, UsageError, type ExitCode } from "../cli/exit-codes.ts";
-import { formatGuide, formatMentions, GUIDE_NAMES, GUIDES, HELP_TOPICS } from "./help/guides.ts";
-import {
-  formatCommandHelp,
-  formatContents,
-  formatMainHelp,
-  formatReference,
-  formatShortCommandHelp,
-  formatVariablesAndExitCodes,
-  formatWelcome,
-} from "./help/usage.ts";
-import { explainLookupError } from "../cli/host/lookup-failure.ts";
-import { explainSystemLimit } from "../cli/host/system-limits.ts";
-import { formatExecutable, keyDirectoryOf, onlyServiceClusterAt } from "../cli/host/paths.ts";
+import { formatExecutable, keyDirectoryOf } from "../cli/host/paths.ts";
 import { openTerminal, type OutputFailure, VERBATIM } from "../cli/output/terminal.ts";
-import { COMMAND_NAMES, loadAllCommands, loadCommand } from "./registry.ts";
+import { toCommandError, unknownCommandError } from "./failures.ts";
+import { formatHelpTopic, formatOverview } from "./help/topics.ts";
+import { formatShortCommandHelp, formatWelcome } from "./help/usage.ts";
+import { loadStoreService, runAsLookup, runAsWatchdog } from "./internal-processes.ts";
+import { loadCommand } from "./registry.ts";
 
 /** The time that an interrupted command with side effects gets to report how far it came. */
 const INTERRUPT_GRACE_MS = 1_000;
-
-/** The system error codes that mean that the user chose a wrong path. Others are disk failures. */
-const BAD_PATH_ERROR_CODES = new Set(
-  "EACCES EPERM EROFS ENOENT ENOTDIR EISDIR ENAMETOOLONG ENOTSUP".split(" "),
-);
 
 /** True in the compiled executable, whose modules are in Bun's virtual file system. */
 const isCompiled = import.meta.path.includes("$bunfs") || import.meta.path.includes("~BUN");
@@ -146,60 +118,24 @@ async function dispatch(argv: readonly string[]): Promise<number> {
         "raft cannot run through the dynamic loader, because it could neither start its own child processes nor find the key file next to it\nRun the executable directly.",
         first === "lock" ? EXIT.lockFailed : EXIT.rejected,
       );
-    if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog();
-    if (first === LOOKUP_ARGUMENT) return await runAsLookup(rest[0] ?? "");
-    if (first === "kv" && rest[0] === "serve") return await runAsStoreService(rest.slice(1));
+    if (first === WATCHDOG_ARGUMENT) return await runAsWatchdog(context);
+    if (first === LOOKUP_ARGUMENT) return await runAsLookup(rest[0] ?? "", context);
+    if (first === "kv" && rest[0] === "serve") {
+      const invocation = `${context.executable} kv serve`;
+      return await runCommand(await loadStoreService(context), invocation, rest.slice(1));
+    }
     if (first === "up" && machine.environment[PROGRAM_VARIABLE] !== undefined)
       return await (await import("../cli/up/program-node.ts")).runProgramNode(context);
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatWelcome(context.executable, version));
-    if (first === "--help" || first === "-h") return print(formatOverview());
-    if (first === "help") return print(await formatHelpTopic(rest));
+    if (first === "--help" || first === "-h") return print(formatOverview(context.executable));
+    if (first === "help") return print(await formatHelpTopic(rest, context.executable));
     const command = await loadCommand(first);
-    if (command === null) throw unknownCommandError(first, rest);
+    if (command === null) throw unknownCommandError(first, rest, context.executable);
     return await runCommand(command, `${context.executable} ${first}`, rest);
   } catch (error) {
     return reportError(error, context.executable, argv);
   }
-}
-
-/** Runs the watchdog process that `raft lock` starts. */
-async function runAsWatchdog(): Promise<ExitCode> {
-  const { refuseCommands, runWatchdog } = await import("../lock/watchdog.ts");
-  if (process.send === undefined)
-    throw new UsageError(
-      `the watchdog is an internal process of "${context.executable} lock" and cannot be run directly`,
-      false,
-    );
-  context.interceptSignals(() => {});
-  const mismatch = checkParentBuild(version, machine.environment, "this raft command");
-  await (mismatch === null ? runWatchdog(context.clock) : refuseCommands(mismatch));
-  return 0;
-}
-
-/** Prints the addresses of a host name, for a parent process that must not block on the lookup. */
-async function runAsLookup(name: string): Promise<ExitCode> {
-  context.interceptSignals(exitBySignal);
-  const { resolveInThisProcess } = await import("../network/discovery/resolver.ts");
-  const writes: Promise<unknown>[] = [];
-  await resolveInThisProcess(name, (hosts) =>
-    writes.push(terminal.writeOutput(`${hosts.join(" ")}\n`)),
-  );
-  await Promise.all(writes);
-  return 0;
-}
-
-/** Runs the store service that `raft up` starts. */
-async function runAsStoreService(rest: readonly string[]): Promise<number> {
-  const { executable } = context;
-  const { isChildService } = await import("../cli/service/service-command.ts");
-  if (!isChildService(context))
-    throw new UsageError(
-      "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd.",
-      false,
-    );
-  const { serveCommand } = await import("../kv/commands/serve.ts");
-  return runCommand(serveCommand, `${executable} kv serve`, rest);
 }
 
 /** Validates the arguments in `rest`, runs `command`, and returns its exit code. */
@@ -293,7 +229,8 @@ function reportLostOutput(exitCode: number, lost: OutputFailure | undefined): nu
 
 /** Prints the error that ended a command, as text or as JSON, and returns the exit code. */
 function reportError(error: unknown, invocation: string, argv: readonly string[]): ExitCode {
-  const failure = error instanceof CommandError ? error : toCommandError(error, argv);
+  const failed = { context, hasSideEffects, specifiedCluster };
+  const failure = error instanceof CommandError ? error : toCommandError(error, argv, failed);
   const { message, details, exitCode } = failure;
   if (failureInterceptor !== null)
     failureInterceptor(
@@ -309,106 +246,9 @@ function reportError(error: unknown, invocation: string, argv: readonly string[]
   return interruption.signal.aborted ? EXIT.interrupted : exitCode;
 }
 
-/**
- * Returns the command line to run again as the owner of a file. The command may have failed before
- * it chose a cluster. Returns null if it changes something and its cluster is uncertain.
- */
-function retryCommandAfter({ path }: DiskFailure): string | null {
-  if (!hasSideEffects) return formatCommandLine(context);
-  const cluster = specifiedCluster ?? onlyServiceClusterAt(machine, path);
-  return cluster === null ? null : formatRetryCommand(context, cluster);
-}
-
-/** Converts an error that no command has handled. An unknown kind of error is a bug. */
-function toCommandError(error: unknown, argv: readonly string[]): CommandError {
-  if (interruption.signal.aborted) return new CommandError("", EXIT.interrupted);
-  if (error instanceof LookupError) return explainLookupError(error);
-  if (error instanceof ListenError) return new CommandError(error.message, EXIT.rejected);
-  if (error instanceof DiskFailure) {
-    const prefix = error.owner === null ? "cannot access " : "";
-    const message = `${prefix}${error.message}${formatPermissionAdvice(error, retryCommandAfter(error), machine)}`;
-    if (isDiskFull(error)) return new CommandError(message, EXIT.notApplied);
-    return new CommandError(
-      message,
-      BAD_PATH_ERROR_CODES.has(error.code) ? EXIT.usage : EXIT.corrupt,
-    );
-  }
-  const limit = explainSystemLimit(error, hasSideEffects ? EXIT.outcomeUnknown : EXIT.notApplied);
-  if (limit !== null) return limit;
-  const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  const wantsStack = argv.some((argument) => /^(--verbose$|-[a-z]*v)/.test(argument));
-  const first = error instanceof Error ? error.message.split("\n")[0] : String(error);
-  const details = wantsStack
-    ? stack
-    : "To see the stack trace, run the command again with --verbose.";
-  const report = `This is a bug in raft ${version}. Please report it.`;
-  return new CommandError(`internal error: ${first}\n${report}\n${details}`, EXIT.internalError);
-}
-
 function wantsJson(argv: readonly string[]): boolean {
   const optionsEnd = argv.indexOf("--");
   return (optionsEnd < 0 ? argv : argv.slice(0, optionsEnd)).includes("--json");
-}
-
-function unknownCommandError(first: string, rest: readonly string[]): UsageError {
-  const { executable } = context;
-  if (first.startsWith("-")) {
-    const usage = advice(
-      "Options go after the command:",
-      `${executable} COMMAND ${shellQuote(first)}`,
-    );
-    const suggestions = first === "-v" ? didYouMean([`${executable} --version`]) : `\n${usage}`;
-    return new UsageError(
-      `expected a command, but found the option ${shellQuote(first)}${suggestions}`,
-    );
-  }
-  const guesses = suggestCommand([first, ...rest], ["help", ...COMMAND_NAMES]);
-  const question = didYouMean(guesses.map((line) => `${executable} ${line}`));
-  return new UsageError(`unknown command ${quoted(first)}${question}`);
-}
-
-/**
- * Returns the text of `raft help [TOPIC [SECTION]]`. If a command and a guide have the same name,
- * the text has both, unless the next word selects a subcommand or a section of the guide.
- */
-async function formatHelpTopic([topic, ...rest]: readonly string[]): Promise<string> {
-  const { executable } = context;
-  if (topic === undefined || ["help", "--help", "-h"].includes(topic)) return formatOverview();
-  if (topic === "--all") return formatManual();
-  if (topic === "licenses") return (await import("./help/licenses.ts")).LICENSE_NOTICES.trimEnd();
-  const words = rest.filter((word) => !word.startsWith("-"));
-  const command = await loadCommand(topic);
-  const isSubcommand = command?.positionals.choices?.includes(words[0] ?? "") === true;
-  const guide = isSubcommand ? null : await formatGuide(topic, executable, words.join(" "));
-  if (guide !== null && (command === null || words.length > 0)) return guide.trimEnd();
-  if (command !== null) return joinTexts([formatCommandHelp(executable, command), guide]);
-  const topics = suggestTopic(topic, [...COMMAND_NAMES, ...HELP_TOPICS]);
-  const question = didYouMean(topics.map((name) => `${executable} help ${name}`));
-  const query = [topic, ...words].join(" ");
-  const mentions = await formatMentions(query, executable);
-  if (mentions !== null) return `${mentions}${question}`;
-  throw new UsageError(`there is no command or guide named ${quoted(query)}${question}`);
-}
-
-/**
- * Returns the text of `raft help --all`, which contains the help of every command and all guides.
- */
-async function formatManual(): Promise<string> {
-  const reference = formatReference(context.executable, await loadAllCommands());
-  const topics = await Promise.all(
-    GUIDE_NAMES.map((name) => formatGuide(name, context.executable)),
-  );
-  const contents = formatContents(context.executable, version, GUIDES);
-  // The exit codes come last, so that they stay on the screen.
-  return joinTexts([contents, reference, ...topics, formatVariablesAndExitCodes()]);
-}
-
-function joinTexts(texts: readonly (string | null)[]): string {
-  return texts.flatMap((text) => text?.trim() ?? []).join("\n\n\n");
-}
-
-function formatOverview(): string {
-  return formatMainHelp(context.executable, version, HELP_TOPICS);
 }
 
 function print(text: string): ExitCode {
