@@ -54,8 +54,11 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "web/actions.ts: raft up --local can start a node",
     "web/page/keys/details.tsx: raft kv put",
     "web/page/keys/editor.tsx: raft kv put",
+    "web/page/live/actions.tsx: raft send",
     "web/page/live/availability.ts: raft up",
     "web/page/live/stop-dialog.tsx: raft up",
+    "web/page/live/verdict.ts: raft up --local has stopped, or the SSH connection to it has ended. You can still replay the events so far.",
+    "web/page/live/verdict.ts: raft up --local no longer serves this page.",
     "http/append-route.ts: raft send",
   ],
   "the record of a command that has already run": [
