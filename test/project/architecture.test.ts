@@ -37,7 +37,7 @@ const INVALID: readonly Files[] = [
   { "src/kv/etcd/transport/a.ts": 'import { b } from "../../store/b.ts";' },
   { "src/kv/store/a.ts": 'import { b } from "../../base/os/b.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../../index.ts";' },
-  { "src/http/a.ts": 'import { b } from "../../index.ts";' },
+  { "src/http/a.ts": 'import { b } from "../index.ts";' },
   { "src/web/a.ts": 'import { b } from "../cli/b.ts";' },
   { "src/lock/a.ts": 'import { b } from "./commands/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "../main/b.ts";' },

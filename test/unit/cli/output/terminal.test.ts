@@ -78,7 +78,9 @@ describe("the raft executable", () => {
 
 const LINE_COUNT = 20_000;
 const SPAWN_OPTIONS = { encoding: "utf8", timeout: 30_000 } as const;
-const source = fileURLToPath(new URL("../../../../src/cli/output/output-thread.ts", import.meta.url));
+const source = fileURLToPath(
+  new URL("../../../../src/cli/output/output-thread.ts", import.meta.url),
+);
 
 describe("OutputThread", () => {
   it("reports the number of lost messages once the output is writable again", () => {
