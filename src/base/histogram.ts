@@ -5,10 +5,7 @@ import { partitionPoint } from "./lists.ts";
 /** The weight of a new value in {@link Histogram.recent}. */
 const RECENT_WEIGHT = 0.1;
 
-/**
- * A histogram with fixed bucket bounds. The metrics use a few wide buckets, and `raft bench` uses
- * many narrow ones.
- */
+/** A histogram with fixed bucket bounds, as Prometheus expects them. */
 export class Histogram {
   /** The inclusive upper bound of each bucket, in ascending order. A final bucket has no bound. */
   readonly bounds: readonly number[];
@@ -37,28 +34,6 @@ export class Histogram {
     this.recent =
       this.recent === null ? value : this.recent * (1 - RECENT_WEIGHT) + value * RECENT_WEIGHT;
   }
-
-  /**
-   * Estimates a quantile as the upper bound of the bucket that contains it, but at most `max`.
-   *
-   * @param fraction - The quantile, above 0 and at most 1. For example, 0.5 is the median.
-   * @returns The estimate, or 0 if the histogram is empty.
-   */
-  quantile(fraction: number): number {
-    let remaining = Math.ceil(fraction * this.count);
-    for (const [bucket, bound] of this.bounds.entries()) {
-      remaining -= this.counts[bucket]!;
-      if (remaining <= 0) return Math.min(bound, this.max);
-    }
-    return this.max;
-  }
-}
-
-/** Returns bucket bounds that start at `first` and grow by `factor` until they reach `last`. */
-export function exponentialBounds(first: number, last: number, factor: number): readonly number[] {
-  const bounds = [first];
-  while (bounds.at(-1)! < last) bounds.push(bounds.at(-1)! * factor);
-  return bounds;
 }
 
 /** The bucket bounds of the latency metrics, from 0.1 ms to 2.5 s. */

@@ -1,6 +1,6 @@
 /** Collects the latencies of a benchmark in a histogram and calculates their percentiles. */
 
-import { exponentialBounds, Histogram } from "../base/histogram.ts";
+import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 
 /** Latency percentiles and the maximum, in microseconds with one decimal place. */
 export interface Percentiles {
@@ -11,22 +11,25 @@ export interface Percentiles {
   readonly maxUs: number;
 }
 
-/**
- * Creates a histogram of milliseconds that is accurate to 0.1% from one microsecond to one hour.
- */
-export function createLatencyHistogram(): Histogram {
-  return new Histogram(exponentialBounds(0.001, 3_600_000, 1.001));
+/** Creates a histogram of nanoseconds that is accurate to 0.01%. */
+export function createLatencyHistogram(): RecordableHistogram {
+  return createHistogram({ figures: 4 });
 }
 
-/** Returns the percentiles of a histogram of milliseconds. All are 0 if the histogram is empty. */
-export function percentilesOf(latenciesMs: Histogram): Percentiles {
-  const quantileUs = (fraction: number): number =>
-    Math.round(latenciesMs.quantile(fraction) * 10_000) / 10;
+/** Adds a latency to a histogram, which accepts only positive integers. */
+export function recordLatency(latenciesNs: RecordableHistogram, latencyMs: number): void {
+  latenciesNs.record(Math.max(1, Math.round(latencyMs * 1e6)));
+}
+
+/** Returns the percentiles of a histogram. All are 0 if the histogram is empty. */
+export function percentilesOf(latenciesNs: RecordableHistogram): Percentiles {
+  const percentileUs = (percent: number): number =>
+    Math.round(latenciesNs.percentile(percent) / 100) / 10;
   return {
-    p50Us: quantileUs(0.5),
-    p90Us: quantileUs(0.9),
-    p99Us: quantileUs(0.99),
-    p999Us: quantileUs(0.999),
-    maxUs: quantileUs(1),
+    p50Us: percentileUs(50),
+    p90Us: percentileUs(90),
+    p99Us: percentileUs(99),
+    p999Us: percentileUs(99.9),
+    maxUs: percentileUs(100),
   };
 }

@@ -7,7 +7,7 @@
 
 import type { MonotonicMs } from "../base/types.ts";
 import type { EntryTracker } from "./entry-tracker.ts";
-import { createLatencyHistogram, percentilesOf } from "./latency.ts";
+import { createLatencyHistogram, percentilesOf, recordLatency } from "./latency.ts";
 import { PauseTracker } from "./pause-tracker.ts";
 import type { Acknowledgment, LoadOptions, LoadStats, LoadTarget } from "./types.ts";
 
@@ -174,7 +174,7 @@ export class ClosedLoop extends Loop {
    */
   protected continueAfterAcknowledgment(slot: Slot, nowMs: MonotonicMs): void {
     if (nowMs >= this.fromMs && slot.startMs < this.untilMs)
-      this.latencies.add(nowMs - slot.startMs);
+      recordLatency(this.latencies, nowMs - slot.startMs);
     this.stopped ||= nowMs >= this.untilMs;
     if (!this.stopped) this.send(slot, nowMs);
   }
@@ -218,7 +218,7 @@ export class OpenLoop extends Loop {
 
   protected continueAfterAcknowledgment(slot: Slot, nowMs: MonotonicMs): void {
     if (slot.startMs >= this.fromMs && slot.startMs < this.untilMs)
-      this.latencies.add(nowMs - slot.startMs);
+      recordLatency(this.latencies, nowMs - slot.startMs);
     this.#freeSlots.push(slot);
     // No timer runs while the loop is at its limit of entries in flight, so resume sending here.
     if (this.inFlight === this.#maxInFlight - 1) this.#tick();
@@ -231,7 +231,7 @@ export class OpenLoop extends Loop {
     this.#cancelTick();
     for (; this.#dueMs(this.#sent + this.unsent) < this.untilMs; this.unsent++) {
       const dueMs = this.#dueMs(this.#sent + this.unsent);
-      if (dueMs >= this.fromMs) this.latencies.add(nowMs - dueMs);
+      if (dueMs >= this.fromMs) recordLatency(this.latencies, nowMs - dueMs);
     }
   }
 
@@ -250,7 +250,7 @@ export class OpenLoop extends Loop {
         this.#cancelTick = clock.after(dueMs - nowMs, () => this.#tick());
         return;
       }
-      this.sendDelays.add(nowMs - dueMs);
+      recordLatency(this.sendDelays, nowMs - dueMs);
       this.send(this.#acquireSlot(), dueMs);
       this.#sent++;
     }

@@ -32,7 +32,7 @@ const node = await startNode({
 assert.equal(events[0], "started");
 await client.kv.put("color", "blue");
 assert.equal((await node.report()).role, "leader");
-assert.ok((await node.stats()).appends.quantile(1) > 0);
+assert.ok((await node.stats()).appends.max > 0);
 assert.equal((await node.metrics()).reachableVoters, 1);
 
 const [secret] = /[0-9a-f]{64}/.exec(formatKeyFile(network.key))!;
