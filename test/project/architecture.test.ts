@@ -3,7 +3,7 @@
  * violations unnoticed. `npm run check` applies the rules to the project.
  */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -110,25 +110,41 @@ const VALID: readonly Files[] = [
   })),
 ];
 
+interface Diagnostic {
+  readonly filename: string;
+  readonly code?: string;
+}
+
+function writeFiles(directory: string, files: Files): void {
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), text);
+  }
+}
+
+function lint(cwd: string, configuration: string, paths: readonly string[] = []): Diagnostic[] {
+  const oxlint = ["--bun", join(root, "node_modules/.bin/oxlint")];
+  const args = [...oxlint, "-c", configuration, "--format=json", ...paths];
+  return JSON.parse(spawnSync(process.execPath, args, { cwd, encoding: "utf8" }).stdout)
+    .diagnostics;
+}
+
 describe("the lint rules for the architecture", () => {
   const directory = temporaryDirectory("architecture", afterAll);
   const examples = [...INVALID, ...VALID];
-  let diagnostics: { filename: string; code?: string }[];
+  let diagnostics: Diagnostic[];
   const diagnosticsOf = (example: Files) =>
     diagnostics.filter(({ filename }) => filename.startsWith(`${examples.indexOf(example)}/`));
 
   beforeAll(() => {
-    for (const [index, example] of examples.entries()) {
-      for (const [path, text] of Object.entries(example)) {
-        const file = join(directory, String(index), path);
-        mkdirSync(dirname(file), { recursive: true });
-        writeFileSync(file, text);
-      }
-    }
-    const oxlint = ["--bun", join(root, "node_modules/.bin/oxlint")];
-    const args = [...oxlint, "-c", join(root, "build/architecture.ts"), "--format=json"];
-    const { stdout } = spawnSync(process.execPath, args, { cwd: directory, encoding: "utf8" });
-    ({ diagnostics } = JSON.parse(stdout));
+    for (const [index, example] of examples.entries())
+      writeFiles(join(directory, String(index)), example);
+    writeFiles(directory, {
+      "examples.ts": `
+        import { configurationFor } from ${JSON.stringify(join(root, "build/architecture.ts"))};
+        export default configurationFor("*/src/");`,
+    });
+    diagnostics = lint(directory, "examples.ts");
   });
 
   it.each(INVALID)("reject %j", (example) => {
@@ -138,5 +154,33 @@ describe("the lint rules for the architecture", () => {
 
   it.each(VALID)("accept %j", (example) => {
     expect(diagnosticsOf(example)).toEqual([]);
+  });
+});
+
+describe("the lint rules in a clone", () => {
+  const longFunction = `export function a(): void {\n${"a();\n".repeat(80)}}\n`;
+  const clock = "export const nowMs = Date.now();";
+
+  it.each(["src", "src/raft", "[a] {b,c}/raft"])("apply to its own src only (%s)", (path) => {
+    const clone = join(temporaryDirectory("clone"), path);
+    for (const name of ["src", "build/architecture.ts", "build/oxlint.json"])
+      cpSync(join(root, name), join(clone, name), { recursive: true });
+    writeFiles(clone, {
+      "src/client/long.ts": longFunction,
+      "src/client/clock.ts": clock,
+      "test/long.ts": longFunction,
+      "clock.ts": clock,
+    });
+    // The rules that need types would need the packages of the clone.
+    const rules = JSON.parse(readFileSync(join(root, "build/oxlint.json"), "utf8"));
+    writeFiles(clone, { "build/oxlint.json": JSON.stringify({ ...rules, options: {} }) });
+
+    expect(lint(clone, "build/oxlint.json", ["test"])).toEqual([]);
+    const files = ["src/client/long.ts", "src/client/clock.ts", "clock.ts"];
+    const found = lint(clone, "build/architecture.ts", files);
+    expect(found.map(({ filename, code }) => `${filename} ${code}`).toSorted()).toEqual([
+      "src/client/clock.ts eslint(no-restricted-properties)",
+      "src/client/long.ts eslint(max-lines-per-function)",
+    ]);
   });
 });
