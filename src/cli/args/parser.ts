@@ -11,6 +11,7 @@
  * both passes together.
  */
 
+import { parseArgs } from "node:util";
 import { defineCittyPlugin, defineCommand, runCommand } from "citty";
 import { formatList } from "../../base/lists.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
@@ -203,21 +204,26 @@ function parseOptionNames(
   text: string,
   options: CommandSyntax["args"],
 ): readonly UsedOption[] | null {
-  if (text.startsWith("--")) {
-    const [spelling = ""] = text.split("=");
-    const name = spelling.slice(2);
-    return Object.hasOwn(options, name) ? [{ name, spelling, hasValue: spelling !== text }] : null;
-  }
-  const used: UsedOption[] = [];
-  for (let index = 1; index < text.length; index++) {
-    const [name, option] =
-      Object.entries(options).find(([, { alias }]) => alias === text[index]) ?? [];
-    if (name === undefined) return null;
-    const hasValue = option?.type === "string" && index + 1 < text.length;
-    used.push({ name, spelling: `-${text[index]}`, hasValue });
-    if (hasValue) break;
-  }
-  return used;
+  const definitions = Object.entries(options).map(([name, { type, alias }]) => [
+    name,
+    alias === undefined ? { type } : { type, short: alias },
+  ]);
+  // One argument at a time, because `parseArgs` knows neither negative numbers nor implied values.
+  const { tokens } = parseArgs({
+    args: [text],
+    options: Object.fromEntries(definitions),
+    strict: false,
+    tokens: true,
+  });
+  const used = tokens
+    .filter((token) => token.kind === "option")
+    .filter(({ name }) => Object.hasOwn(options, name))
+    .map(({ name, rawName, value }) => ({
+      name,
+      spelling: rawName,
+      hasValue: value !== undefined,
+    }));
+  return used.length === tokens.length ? used : null;
 }
 
 function formatUnknownOption(text: string, command: CommandSyntax, executable: string): string {
