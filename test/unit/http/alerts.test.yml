@@ -1,6 +1,6 @@
 # Input for `promtool test rules`. In each case one series becomes unhealthy and another does not.
 rule_files:
-  - ../../../../src/docs/alerts.yml
+  - ../../../src/docs/alerts.yml
 evaluation_interval: 1m
 tests:
   - interval: 1m
