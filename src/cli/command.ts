@@ -2,6 +2,7 @@
  * The interface that every `raft` subcommand implements, and the context in which a command runs.
  */
 
+import { type ArgsDef, type CommandDef, defineCommand } from "citty";
 import { advice, shellQuote } from "../diagnostics/format.ts";
 import { closedHomeAdvice } from "../client/lookup/closed-home.ts";
 import type { HostEnvironment } from "../client/lookup/paths.ts";
@@ -47,8 +48,12 @@ export interface CommandContext {
   readonly interceptFailures: (handler: (failure: CommandError, stack?: string) => void) => void;
 }
 
-/** The declaration of one subcommand: its help text, its syntax and its implementation. */
-export interface RaftCommand {
+/**
+ * The declaration of one command: its help text, its syntax and its implementation.
+ *
+ * @typeParam Name - The names of its options.
+ */
+export interface CommandDeclaration<Name extends string> {
   readonly name: string;
   readonly positionals: PositionalSyntax;
   /**
@@ -71,7 +76,7 @@ export interface RaftCommand {
    * The options that `--help` describes, each by the first sentence of its description. It only
    * names the others. By default, it describes all.
    */
-  readonly commonOptions?: readonly string[];
+  readonly commonOptions?: readonly NoInfer<Name>[];
   /** A list that `raft help COMMAND` shows before the options, such as the values of one. */
   readonly list?: {
     readonly title: string;
@@ -105,7 +110,7 @@ export interface RaftCommand {
   /** The exit codes that the help lists in addition to 0, 1 and 2, which every command has. */
   readonly exitCodes: readonly ExitCode[];
   /** The command's options by name, as citty argument definitions. */
-  readonly args: Readonly<Record<string, FlagDefinition>>;
+  readonly args: Readonly<Record<Name, FlagDefinition>>;
   /** True if every option has an environment variable, which `variableOf` names. */
   readonly hasOptionVariables?: boolean;
   /**
@@ -113,7 +118,26 @@ export interface RaftCommand {
    *
    * @throws {CommandError} If the command fails.
    */
-  readonly run: (args: ArgumentReader, context: CommandContext) => Promise<number>;
+  readonly run: (args: ArgumentReader<NoInfer<Name>>, context: CommandContext) => Promise<number>;
+}
+
+/** A command that {@link defineRaftCommand} has declared. */
+export interface RaftCommand extends CommandDeclaration<string> {
+  /** The command as citty parses it. */
+  readonly definition: CommandDef;
+}
+
+/**
+ * Declares a command. Its `run` can read only the options in its `args`.
+ *
+ * This function wraps citty's `defineCommand`, whose type has no place for the help or the
+ * positional syntax, and lets `run` read an option of any name.
+ */
+export function defineRaftCommand<Name extends string = never>(
+  declaration: CommandDeclaration<Name>,
+): RaftCommand {
+  const { name, args } = declaration;
+  return { ...declaration, definition: defineCommand<ArgsDef>({ meta: { name }, args }) };
 }
 
 /**

@@ -4,7 +4,12 @@
  */
 
 import type { FlagDefinition } from "../cli/args/options.ts";
-import type { CommandContext, ListedCommand, RaftCommand } from "../cli/command.ts";
+import {
+  type CommandContext,
+  type ListedCommand,
+  type RaftCommand,
+  defineRaftCommand,
+} from "../cli/command.ts";
 import type { ExitCode } from "../cli/exit-codes.ts";
 import { HELP_TOPICS } from "./help/guides.ts";
 
@@ -22,7 +27,7 @@ type CommandSyntax = Pick<ListedCommand, "name" | "summary" | "positionals" | "a
 export function createCompletionCommand(
   loadAllCommands: () => Promise<readonly ListedCommand[]>,
 ): RaftCommand {
-  return {
+  return defineRaftCommand({
     name: "completion",
     overview: [
       "The script lets your shell complete commands and options when you press Tab.",
@@ -55,7 +60,7 @@ export function createCompletionCommand(
       );
       return 0;
     },
-  };
+  });
 }
 
 /**

@@ -40,5 +40,6 @@ export async function loadStoreService(context: CommandContext): Promise<ListedC
       "the store service is an internal process of a node, and cannot be run directly\nEvery node starts it when needed. To serve etcd clients too, start the node with --etcd.",
       false,
     );
-  return (await import("../kv/commands/serve.ts")).serveCommand;
+  const { serveCommand } = await import("../kv/commands/serve.ts");
+  return { ...serveCommand, summary: "Run the store service of a node" };
 }

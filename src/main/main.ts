@@ -177,7 +177,7 @@ function hostFor(command: ListedCommand): HostEnvironment {
  */
 async function runUntilAborted(
   command: ListedCommand,
-  args: ArgumentReader,
+  args: ArgumentReader<string>,
   commandContext: CommandContext,
 ): Promise<number> {
   const [subcommand = "", argument] = args.positionals;

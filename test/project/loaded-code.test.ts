@@ -69,6 +69,13 @@ describe("the code that a process loads", { timeout: 60_000 }, () => {
     expectParts(loaded, parts);
   });
 
+  it("includes no optional feature for raft send", () => {
+    // The entry point needs the name of the watchdog process.
+    const feature =
+      /^src\/(backup|bench|http|keys|kv|lock|npm|teaching|web)\/(?!watchdog-protocol)/;
+    expect(listLoadedCode(MAIN, "send", "--help").filter((name) => feature.test(name))).toEqual([]);
+  });
+
   it("includes no client and no server for a store service that opens no port", () => {
     expectParts(listLoadedCode("src/kv/run.ts"), ["wire", "store"]);
   });

@@ -23,7 +23,7 @@ import { isIncomplete } from "../../storage/offline/inspect.ts";
 import { ConcurrentBackupError } from "../../storage/recovery/pending-segment.ts";
 import { FLAGS } from "../../cli/args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
 import { checkDataFormat } from "../../cli/host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../../cli/host/offline-log.ts";
@@ -45,7 +45,7 @@ const SHARE_UNAVAILABLE_CODES = new Set([
 ]);
 
 /** The declaration of `raft backup`. */
-export const backupCommand: RaftCommand = {
+export const backupCommand = defineRaftCommand({
   name: "backup",
   overview: [
     "The first backup to DIR copies the entire log, including the key-value store. Each later one adds the new entries, also if the cluster has deleted old commands in between. An interrupted backup continues at the next run.",
@@ -121,7 +121,7 @@ export const backupCommand: RaftCommand = {
       return EXIT.success;
     });
   },
-};
+});
 
 /** Tells the cluster of a complete backup. A failure is only a warning, as the backup is usable. */
 async function reportBackup(

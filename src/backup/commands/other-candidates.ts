@@ -22,7 +22,7 @@ import { UsageError } from "../../cli/exit-codes.ts";
  * or `OFF` if `--data-dir off` selects the default location. Returns null if the user has not
  * chosen one.
  */
-export function readChosenDirectory(args: ArgumentReader): string | null {
+export function readChosenDirectory(args: ArgumentReader<"data-dir">): string | null {
   return args.text("data-dir") ?? (args.isOnCommandLine("data-dir") ? OFF : null);
 }
 

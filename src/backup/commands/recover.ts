@@ -44,10 +44,10 @@ import type {
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { type Inspection, isIncomplete, type StoreInLog } from "../../storage/offline/inspect.ts";
 import { LOG_LIMITS } from "../../storage/types.ts";
-import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { customFlag, FLAGS, booleanFlag } from "../../cli/args/options.ts";
 import { stopNode } from "../../cli/cluster/stop-node.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import { type CommandContext, type RaftCommand, formatRetryCommand } from "../../cli/command.ts";
+import { type CommandContext, formatRetryCommand, defineRaftCommand } from "../../cli/command.ts";
 import { promptUser } from "../../cli/confirmation.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
 import {
@@ -86,7 +86,7 @@ const SPLIT_BRAIN_WARNING =
   "If nodes of the original cluster start again and discover the recovered cluster, they stop voting and report any entries that the recovered cluster lacks. However, if a quorum of the original nodes elects a leader before discovering the recovered cluster, both clusters will accept writes (split brain).";
 
 /** The declaration of `raft recover`. */
-export const recoverCommand: RaftCommand = {
+export const recoverCommand = defineRaftCommand({
   name: "recover",
   overview: [
     "Use this command only if you cannot bring back a quorum of voters. Run it on the machine of a surviving node, which becomes the only member of a new cluster. The command asks for confirmation. For the full procedure, see `raft help operations loss-of-quorum`.",
@@ -99,8 +99,12 @@ export const recoverCommand: RaftCommand = {
   positionals: { usage: "", min: 0, max: 0 },
   args: {
     yes: FLAGS.yes,
-    "discard-corrupt": FLAGS["discard-corrupt"],
-    "ignore-network": FLAGS["ignore-network"],
+    "discard-corrupt": booleanFlag(
+      "Recover even if entries of the log are corrupt or missing, which are then permanently lost",
+    ),
+    "ignore-network": booleanFlag(
+      "Recover even if this machine is not connected to the network of the other members",
+    ),
     "ignore-clock": FLAGS["ignore-clock"],
     ...CLIENT_FLAGS,
     "data-dir": customFlag(
@@ -125,7 +129,7 @@ export const recoverCommand: RaftCommand = {
     const acceptsAnyLog = args.text("data-dir") !== null;
     return withClient(args, context, run, { reportsLongWait: false, acceptsAnyLog });
   },
-};
+});
 
 /**
  * Runs a recovery on this machine, and prints its outcome.

@@ -55,11 +55,11 @@ import {
 import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { customFlag, FLAGS, pickFlags } from "../../cli/args/options.ts";
+import { customFlag, FLAGS, pickFlags, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { parseIndex, parseNodeId } from "../../cli/args/values.ts";
 import { earlySuggestions } from "../../cli/cluster/target.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import { type CommandContext, formatRetryCommand, type RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, formatRetryCommand, defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, type ExitCode, EXIT } from "../../cli/exit-codes.ts";
 import {
   checkDataFormat,
@@ -97,8 +97,36 @@ import { formatRestoreLoss } from "./lost-state-machines.ts";
 import { formatLostRevocations } from "../../cli/output/revocations.ts";
 import { formatComplete } from "../../cli/output/store-in-log.ts";
 
+/** The options of `raft restore`, in the order of its help. */
+const RESTORE_FLAGS = {
+  id: valueFlag("N", "Node ID of the first member of the new cluster", "required"),
+  to: valueFlag("INDEX", "Last index to restore", "the last entry in DIR"),
+  "data-dir": customFlag(
+    "data-dir",
+    "Directory in which to store the restored node's data, or off for the default location. It must be empty or not exist yet, unless you pass --save-old",
+    `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service. If the node has run in another directory, the command lists both and changes nothing`,
+  ),
+  "save-old": valueFlag(
+    "DIR",
+    "If the data directory holds the data of a node, copy that data to this new or empty directory, and then replace it. If that node has another cluster name, you must also give --data-dir on the command line",
+    "refuse to replace any data",
+  ),
+  ...pickFlags("ignore-clock"),
+  "ignore-incomplete": booleanFlag(
+    "Restore even if the backup lacks its newest files, or a part of the key-value store",
+  ),
+  ...CLIENT_FLAGS,
+  cluster: customFlag(
+    "cluster",
+    "Name of the new cluster",
+    `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, the original name if DIR records it, or else "${DEFAULT_CLUSTER}"`,
+  ),
+};
+
+type RestoreOption = keyof typeof RESTORE_FLAGS;
+
 /** The declaration of `raft restore`. */
-export const restoreCommand: RaftCommand = {
+export const restoreCommand = defineRaftCommand({
   name: "restore",
   overview: [
     "DIR is a backup, or the data directory of a stopped node, and is not changed. The new cluster has one member and no retention policy, and needs a new backup directory. For the full procedure, see `raft help operations restore-a-backup`.",
@@ -112,27 +140,7 @@ export const restoreCommand: RaftCommand = {
     "Indexes, fencing tokens and revisions jump to numbers that come from this machine's clock. If the clock is wrong, they can be lower than earlier ones. A resource that checks tokens then rejects the new holder until you reset its stored token.",
   ],
   positionals: { usage: "DIR", min: 1, max: 1 },
-  args: {
-    id: customFlag("id", "Node ID of the first member of the new cluster", "required"),
-    to: customFlag("to", "Last index to restore", "the last entry in DIR"),
-    "data-dir": customFlag(
-      "data-dir",
-      "Directory in which to store the restored node's data, or off for the default location. It must be empty or not exist yet, unless you pass --save-old",
-      `${FLAGS["data-dir"].defaultText}; for a node that is installed as a systemd service, the data directory of that service. If the node has run in another directory, the command lists both and changes nothing`,
-    ),
-    "save-old": customFlag(
-      "save-old",
-      "If the data directory holds the data of a node, copy that data to this new or empty directory, and then replace it. If that node has another cluster name, you must also give --data-dir on the command line",
-      "refuse to replace any data",
-    ),
-    ...pickFlags("ignore-clock", "ignore-incomplete"),
-    ...CLIENT_FLAGS,
-    cluster: customFlag(
-      "cluster",
-      "Name of the new cluster",
-      `the name stored in the key file; without a key file, the cluster that is installed as a systemd service on this machine; if there is none, the original name if DIR records it, or else "${DEFAULT_CLUSTER}"`,
-    ),
-  },
+  args: RESTORE_FLAGS,
   commonOptions: ["id", "to", "save-old", "data-dir", "cluster"],
   examples: [
     ["restore /mnt/nas/raft --id 1", "Restore a backup as node 1 of a new cluster"],
@@ -168,11 +176,11 @@ export const restoreCommand: RaftCommand = {
       original === null || installedClusters(machine).length === 1 ? [] : [original];
     return withClient(args, context, run, { isForAllClusters: true, candidateClusters });
   },
-};
+});
 
 async function restoreCluster(
   { id, to }: { readonly id: NodeId; readonly to: LogIndex | null },
-  args: ArgumentReader,
+  args: ArgumentReader<RestoreOption>,
   { client, cluster, keyPath, target, suggestions, expectedFamily }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
@@ -264,7 +272,7 @@ async function restoreCluster(
 function checkOwner(
   directory: string,
   cluster: string,
-  args: ArgumentReader,
+  args: ArgumentReader<RestoreOption>,
   { terminal }: CommandContext,
 ): void {
   const identity = readLocalIdentity(directory);

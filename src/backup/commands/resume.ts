@@ -17,7 +17,7 @@ import type { Response } from "../../formats/responses.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
 import { FLAGS } from "../../cli/args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { promptUser } from "../../cli/confirmation.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
 import { readLocalIdentity, findLocalNodes } from "../../cli/host/local-nodes.ts";
@@ -39,7 +39,7 @@ const RISKS = [
 ];
 
 /** The declaration of `raft resume`. */
-export const resumeCommand: RaftCommand = {
+export const resumeCommand = defineRaftCommand({
   name: "resume",
   overview: [
     "Nodes without a leader stop voting if they discover a restored or recovered cluster that replaces theirs. If you created that cluster by mistake and have deleted it, start the original nodes and run this command. The original cluster keeps its ID and every acknowledged entry.",
@@ -56,7 +56,7 @@ export const resumeCommand: RaftCommand = {
       resume(commandClient, args.isEnabled("yes"), args.loopbackOnly(), context);
     return withClient(args, context, run, { reportsLongWait: false });
   },
-};
+});
 
 async function resume(
   commandClient: CommandClient,

@@ -22,7 +22,7 @@ import { LOG_LIMITS } from "../../storage/types.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import { customFlag } from "../../cli/args/options.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../../cli/cluster/target.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { findNodesWithData } from "../../cli/host/data-search.ts";
 import { listDefaultNodes, type LocalNode } from "../../cli/host/local-nodes.ts";
@@ -51,8 +51,27 @@ interface Verification {
   readonly warnings?: readonly string[];
 }
 
+/** The options of `raft verify`, in the order of its help. */
+const VERIFY_FLAGS = {
+  quiet: customFlag("quiet", "Print only the directories that fail, and the output of --json"),
+  json: customFlag("json", "Print the result, or the error, as one JSON object"),
+  ...TARGET_FLAGS,
+  cluster: customFlag(
+    "cluster",
+    "Check only the data of this cluster",
+    "the cluster named in the key file; without a key file, all clusters",
+  ),
+  "data-dir": customFlag(
+    "data-dir",
+    "Directory to check; the same as the argument DIR",
+    "the data directories in the default location, including those of services. The command names the other directories in which your nodes have data",
+  ),
+};
+
+type VerifyOption = keyof typeof VERIFY_FLAGS;
+
 /** The declaration of `raft verify`. */
-export const verifyCommand: RaftCommand = {
+export const verifyCommand = defineRaftCommand({
   name: "verify",
   overview: [
     "Verifies the checksums of files on this machine, and changes nothing. For a backup or a stopped node, it also loads the key-value store into memory as a node would, and prints its keys, size and revision.",
@@ -63,21 +82,7 @@ export const verifyCommand: RaftCommand = {
     "For a running node, it skips the file to which the node is writing, and does not load the store. It exits with code 8 if that leaves nothing to check.",
   ],
   positionals: { usage: "[DIR]", min: 0, max: 1 },
-  args: {
-    quiet: customFlag("quiet", "Print only the directories that fail, and the output of --json"),
-    json: customFlag("json", "Print the result, or the error, as one JSON object"),
-    ...TARGET_FLAGS,
-    cluster: customFlag(
-      "cluster",
-      "Check only the data of this cluster",
-      "the cluster named in the key file; without a key file, all clusters",
-    ),
-    "data-dir": customFlag(
-      "data-dir",
-      "Directory to check; the same as the argument DIR",
-      "the data directories in the default location, including those of services. The command names the other directories in which your nodes have data",
-    ),
-  },
+  args: VERIFY_FLAGS,
   json: {
     shape:
       "{ok, directories: [{directory, kind, ok, files: [{file, status, first, last, reason}], store: {keys, leases, dataBytes, revision}, lostStateMachines, problems}]}",
@@ -120,12 +125,12 @@ export const verifyCommand: RaftCommand = {
       if (specifiedDirectory === null && !args.isEnabled("quiet")) reportSkipped(cluster, context);
     }
   },
-};
+});
 
 /** Checks each directory, prints the results, and returns the exit code. */
 async function verifyNodes(
   nodes: readonly LocalNode[],
-  args: ArgumentReader,
+  args: ArgumentReader<VerifyOption>,
   context: CommandContext,
 ): Promise<ExitCode> {
   const results: Verification[] = [];

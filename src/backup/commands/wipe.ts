@@ -26,10 +26,10 @@ import {
   inspectStore,
 } from "../../storage/offline/real-directory.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { customFlag, FLAGS, valueFlag } from "../../cli/args/options.ts";
 import { parseNodeIdOr } from "../../cli/args/values.ts";
 import { readSpecifiedCluster, TARGET_FLAGS } from "../../cli/cluster/target.ts";
-import { type CommandContext, formatRetryCommand, type RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, formatRetryCommand, defineRaftCommand } from "../../cli/command.ts";
 import { confirmAction } from "../../cli/confirmation.ts";
 import { CommandError, UsageError } from "../../cli/exit-codes.ts";
 import { findNodesUnder } from "../../cli/host/data-search.ts";
@@ -57,29 +57,38 @@ import {
 } from "./other-candidates.ts";
 import { saveOldData } from "./old-data.ts";
 
+/** The options of `raft wipe`, in the order of its help. */
+const WIPE_FLAGS = {
+  yes: FLAGS.yes,
+  "save-old": valueFlag(
+    "DIR",
+    "Copy the node's existing data to this new or empty directory before deleting it",
+    "no copy",
+  ),
+  ...TARGET_FLAGS,
+  cluster: customFlag(
+    "cluster",
+    "Cluster that the node belongs to",
+    "the cluster named in the key file; without a key file, the only cluster that has data for the node on this machine",
+  ),
+  "data-dir": customFlag(
+    "data-dir",
+    "Data directory to delete, or off for the default location",
+    "the default location of the node whose ID you give; without an ID, that of the only node there. If you could also mean a node elsewhere, the command lists both and deletes nothing",
+  ),
+};
+
+type WipeOption = keyof typeof WIPE_FLAGS;
+
 /** The declaration of `raft wipe`. */
-export const wipeCommand: RaftCommand = {
+export const wipeCommand = defineRaftCommand({
   name: "wipe",
   overview: [
     "This permanently deletes the node's log, term, vote and identity on this machine, after confirmation. If no other node has the entries, they are lost.",
     "A wiped node starts with an empty log and cannot vote in its former cluster. To make it a member again, start it and run `raft members replace ID` on the machine of any other member. That command works only while the other voters form a quorum.",
   ],
   positionals: { usage: "[ID | all]", min: 0, max: 1 },
-  args: {
-    yes: FLAGS.yes,
-    "save-old": FLAGS["save-old"],
-    ...TARGET_FLAGS,
-    cluster: customFlag(
-      "cluster",
-      "Cluster that the node belongs to",
-      "the cluster named in the key file; without a key file, the only cluster that has data for the node on this machine",
-    ),
-    "data-dir": customFlag(
-      "data-dir",
-      "Data directory to delete, or off for the default location",
-      "the default location of the node whose ID you give; without an ID, that of the only node there. If you could also mean a node elsewhere, the command lists both and deletes nothing",
-    ),
-  },
+  args: WIPE_FLAGS,
   commonOptions: ["yes", "save-old", "data-dir", "cluster"],
   examples: [
     ["wipe 1", "Delete the data of node 1, after confirmation"],
@@ -137,7 +146,7 @@ export const wipeCommand: RaftCommand = {
     for (const node of nodes) wipeNode(node, saveOld, context);
     return 0;
   },
-};
+});
 
 /** The argument of `raft wipe`. Null selects the only node on this machine. */
 type WipeTarget = NodeId | "all" | null;
@@ -279,7 +288,7 @@ function checkNoOtherCandidate(
   chosen: readonly LocalNode[],
   cluster: string | null,
   target: WipeTarget,
-  args: ArgumentReader,
+  args: ArgumentReader<WipeOption>,
   context: CommandContext,
 ): void {
   if (args.isOnCommandLine("data-dir")) return;

@@ -19,17 +19,17 @@ import { formatCount, formatEntryCount, formatSize } from "../../diagnostics/for
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { BENCH, ENTRY_TIMEOUT_FLAG, pickFlags } from "../../cli/args/options.ts";
 import { parseSeconds } from "../../cli/args/values.ts";
-import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { confirmAction } from "../../cli/confirmation.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
 import { type Column, formatTable, right } from "../../cli/output/table.ts";
 import { VERBATIM } from "../../cli/output/terminal.ts";
+import { BENCH_FLAGS, type BenchOption, BENCH } from "./options.ts";
 
 /** The declaration of `raft bench`. */
-export const benchCommand: RaftCommand = {
+export const benchCommand = defineRaftCommand({
   name: "bench",
   overview: [
     "The benchmark appends real entries, which remain until the log is trimmed. If the log already has entries, it asks for confirmation, and a script needs --yes. Under a size limit, the retention policy may permanently delete those entries.",
@@ -39,11 +39,7 @@ export const benchCommand: RaftCommand = {
     "After a warm-up of at most one second, the benchmark runs until --seconds have passed, 50 million entries are appended, or you press Ctrl-C. It then verifies that each acknowledged entry is in the log exactly once, unless it has been trimmed.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
-  args: {
-    ...pickFlags("outstanding", "entry-size", "seconds", "clients", "rate", "yes", "json"),
-    ...CLIENT_FLAGS,
-    timeout: ENTRY_TIMEOUT_FLAG,
-  },
+  args: BENCH_FLAGS,
   json: {
     shape:
       "{entriesPerSecond, bytesPerSecond, p50Us, p90Us, p99Us, p999Us, maxUs, leaderChanges, longestPauseUs, longestPauseAtSeconds, verified, trimmed, cluster, clients, entrySize, outstanding, seconds, entries, acknowledged, firstIndex, lastIndex, interrupted}",
@@ -92,10 +88,10 @@ export const benchCommand: RaftCommand = {
       },
     );
   },
-};
+});
 
 /** Reads the options of `raft bench` and applies their defaults. */
-export function readBenchOptions(args: ArgumentReader): BenchOptions {
+export function readBenchOptions(args: ArgumentReader<BenchOption>): BenchOptions {
   const clients = args.readInteger("clients", "the number of clients", 1, BENCH.maxClients) ?? 1;
   const outstanding = args.readInteger(
     "outstanding",
@@ -135,7 +131,7 @@ export function readBenchOptions(args: ArgumentReader): BenchOptions {
 async function runBenchmark(
   commandClient: CommandClient,
   options: BenchOptions,
-  args: ArgumentReader,
+  args: ArgumentReader<BenchOption>,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { client, cluster } = commandClient;
@@ -265,7 +261,7 @@ async function reportResult(
   options: BenchOptions,
   result: BenchResult,
   failure: unknown,
-  args: ArgumentReader,
+  args: ArgumentReader<BenchOption>,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
   const { verification } = result;

@@ -14,7 +14,7 @@ import {
   variableOf,
 } from "../../client/lookup/variables.ts";
 import { UsageError } from "../exit-codes.ts";
-import { FLAG_VARIABLES, type FLAGS } from "./options.ts";
+import { FLAG_VARIABLES } from "./options.ts";
 
 /** The result of citty's parser: options by name, and positional arguments in `_`. */
 export type ParsedArguments = Readonly<Record<string, unknown>> & {
@@ -37,8 +37,11 @@ interface OptionText {
  *
  * An invalid value does not throw immediately. It is added to `problems`, so that {@link
  * throwIfInvalid} can report all mistakes together.
+ *
+ * @typeParam Name - The options that may be read. A command's reader has those that it declares. A
+ *   helper names those that it reads, and so accepts only the readers that have them all.
  */
-export class ArgumentReader {
+export class ArgumentReader<in Name extends string> {
   readonly positionals: readonly string[];
   /** The error messages for the invalid values found so far. A command may add its own. */
   readonly problems: string[] = [];
@@ -66,17 +69,28 @@ export class ArgumentReader {
    *
    * @param source - The origin of the value, for error messages.
    */
-  with(name: keyof typeof FLAGS, text: string, source: string): ArgumentReader {
-    const copy = new ArgumentReader(this.#arguments, this.#environment, this.#envFile);
+  with(name: Name, text: string, source: string): ArgumentReader<Name> {
+    const copy = new ArgumentReader<Name>(this.#arguments, this.#environment, this.#envFile);
     const label = formatValueLabel(text, source);
     copy.#overrides = new Map([...this.#overrides, [name, { text, label }]]);
     copy.problems.push(...this.problems);
     return copy;
   }
 
+  /**
+   * Returns this reader, and allows it to read options that the command does not declare, for a
+   * helper that also serves other commands. Such an option is unset, unless it has an environment
+   * variable in `FLAG_VARIABLES`.
+   */
+  including<Other extends string>(
+    ..._names: readonly Other[]
+  ): ArgumentReader<Name | NoInfer<Other>> {
+    return this as unknown as ArgumentReader<Name | Other>;
+  }
+
   /** Returns a copy that has found no problems yet. */
-  withoutProblems(): ArgumentReader {
-    const copy = new ArgumentReader(this.#arguments, this.#environment, this.#envFile);
+  withoutProblems(): ArgumentReader<Name> {
+    const copy = new ArgumentReader<Name>(this.#arguments, this.#environment, this.#envFile);
     copy.#overrides = this.#overrides;
     return copy;
   }
@@ -84,7 +98,7 @@ export class ArgumentReader {
   /**
    * Reports whether the option is on the command line, as opposed to in the environment or unset.
    */
-  isSpecified(name: keyof typeof FLAGS): boolean {
+  isSpecified(name: Name): boolean {
     return !this.isOff(name) && (this.#overrides.has(name) || this.isOnCommandLine(name));
   }
 
@@ -92,18 +106,18 @@ export class ArgumentReader {
    * Reports whether the user has typed the option, even as "off". Values from {@link with} do not
    * count.
    */
-  isOnCommandLine(name: keyof typeof FLAGS): boolean {
+  isOnCommandLine(name: Name): boolean {
     return typeof this.#arguments[name] === "string" || this.#isFlagPresent(name);
   }
 
   /** Reports whether the option is unset because it, or its variable, has the value "off". */
-  isOff(name: keyof typeof FLAGS): boolean {
+  isOff(name: Name): boolean {
     if (!OPTIONS_WITH_VARIABLES.includes(name)) return false;
     return isOffValue(variableOf(name), this.#findSource(name)?.text ?? "");
   }
 
   /** Reports whether a boolean option is on the command line, or has a value such as "on". */
-  isEnabled(name: keyof typeof FLAGS): boolean {
+  isEnabled(name: Name): boolean {
     return this.read(name, parseSwitch, this.#isFlagPresent(name));
   }
 
@@ -111,18 +125,18 @@ export class ArgumentReader {
    * Returns the unparsed value of an option or of its environment variable, or null if neither is
    * set. An empty variable counts as unset.
    */
-  text(name: keyof typeof FLAGS): string | null {
+  text(name: Name): string | null {
     return this.#lookUp(name)?.text ?? null;
   }
 
   /** Returns the parsed value of an option, or `fallback` if the option is unset or invalid. */
-  read<T, D>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>, fallback: D): T | D {
+  read<T, D>(name: Name, parse: (text: string) => Parsed<T>, fallback: D): T | D {
     const source = this.#lookUp(name);
     return source === null ? fallback : this.#parse(source.text, source.label, parse, fallback);
   }
 
   /** Returns the valid values of a repeatable option, in the order of the command line. */
-  readAll<T>(name: keyof typeof FLAGS, parse: (text: string) => Parsed<T>): T[] {
+  readAll<T>(name: Name, parse: (text: string) => Parsed<T>): T[] {
     const texts = this.text(name)?.split(VALUE_SEPARATOR) ?? [];
     return texts
       .map((text) => this.#parse(text, formatValueLabel(text, `--${name}`), parse, null))
@@ -135,12 +149,7 @@ export class ArgumentReader {
    *
    * @param description - The kind of value for the error message, such as "a port".
    */
-  readInteger(
-    name: keyof typeof FLAGS,
-    description: string,
-    min: number,
-    max: number,
-  ): number | null {
+  readInteger(name: Name, description: string, min: number, max: number): number | null {
     return this.read(name, (text) => parseInteger(text, description, min, max), null);
   }
 
@@ -175,12 +184,12 @@ export class ArgumentReader {
   throwIfInvalid(): void {
     // Reject an empty --data-dir, which would mean the working directory. The likely cause is an
     // unset shell variable.
-    if (this.text("data-dir") === "")
+    if (this.#findSource("data-dir")?.text === "")
       this.problems.push("option --data-dir requires a directory, but its value is empty");
     if (this.problems.length > 0) throw new UsageError([...new Set(this.problems)]);
   }
 
-  #isFlagPresent(name: keyof typeof FLAGS): boolean {
+  #isFlagPresent(name: string): boolean {
     // citty reads --no-wait as the negation of --wait.
     if (name.startsWith("no-")) return this.#arguments[name.slice("no-".length)] === false;
     return this.#arguments[name] === true;
@@ -198,11 +207,11 @@ export class ArgumentReader {
     return fallback;
   }
 
-  #lookUp(name: keyof typeof FLAGS): OptionText | null {
+  #lookUp(name: Name): OptionText | null {
     return this.isOff(name) ? null : this.#findSource(name);
   }
 
-  #findSource(name: keyof typeof FLAGS): OptionText | null {
+  #findSource(name: string): OptionText | null {
     const override = this.#overrides.get(name);
     if (override !== undefined) return override;
     const parsedArguments = this.#arguments[name];

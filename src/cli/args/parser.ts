@@ -12,7 +12,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { defineCittyPlugin, defineCommand, runCommand } from "citty";
+import { type CommandDef, defineCittyPlugin, runCommand } from "citty";
 import { formatList } from "../../base/lists.ts";
 import { quoted, shellQuote } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
@@ -141,7 +141,7 @@ export function inspectOptions(
  * @throws {UsageError} With every problem of the options and the positional arguments.
  */
 export async function runStrictly<T>(
-  command: CommandSyntax,
+  command: CommandSyntax & { readonly definition: CommandDef },
   { rawArgs, ownArguments, problems, hasUnknownOption }: OptionInspection,
   executable: string,
   run: (args: ParsedArguments) => T | Promise<T>,
@@ -159,12 +159,11 @@ export async function runStrictly<T>(
       if (allProblems.size > 0) throw new UsageError([...allProblems]);
     },
   });
-  const definition = defineCommand({
-    meta: { name: command.name },
-    args: command.args,
+  const definition: CommandDef = {
+    ...command.definition,
     plugins: [strictPlugin],
     run: ({ args }) => run(args),
-  });
+  };
   return (await runCommand(definition, { rawArgs })).result as T;
 }
 

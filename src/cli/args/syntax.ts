@@ -1,6 +1,6 @@
 /** The types with which a command declares the command lines that it accepts. */
 
-import type { FlagDefinition } from "./options.ts";
+import type { FlagDefinitions } from "./options.ts";
 
 /** The positional arguments that a command accepts. */
 export interface PositionalSyntax {
@@ -35,6 +35,6 @@ export interface PositionalSyntax {
 /** The part of a command's declaration that determines which command lines are valid. */
 export interface CommandSyntax {
   readonly name: string;
-  readonly args: Readonly<Record<string, FlagDefinition>>;
+  readonly args: FlagDefinitions;
   readonly positionals: PositionalSyntax;
 }

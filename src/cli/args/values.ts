@@ -8,7 +8,9 @@ import { needsZone, NO_ZONES } from "../../base/peer-spec.ts";
 import { quoted } from "../../base/text.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
 import { OFF } from "../../client/lookup/variables.ts";
-import { DEFAULT_ETCD_PORT } from "./options.ts";
+
+/** The TCP port on which etcd clients expect a server. */
+export const DEFAULT_ETCD_PORT = 2_379;
 
 const MAX_ADVERTISED_URLS = 8;
 /** Matches a lowercase HTTP or HTTPS URL that has a host and a port, and nothing else. */

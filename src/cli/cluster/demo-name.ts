@@ -15,6 +15,7 @@ import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { readLocalIdentity, readLockState } from "../host/local-nodes.ts";
 import { inheritedLock } from "./inherited-cluster.ts";
+import type { TargetOption } from "./target.ts";
 
 /**
  * Refuses to start a demo under a name from a key file or a variable, because the demo would
@@ -25,7 +26,7 @@ import { inheritedLock } from "./inherited-cluster.ts";
  */
 export function checkDemoHasOwnName(
   dataDirs: readonly string[],
-  args: ArgumentReader,
+  args: ArgumentReader<TargetOption>,
   context: CommandContext,
 ): void {
   const implied = findImpliedName(args, context.machine);
@@ -48,7 +49,10 @@ export function checkDemoHasOwnName(
  *
  * @throws {CommandError} With exit code 8, or with that of a failed `raft lock`.
  */
-export function checkNotMeantForDemo(args: ArgumentReader, context: CommandContext): void {
+export function checkNotMeantForDemo(
+  args: ArgumentReader<TargetOption>,
+  context: CommandContext,
+): void {
   const { machine, argv } = context;
   const implied = findImpliedName(args, machine);
   if (implied === null) return;
@@ -71,7 +75,7 @@ export function checkNotMeantForDemo(args: ArgumentReader, context: CommandConte
 
 /** Returns the name that applies without `--cluster`, and its origin. Null if there is none. */
 function findImpliedName(
-  args: ArgumentReader,
+  args: ArgumentReader<TargetOption>,
   machine: HostEnvironment,
 ): { readonly cluster: string; readonly source: string } | null {
   if (args.isOnCommandLine("cluster")) return null;

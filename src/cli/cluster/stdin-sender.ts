@@ -56,7 +56,7 @@ export type SenderClient = Pick<CommandClient, "suggestions" | "timeoutMs" | "ex
  */
 export class StdinSender {
   readonly #commandClient: SenderClient;
-  readonly #args: ArgumentReader;
+  readonly #args: ArgumentReader<"json" | "quiet">;
   readonly #context: CommandContext;
   readonly #requestId: string | undefined;
   /** The lines of the next batch. The cluster stores each batch as one record. */
@@ -91,7 +91,7 @@ export class StdinSender {
 
   constructor(
     commandClient: SenderClient,
-    args: ArgumentReader,
+    args: ArgumentReader<"json" | "quiet">,
     context: CommandContext,
     requestId: string | undefined,
   ) {

@@ -25,6 +25,9 @@ import { withLookupErrors } from "../host/lookup-failure.ts";
 /** The options with which every command selects a cluster and its key. */
 export const TARGET_FLAGS = pickFlags("cluster", "key-file", "verbose");
 
+/** The names of the options that {@link readTarget} reads. */
+export type TargetOption = "cluster" | "key-file";
+
 /** The cluster that a command addresses, and the key with which it connects. */
 export interface ClusterTarget {
   readonly cluster: string;
@@ -48,7 +51,7 @@ export interface ClusterTarget {
  *   unusable.
  */
 export function readTarget(
-  args: ArgumentReader,
+  args: ArgumentReader<TargetOption>,
   context: CommandContext,
   candidates?: readonly string[],
   isKeyOptional = false,
@@ -81,7 +84,7 @@ export function readTarget(
  * argument. If the cluster cannot be determined, their commands have the placeholder NAME.
  */
 export function earlySuggestions(
-  args: ArgumentReader,
+  args: ArgumentReader<TargetOption>,
   context: CommandContext,
   candidates?: readonly string[],
 ): CommandSuggestions {
@@ -97,7 +100,10 @@ export function earlySuggestions(
  * Returns the cluster that --cluster or the key file names, or null if neither does. Used by
  * commands that work on data directories and need no running cluster.
  */
-export function readSpecifiedCluster(args: ArgumentReader, context: CommandContext): string | null {
+export function readSpecifiedCluster(
+  args: ArgumentReader<TargetOption>,
+  context: CommandContext,
+): string | null {
   const specifiedCluster = args.read("cluster", parseClusterName, null);
   args.throwIfInvalid();
   return specifiedCluster ?? findKey(args.text("key-file"), context.machine)?.key.cluster ?? null;

@@ -31,6 +31,9 @@ const WAIT_NOTICE_DELAY_MS = DEFAULT_CALL_TIMEOUT_MS + 500;
 /** The options of every command that contacts a running cluster. */
 export const CLIENT_FLAGS = pickFlags("cluster", "key-file", "verbose", "peers", "timeout");
 
+/** The names of the options that {@link withClient} reads. */
+export type ClientOption = keyof typeof CLIENT_FLAGS;
+
 /** The default of --timeout in the help of a command that changes the cluster's settings. */
 export const CHANGE_TIMEOUT_TEXT = `${formatDurationArgument(DEFAULT_CALL_TIMEOUT_MS)}, and another ${formatDurationArgument(CHANGE_TIMEOUT_MS)} for the change`;
 
@@ -95,7 +98,7 @@ interface WithClientOptions {
  * @throws {CommandError} In place of any `RaftError` that `task` throws.
  */
 export async function withClient<Code extends number = ExitCode>(
-  args: ArgumentReader,
+  args: ArgumentReader<ClientOption>,
   context: CommandContext,
   task: (commandClient: CommandClient) => Promise<Code>,
   options: WithClientOptions = {},
@@ -158,7 +161,7 @@ export interface ClientSettings {
  * @throws {UsageError} If any option that the command has read is invalid.
  */
 export function readClientSettings(
-  args: ArgumentReader,
+  args: ArgumentReader<ClientOption>,
   context: CommandContext,
   {
     defaultTimeoutMs = DEFAULT_CALL_TIMEOUT_MS,

@@ -8,7 +8,7 @@ import { labeled, shortId } from "../../diagnostics/format.ts";
 import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import type { RaftCommand } from "../command.ts";
+import { defineRaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import {
   type ClusterSummary,
@@ -19,7 +19,7 @@ import { type Column, left, formatTable } from "../output/table.ts";
 import { printableLines } from "../../base/text.ts";
 
 /** The declaration of `raft clusters`. */
-export const clustersCommand: RaftCommand = {
+export const clustersCommand = defineRaftCommand({
   name: "clusters",
   overview: [
     "The list includes other people's clusters. If several have your cluster's name and key, the command compares them, and says how to remove all but one.",
@@ -89,7 +89,7 @@ export const clustersCommand: RaftCommand = {
     };
     return withClient(args, context, show, { isForAllClusters: true });
   },
-};
+});
 
 /**
  * The maximum number of duplicate cluster names to investigate. The limit is needed because an

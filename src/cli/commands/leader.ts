@@ -8,7 +8,7 @@ import { parseTimeout } from "../../base/parse.ts";
 import { leaderJson } from "../../client/json.ts";
 import { DEFAULT_CALL_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { LeaderInfo } from "../../client/types.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS, booleanFlag } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import {
   CHANGE_FLAGS,
@@ -16,7 +16,7 @@ import {
   withClient,
   type CommandClient,
 } from "../cluster/with-client.ts";
-import type { RaftCommand } from "../command.ts";
+import { defineRaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 
 /**
@@ -26,14 +26,14 @@ import { CommandError, type ExitCode, EXIT } from "../exit-codes.ts";
 const MAX_ATTEMPT_MS = 4 * DEFAULT_CALL_TIMEOUT_MS;
 
 /** The declaration of `raft leader`. */
-export const leaderCommand: RaftCommand = {
+export const leaderCommand = defineRaftCommand({
   name: "leader",
   overview: [
     "Prints the leader's node ID, term and address, which may be out of date by the time that you use them. Without a leader, the exit code is 4.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
-    wait: FLAGS.wait,
+    wait: booleanFlag("Wait until the cluster has a leader"),
     json: FLAGS.json,
     ...CLIENT_FLAGS,
     timeout: customFlag(
@@ -97,10 +97,10 @@ export const leaderCommand: RaftCommand = {
       }
     }
   },
-};
+});
 
 /** The declaration of `raft transfer-leader`. */
-export const transferLeaderCommand: RaftCommand = {
+export const transferLeaderCommand = defineRaftCommand({
   name: "transfer-leader",
   overview: [
     "Without an ID, the leader chooses the reachable voter whose log is most up to date. Appends wait briefly during the transfer, and no entries are lost.",
@@ -125,7 +125,7 @@ export const transferLeaderCommand: RaftCommand = {
       return 0;
     });
   },
-};
+});
 
 /** Formats the leader's ID, term and address, such as "2  term 7, 10.0.0.5:7402". */
 function formatLeader({ id, address, term }: LeaderInfo): string {

@@ -8,10 +8,10 @@ import type { LogEntry, LogPage } from "../../client/types.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { isStoreUsed } from "../../formats/store-log.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, pickFlags } from "../args/options.ts";
+import { customFlag, valueFlag, booleanFlag } from "../args/options.ts";
 import { parseIndex, parseNodeId } from "../args/values.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, defineRaftCommand } from "../command.ts";
 import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { type LogSelection, openOfflineLog, readOfflineLog } from "../host/offline-log.ts";
 import { createAvailabilityReporter } from "../output/availability.ts";
@@ -26,8 +26,36 @@ import { formatEntryLine, formatVerboseEntryLine } from "../output/entries.ts";
 /** The approximate amount of output that is collected before each write. */
 const WRITE_BATCH_BYTES = 64 * 1_024;
 
+/** The options of `raft log`, in the order of its help. */
+const LOG_FLAGS = {
+  from: valueFlag("INDEX", "First index to print", "the oldest retained entry"),
+  to: valueFlag("INDEX", "Last index to print", "the newest entry"),
+  tail: valueFlag("N", "Print only the last N entries", "all entries", "n"),
+  follow: booleanFlag("Keep running and print new entries as they are committed", "f"),
+  all: booleanFlag("Also print internal entries, such as no-op entries and membership changes"),
+  node: valueFlag(
+    "ID",
+    "Read from the node with this ID. The node first gets the commit index from the leader, so the result is up to date. --stale skips that step",
+    "the leader, or any node with --stale",
+  ),
+  stale: booleanFlag(
+    "Read without contacting the leader, which works without a quorum but may miss the newest entries. A restarted node can miss all of them until it hears from a leader, so --follow with --tail can then print old entries as new",
+  ),
+  offline: valueFlag(
+    "DIR",
+    "Read from a backup or from the data directory of a stopped node, instead of from a running cluster",
+    "none",
+  ),
+  raw: booleanFlag("Print only the bytes of each entry, unescaped and followed by a newline"),
+  json: customFlag("json", "Print one JSON object per entry, or one for an error"),
+  ...CLIENT_FLAGS,
+  verbose: customFlag("verbose", "Also print the term and the time of each entry"),
+};
+
+type LogCommandOption = keyof typeof LOG_FLAGS;
+
 /** The declaration of `raft log`. */
-export const logCommand: RaftCommand = {
+export const logCommand = defineRaftCommand({
   name: "log",
   overview: [
     "Each line shows the index of an entry and its text, with control characters escaped. Indexes can skip numbers, because internal entries appear only with --all.",
@@ -40,12 +68,7 @@ export const logCommand: RaftCommand = {
     "With --offline, a stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read on, pass a later index to --from. If the node was catching up and lacks old entries, the command exits with code 7.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
-  args: {
-    ...pickFlags("from", "to", "tail", "follow", "all", "node", "stale", "offline", "raw"),
-    json: customFlag("json", "Print one JSON object per entry, or one for an error"),
-    ...CLIENT_FLAGS,
-    verbose: customFlag("verbose", "Also print the term and the time of each entry"),
-  },
+  args: LOG_FLAGS,
   json: {
     shape: "{index, term, timeMs, entry}",
     fields: [
@@ -110,9 +133,9 @@ export const logCommand: RaftCommand = {
     };
     return withClient(args, context, show, { targetNodeId: options.node ?? null });
   },
-};
+});
 
-function readOptions(args: ArgumentReader): LogSelection {
+function readOptions(args: ArgumentReader<LogCommandOption>): LogSelection {
   const from = args.read("from", parseIndex, undefined);
   const to = args.read("to", parseIndex, undefined);
   const last =
@@ -145,7 +168,7 @@ async function findClusterHint(
   { client, timeoutMs, suggestions }: CommandClient,
   options: LogSelection,
   { next, isCommitUnknown }: LogPage,
-  args: ArgumentReader,
+  args: ArgumentReader<LogCommandOption>,
 ): Promise<string | null> {
   // Without a quorum, the status takes a second, so ask for it only if the result is in doubt.
   const isInDoubt = options.stale === true && isCommitUnknown === true && options.last !== 0;
@@ -168,7 +191,7 @@ async function findClusterHint(
 /** Prints the entries of all pages to standard output as text, JSON or raw bytes. */
 async function printEntries(
   pages: AsyncIterable<LogPage>,
-  args: ArgumentReader,
+  args: ArgumentReader<LogCommandOption>,
   { terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
   const isRaw = args.isEnabled("raw");

@@ -14,7 +14,7 @@ import { advice, formatEntryCount } from "../../diagnostics/format.ts";
 import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration, Member } from "../../raft/types.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, FLAGS, booleanFlag } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
 import { earlySuggestions } from "../cluster/target.ts";
 import {
@@ -23,14 +23,14 @@ import {
   withClient,
   type CommandClient,
 } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, defineRaftCommand } from "../command.ts";
 import { formatStatusReport } from "../output/status-report.ts";
 
 const ACTIONS = ["add", "promote", "remove", "replace"] as const;
 type MemberAction = (typeof ACTIONS)[number];
 
 /** The declaration of `raft members`. */
-export const membersCommand: RaftCommand = {
+export const membersCommand = defineRaftCommand({
   name: "members",
   overview: [
     "A cluster without a cluster key accepts these changes only from the machine of a member. So run `members add` there, and not on the machine of the new node.",
@@ -50,7 +50,9 @@ export const membersCommand: RaftCommand = {
     choices: ["list", ...ACTIONS],
   },
   args: {
-    learner: FLAGS.learner,
+    learner: booleanFlag(
+      "For `members add`: add the node as a learner, which replicates the log but does not vote until you promote it",
+    ),
     json: FLAGS.json,
     ...CLIENT_FLAGS,
     timeout: customFlag(
@@ -133,7 +135,7 @@ export const membersCommand: RaftCommand = {
       return 0;
     });
   },
-};
+});
 
 /** Corrects the advice of an error, which would say that nothing was changed. */
 function afterAdding(addedIds: readonly NodeId[], error: unknown): unknown {

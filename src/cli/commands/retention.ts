@@ -17,7 +17,7 @@ import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAGS } from "../args/options.ts";
 import { confirmTrim, readFirstEntryFrom, formatAfterChange } from "../cluster/trimming.ts";
 import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
-import type { RaftCommand } from "../command.ts";
+import { defineRaftCommand } from "../command.ts";
 import { reportCluster } from "../confirmation.ts";
 import {
   formatRetained,
@@ -34,7 +34,7 @@ const SIZE_UNIT_BYTES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB
 const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
 
 /** The declaration of `raft retention`. */
-export const retentionCommand: RaftCommand = {
+export const retentionCommand = defineRaftCommand({
   name: "retention",
   overview: [
     "The leader trims the oldest entries when the log exceeds SIZE (in MB, GB or TB) or AGE (in h or d), but never entries that the key-value store or a state machine with snapshots needs. The log can exceed SIZE by 32 MB, and AGE by about 1%.",
@@ -115,7 +115,7 @@ export const retentionCommand: RaftCommand = {
       return 0;
     });
   },
-};
+});
 
 /** Returns the default size limit, or null if it cannot be read. That must not fail the command. */
 async function readDefaultLimit(client: Pick<RaftClient, "retention">): Promise<number | null> {
@@ -184,7 +184,7 @@ function formatDroppedLimit(before: RetentionPolicy, after: RetentionPolicy): st
 }
 
 /** Reads the retention policy from the positional arguments. Returns null if there are none. */
-function readPolicy(args: ArgumentReader): RetentionPolicy | null {
+function readPolicy(args: ArgumentReader<never>): RetentionPolicy | null {
   const limits = args.positionals.flatMap(
     (argument) => args.readPositional(argument, parseRetentionLimit) ?? [],
   );

@@ -13,11 +13,11 @@ import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { customFlag, pickFlags, SEND_TIMEOUT_FLAG } from "../args/options.ts";
+import { customFlag, pickFlags, SEND_TIMEOUT_FLAG, valueFlag } from "../args/options.ts";
 import { type SenderClient, StdinSender } from "../cluster/stdin-sender.ts";
 import { earlySuggestions } from "../cluster/target.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, defineRaftCommand } from "../command.ts";
 import { CommandError, type ExitCode, UsageError, exitCodeOf } from "../exit-codes.ts";
 import { readUserFile } from "../host/user-file.ts";
 import { formatAppendResult } from "../output/entries.ts";
@@ -28,8 +28,33 @@ const REPLACEMENT_CHARACTER = "\uFFFD";
 /** The maximum length of `--request-id`. `raft send -` adds the number of each batch to the ID. */
 const MAX_ID_ARGUMENT_LENGTH = MAX_REQUEST_ID_LENGTH - 24;
 
+/** The options of `raft send`, in the order of its help. */
+const SEND_FLAGS = {
+  file: valueFlag(
+    "FILE",
+    `Append the exact contents of this file as one entry of at most ${MAX_ENTRY_BYTES} bytes`,
+    "none",
+  ),
+  "if-last": valueFlag(
+    "INDEX",
+    "Append only if the last entry in the log has this index (compare-and-swap); 0 means that the log must be empty",
+    "none",
+  ),
+  "request-id": valueFlag(
+    "ID",
+    "ID that makes the request safe to retry: requests with the same ID are applied only once. Choose your own, or use the ID that a failed send printed",
+    "a new ID",
+  ),
+  ...pickFlags("quiet"),
+  json: customFlag("json", "Print one JSON object per appended entry, or one for an error"),
+  ...CLIENT_FLAGS,
+  timeout: SEND_TIMEOUT_FLAG,
+};
+
+type SendOption = keyof typeof SEND_FLAGS;
+
 /** The declaration of `raft send`. */
-export const sendCommand: RaftCommand = {
+export const sendCommand = defineRaftCommand({
   name: "send",
   overview: [
     "Each argument is one entry. Several entries are appended atomically. Once they are committed, the command prints one line per entry, starting with its index.",
@@ -49,12 +74,7 @@ export const sendCommand: RaftCommand = {
       missingAdvice: 'With "-", each line of standard input is appended as one entry.',
     },
   },
-  args: {
-    ...pickFlags("file", "if-last", "request-id", "quiet"),
-    json: customFlag("json", "Print one JSON object per appended entry, or one for an error"),
-    ...CLIENT_FLAGS,
-    timeout: SEND_TIMEOUT_FLAG,
-  },
+  args: SEND_FLAGS,
   json: {
     shape: "{index, term, timeMs, duplicate}",
     fields: [
@@ -109,7 +129,7 @@ export const sendCommand: RaftCommand = {
       reportsLongWait: !readsStdin,
     });
   },
-};
+});
 
 /** Returns one message for each problem with the entries on the command line. */
 function findEntryProblems(
@@ -155,7 +175,7 @@ async function sendEntries(
   { client, timeoutMs, suggestions, explain }: SenderClient,
   entries: readonly string[] | Uint8Array,
   options: SendOptions,
-  args: ArgumentReader,
+  args: ArgumentReader<SendOption>,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
   let result: AppendResult;

@@ -2,10 +2,10 @@
 
 import { labeled } from "../../diagnostics/format.ts";
 import { sleep, systemClock } from "../../base/os/clock.ts";
-import { customFlag, FLAGS } from "../args/options.ts";
+import { customFlag, booleanFlag } from "../args/options.ts";
 import { fetchStatus } from "../cluster/fetch-status.ts";
 import { CLIENT_FLAGS, withClient, type CommandClient } from "../cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../command.ts";
+import { type CommandContext, defineRaftCommand } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
 import { formatStatusReport, type StatusFormat } from "../output/status-report.ts";
 import { checkExitCode } from "../output/status-table.ts";
@@ -22,7 +22,7 @@ const ERASE_BELOW = "\u001b[J";
 const ERASE_LINE_END = "\u001b[K";
 
 /** The declaration of `raft status`. */
-export const statusCommand: RaftCommand = {
+export const statusCommand = defineRaftCommand({
   name: "status",
   overview: [
     `The summary below the table starts with "healthy", "degraded", "no leader", "no quorum" or "not bootstrapped". The problem to repair first follows, with its remedy. The others are often its symptoms, so only --verbose shows them.`,
@@ -33,8 +33,8 @@ export const statusCommand: RaftCommand = {
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
-    watch: FLAGS.watch,
-    check: FLAGS.check,
+    watch: booleanFlag("Refresh the status every second until you press Ctrl-C", "w"),
+    check: booleanFlag("Exit with code 6 if the cluster is degraded, or 4 if it has no leader"),
     json: customFlag(
       "json",
       "Print the status, or the error, as one JSON object; with --watch, one object per refresh",
@@ -116,7 +116,7 @@ export const statusCommand: RaftCommand = {
     };
     return withClient(args, context, show, { reportsLongWait: !isWatch });
   },
-};
+});
 
 async function watch(
   commandClient: CommandClient,

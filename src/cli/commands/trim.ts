@@ -1,11 +1,11 @@
 /** `raft trim`: deletes the oldest entries once. */
 
 import { trimBlockedError } from "../../client/failures.ts";
-import { FLAGS } from "../args/options.ts";
+import { FLAGS, valueFlag } from "../args/options.ts";
 import { parseIndex } from "../args/values.ts";
 import { confirmTrim, formatAfterChange } from "../cluster/trimming.ts";
 import { CHANGE_FLAGS, withClient } from "../cluster/with-client.ts";
-import type { RaftCommand } from "../command.ts";
+import { defineRaftCommand } from "../command.ts";
 import { reportCluster } from "../confirmation.ts";
 import {
   TRIMMED_COMMANDS_NOTE,
@@ -15,7 +15,7 @@ import {
 } from "../output/retained-log.ts";
 
 /** The declaration of `raft trim`. */
-export const trimCommand: RaftCommand = {
+export const trimCommand = defineRaftCommand({
   name: "trim",
   overview: [
     "If it would delete user entries, the command asks for confirmation. The index must be committed. Entries after the latest snapshot of the key-value store, or of a state machine, cannot be trimmed.",
@@ -28,7 +28,12 @@ export const trimCommand: RaftCommand = {
     max: 0,
     suggestFor: (argument) => (parseIndex(argument).ok ? `--before ${argument}` : null),
   },
-  args: { before: FLAGS.before, yes: FLAGS.yes, json: FLAGS.json, ...CHANGE_FLAGS },
+  args: {
+    before: valueFlag("INDEX", "Delete all entries before this index", "required"),
+    yes: FLAGS.yes,
+    json: FLAGS.json,
+    ...CHANGE_FLAGS,
+  },
   json: RETAINED_JSON_HELP,
   commonOptions: ["before", "yes", "cluster"],
   examples: [["trim --before 5000", "Delete entries 1 to 4999, after confirmation"]],
@@ -65,4 +70,4 @@ export const trimCommand: RaftCommand = {
       return 0;
     });
   },
-};
+});

@@ -2,7 +2,7 @@
 
 import { FLAGS } from "../args/options.ts";
 import { BUILD_COMMIT } from "../../base/os/same-build.ts";
-import type { RaftCommand } from "../command.ts";
+import { defineRaftCommand } from "../command.ts";
 
 declare const RAFT_COMPILER: "AOT" | "JIT" | undefined;
 
@@ -10,7 +10,7 @@ declare const RAFT_COMPILER: "AOT" | "JIT" | undefined;
 const COMPILER = typeof RAFT_COMPILER === "string" ? RAFT_COMPILER : "JIT";
 
 /** The declaration of `raft version`. */
-export const versionCommand: RaftCommand = {
+export const versionCommand = defineRaftCommand({
   name: "version",
   overview: ["`raft --version` is the same as `raft version`."],
   positionals: { usage: "", min: 0, max: 0 },
@@ -38,4 +38,4 @@ export const versionCommand: RaftCommand = {
     await terminal.writeOutput(`${text}\n`);
     return 0;
   },
-};
+});

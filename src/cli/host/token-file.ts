@@ -23,7 +23,10 @@ export interface TokenFile {
  *
  * @throws {CommandError} Exit code 2 if the file cannot be read or does not hold a token.
  */
-export function readTokenFile(args: ArgumentReader, machine: HostEnvironment): TokenFile | null {
+export function readTokenFile(
+  args: ArgumentReader<"http-token-file">,
+  machine: HostEnvironment,
+): TokenFile | null {
   const specifiedPath = args.text("http-token-file");
   if (specifiedPath === null) return null;
   const path = absolutePath(machine, specifiedPath);

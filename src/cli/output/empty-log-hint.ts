@@ -22,7 +22,7 @@ const FOLLOW_DELAY_MS = 1_000;
 export async function* withEmptyLogHint(
   pages: AsyncIterable<LogPage>,
   findHint: (lastPage: LogPage) => Promise<string | null>,
-  args: ArgumentReader,
+  args: ArgumentReader<"follow">,
   { terminal, clock }: CommandContext,
 ): AsyncIterable<LogPage> {
   let isEmpty = true;
@@ -48,7 +48,9 @@ export async function* withEmptyLogHint(
  * Reports whether the hint about the store suits the options. It does not if they select a range
  * or the store's writes, or if the output is meant for a program.
  */
-export function wantsStoreHint(args: ArgumentReader): boolean {
+export function wantsStoreHint(
+  args: ArgumentReader<"json" | "raw" | "from" | "to" | "tail" | "all">,
+): boolean {
   const isForPerson = !args.isEnabled("json") && !args.isEnabled("raw");
   const isRange = args.isSpecified("from") || args.isSpecified("to") || args.text("tail") === "0";
   return isForPerson && !isRange && !args.isEnabled("all");

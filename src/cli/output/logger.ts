@@ -68,9 +68,12 @@ export interface LoggerOptions extends LogSettings {
   readonly showsNode?: boolean;
 }
 
+/** The names of the options that configure the log. */
+export type LogOption = "log-level" | "log-format" | "verbose";
+
 /** Reads `--log-level`, `--log-format` and `--verbose`. Adds invalid values to the reader's
  *  problems. */
-export function readLogSettings(reader: ArgumentReader): LogSettings {
+export function readLogSettings(reader: ArgumentReader<LogOption>): LogSettings {
   const level = reader.read("log-level", parseChoice(LOG_LEVELS), "info" as const);
   const format = reader.read("log-format", parseChoice(LOG_FORMATS), "text" as const);
   return { level: reader.isEnabled("verbose") ? "debug" : level, format };

@@ -16,6 +16,14 @@ import { CommandError, EXIT } from "../exit-codes.ts";
 /** The options that name an operator's own certificate files. */
 export const TLS_FILE_FLAGS = ["tls-cert", "tls-key", "tls-ca"] as const;
 
+/** The names of the options that {@link readPorts} reads. */
+type PortOption =
+  | "etcd-advertise"
+  | "etcd-insecure"
+  | "http"
+  | "http-tls"
+  | (typeof TLS_FILE_FLAGS)[number];
+
 /** One TCP port of a service. */
 export interface PortSettings extends ServiceEndpoint {
   /** The option of `raft up` that opens the port. */
@@ -31,7 +39,7 @@ export type Ports = Readonly<Record<PortSettings["name"], PortSettings | null>>;
 
 /** Reads the options of the ports at the given addresses, and adds any mistakes to `args`. */
 export function readPorts(
-  args: ArgumentReader,
+  args: ArgumentReader<PortOption>,
   { etcd, http }: Readonly<Record<PortSettings["name"], Address | null>>,
   { machine }: CommandContext,
 ): Ports {
@@ -69,13 +77,13 @@ export function readPorts(
 }
 
 /** Reports whether the options of `raft up` open the etcd port to other machines. */
-function hasEtcdOnNetwork(args: ArgumentReader): boolean {
+function hasEtcdOnNetwork(args: ArgumentReader<"etcd">): boolean {
   const address = parseEtcdAddress(args.text("etcd") ?? "");
   return address.ok && !isLoopback(address.value.host);
 }
 
 /** Reports whether the options of `raft up` open any port with TLS. */
-export function usesTls(args: ArgumentReader): boolean {
+export function usesTls(args: ArgumentReader<"etcd" | "etcd-insecure" | "http-tls">): boolean {
   return args.isEnabled("http-tls") || (hasEtcdOnNetwork(args) && !args.isEnabled("etcd-insecure"));
 }
 

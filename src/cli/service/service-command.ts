@@ -5,7 +5,13 @@ import { PARENT_VARIABLE, type ParentInfo, ParentLink } from "../../service/chil
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { dropLinesIfBlocked, type Logger, openLogger, readLogSettings } from "../output/logger.ts";
+import {
+  dropLinesIfBlocked,
+  type Logger,
+  openLogger,
+  readLogSettings,
+  type LogOption,
+} from "../output/logger.ts";
 
 /** The surroundings of a service's process. */
 export interface ServiceEnvironment {
@@ -28,7 +34,7 @@ export function isChildService({ machine }: CommandContext): boolean {
  * @throws {CommandError} If the parent is another build (exit code 8), or is already stopping (0).
  */
 export async function prepareService(
-  args: ArgumentReader,
+  args: ArgumentReader<LogOption>,
   context: CommandContext,
 ): Promise<ServiceEnvironment> {
   const logging = readLogSettings(args);

@@ -15,10 +15,11 @@ import { isYes } from "../confirmation.ts";
 import { EVENT_LEVELS, LOG_LEVELS, type LogLevel } from "../output/log-events.ts";
 import type { Logger } from "../output/logger.ts";
 import type { Terminal } from "../output/terminal.ts";
+import type { UpOption } from "./options.ts";
 
 /** Returns what the options of `raft up` and this process say about the user's group. */
 export function readBootstrapGroup(
-  args: ArgumentReader,
+  args: ArgumentReader<UpOption>,
   { key, peers }: Pick<NodeOptions, "key" | "peers">,
 ): BootstrapGroup {
   const isNamed = args.text("cluster") !== null || key.cluster !== DEFAULT_CLUSTER;

@@ -6,21 +6,23 @@
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { formatVariable, readVariable, variableOf } from "../../client/lookup/variables.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import { FLAG_VARIABLES, type FLAGS } from "../args/options.ts";
-import { isLocalChild, SINGLE_NODE_FLAGS, UP_FLAGS } from "./node-options.ts";
+import { FLAG_VARIABLES } from "../args/options.ts";
+import { isLocalChild, SINGLE_NODE_FLAGS } from "./node-options.ts";
 import { TLS_FILE_FLAGS, usesTls } from "../service/port-options.ts";
-
-type FlagName = keyof typeof FLAGS;
+import { UP_FLAGS, type UpOption } from "./options.ts";
 
 /**
  * Adds the options of `raft up` that are set by environment variables, such as RAFT_HTTP for
  * --http. A variable is ignored if it is empty, if the command line has the same option or a
  * conflicting one, or if it belongs to an option that is off.
  */
-export function withVariables(args: ArgumentReader, machine: HostEnvironment): ArgumentReader {
-  const excluded: FlagName[] = [];
-  const addVariables = (): ArgumentReader =>
-    (Object.keys(UP_FLAGS) as FlagName[]).reduce((all, name) => {
+export function withVariables(
+  args: ArgumentReader<UpOption>,
+  machine: HostEnvironment,
+): ArgumentReader<UpOption> {
+  const excluded: UpOption[] = [];
+  const addVariables = (): ArgumentReader<UpOption> =>
+    (Object.keys(UP_FLAGS) as UpOption[]).reduce((all, name) => {
       const variable = variableOf(name);
       const text = readVariable(machine.environment, variable);
       const isAlreadyVisible = args.isOnCommandLine(name) || FLAG_VARIABLES[name] === variable;
@@ -44,6 +46,6 @@ export function withVariables(args: ArgumentReader, machine: HostEnvironment): A
   const result = addVariables();
   // Validate the switches now, because some of them are used only after the other options.
   for (const [name, { type }] of Object.entries(UP_FLAGS))
-    if (type === "boolean") result.isEnabled(name as FlagName);
+    if (type === "boolean") result.isEnabled(name as UpOption);
   return result;
 }

@@ -30,6 +30,7 @@ import { suggestSaveDirectory } from "../host/save-directory.ts";
 import type { Logger } from "../output/logger.ts";
 import { belongsToUnit, hasAbsoluteDataDir } from "./existing-data.ts";
 import type { NodeSettings, UpSettings } from "./node-options.ts";
+import type { UpOption } from "./options.ts";
 
 /** The maximum number of stopped nodes that a message lists. */
 const MAX_LISTED_NODES = 9;
@@ -42,7 +43,7 @@ const MAX_LISTED_NODES = 9;
  *   stopped node has the same ID, and the user has not chosen between the two.
  */
 export async function checkOtherData(
-  args: ArgumentReader,
+  args: ArgumentReader<UpOption>,
   { nodes, isParent, isChild, keyPath }: UpSettings,
   log: Logger,
   context: CommandContext,
@@ -120,7 +121,7 @@ export async function checkOtherData(
  * It searches for directories only once, at the start.
  */
 export function watchLocalMembers(
-  args: ArgumentReader,
+  args: ArgumentReader<UpOption>,
   node: NodeSettings,
   context: CommandContext,
 ): () => readonly LocalMember[] {
@@ -147,7 +148,7 @@ export function watchLocalMembers(
 /** Returns the commands that start and delete a stopped node, as a service or with `--local`. */
 function describeStored(
   found: LocalNode,
-  args: ArgumentReader,
+  args: ArgumentReader<UpOption>,
   { machine, executable }: CommandContext,
 ): StoredNode {
   const node = selectable(found, machine);
@@ -184,7 +185,7 @@ function describeStored(
  * does not count, because every unit names its directory.
  */
 function insistsOnDirectory(
-  args: ArgumentReader,
+  args: ArgumentReader<UpOption>,
   node: NodeSettings,
   machine: HostEnvironment,
 ): boolean {

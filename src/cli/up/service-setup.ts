@@ -27,7 +27,7 @@ import {
 import { openRealDisk } from "../../base/os/real-disk.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
-import type { FlagDefinition, FLAGS } from "../args/options.ts";
+import type { FlagDefinition } from "../args/options.ts";
 import { parseEtcdAddress, parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
@@ -35,10 +35,11 @@ import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
 import { sudoUserDataDirectory } from "../host/paths.ts";
 import { hasAbsoluteDataDir } from "./existing-data.ts";
 import { checkNoHiddenMember } from "./hidden-members.ts";
-import { type NodeSettings, UP_FLAGS, type UpSettings } from "./node-options.ts";
+import { type NodeSettings, type UpSettings } from "./node-options.ts";
 import { TLS_FILE_FLAGS } from "../service/port-options.ts";
 import { formatInstallCommands, formatSystemdUnit } from "./systemd-unit.ts";
 import { VERBATIM } from "../output/terminal.ts";
+import { UP_FLAGS, type UpOption } from "./options.ts";
 
 /** The path at which the executable is installed if the service cannot run it in place. */
 const INSTALLED_EXECUTABLE = "/usr/local/bin/raft";
@@ -67,7 +68,7 @@ const MIN_UNPRIVILEGED_PORT = 1_024;
  *   the data of its cluster.
  */
 export async function printUnit(
-  args: ArgumentReader,
+  args: ArgumentReader<UpOption>,
   { nodes: [node], suggestions, keyPath }: UpSettings,
   context: CommandContext,
 ): Promise<ExitCode> {
@@ -201,8 +202,8 @@ function checkContents(directory: string, { id, key }: NodeSettings): void {
 }
 
 /** Returns the flags that the service takes unchanged, including those from the environment. */
-function inheritedFlags(args: ArgumentReader): readonly string[] {
-  const flags = Object.entries(UP_FLAGS) as [keyof typeof FLAGS, FlagDefinition][];
+function inheritedFlags(args: ArgumentReader<UpOption>): readonly string[] {
+  const flags = Object.entries(UP_FLAGS) as [UpOption, FlagDefinition][];
   return flags.flatMap(([name, { type, impliedValue }]) => {
     if (REPLACED_FLAGS.has(name)) return [];
     if (type === "boolean" || impliedValue === "on")

@@ -23,7 +23,7 @@ import { type ServiceStatus, servingAt, withFindings } from "../../service/servi
 import { pickFlags, SEND_TIMEOUT_FLAG } from "../../cli/args/options.ts";
 import { parseHttpAddress } from "../../cli/args/values.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import type { RaftCommand } from "../../cli/command.ts";
+import { defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
 import { readOwnNodes } from "../../cli/host/local-nodes.ts";
 import { readTokenFile, type TokenFile } from "../../cli/host/token-file.ts";
@@ -33,7 +33,7 @@ import { startTls } from "../../cli/service/service-tls.ts";
 import { createLocalUsers } from "../../cli/service/service-users.ts";
 
 /** The declaration of `raft http`. */
-export const httpCommand: RaftCommand = {
+export const httpCommand = defineRaftCommand({
   name: "http",
   overview: [
     "Runs an HTTP gateway until you press Ctrl-C. On a machine without a member, everything but appends and the status needs a key file. To start a gateway together with a node, use `raft up --http`.",
@@ -64,7 +64,8 @@ export const httpCommand: RaftCommand = {
   async run(args, commandContext) {
     const { parent, context, openLog } = await prepareService(args, commandContext);
     const http = args.readPositional(args.positionals[0], parseHttpAddress);
-    const address = readPorts(args, { etcd: null, http }, context).http;
+    const portArgs = args.including("http", "etcd-advertise", "etcd-insecure");
+    const address = readPorts(portArgs, { etcd: null, http }, context).http;
     const servesStore = args.isEnabled("http-kv");
     args.throwIfInvalid();
     if (address === null) return 2;
@@ -139,7 +140,7 @@ export const httpCommand: RaftCommand = {
       clusterId: parent?.clusterId ?? undefined,
     });
   },
-};
+});
 
 /**
  * Returns a function that gives the policy of a gateway without a node. The gateway's own user may

@@ -24,11 +24,12 @@ import { authoritySecrets, type Credentials } from "../../service/tls/credential
 import { type CredentialPaths, parseCertificates, decodePem } from "../../service/tls/files.ts";
 import type { AccessLimits } from "../../service/tls/limits.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { DEFAULT_ETCD_PORT } from "../../cli/args/options.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 import { printPaths } from "../../cli/output/terminal.ts";
+import { DEFAULT_ETCD_PORT } from "../../cli/args/values.ts";
+import type { KeyOption } from "./options.ts";
 
 const MAX_CA_FILE_BYTES = 1 << 20;
 /**
@@ -59,7 +60,7 @@ export interface CertificateRequest {
 }
 
 /** Returns the request if the action of `raft key` is `cert`, and adds any mistakes to `args`. */
-export function readCertificateRequest(args: ArgumentReader): CertificateRequest | null {
+export function readCertificateRequest(args: ArgumentReader<KeyOption>): CertificateRequest | null {
   const [action, argument] = args.positionals;
   if (action !== "cert") {
     if (argument !== undefined && action !== "revoke")

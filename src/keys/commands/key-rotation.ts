@@ -32,6 +32,7 @@ import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { SERVICE_USER } from "../../cli/host/paths.ts";
 import { printPaths } from "../../cli/output/terminal.ts";
+import type { KeyOption } from "./options.ts";
 
 /** The time for which `--finish` waits for the members to load a file that was just copied. */
 const LOAD_TIMEOUT_MS = 3_000;
@@ -127,7 +128,7 @@ export function formatRotationSteps(
  *   respond (exit code 8). The file is then unchanged.
  */
 export async function finishRotation(
-  args: ArgumentReader,
+  args: ArgumentReader<KeyOption>,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { machine, terminal } = context;
@@ -198,7 +199,7 @@ export async function finishRotation(
 async function withNamedCluster(
   name: string,
   path: string,
-  args: ArgumentReader,
+  args: ArgumentReader<KeyOption>,
   context: CommandContext,
   task: (commandClient: CommandClient) => Promise<ExitCode>,
 ): Promise<void> {
@@ -220,7 +221,10 @@ async function withNamedCluster(
  * Waits a few seconds for a member to load the finished key file. Until one has, the status cannot
  * tell that the rotation was finished, and `--check` passes although the previous key still works.
  */
-async function waitForFirstDrop(args: ArgumentReader, context: CommandContext): Promise<void> {
+async function waitForFirstDrop(
+  args: ArgumentReader<KeyOption>,
+  context: CommandContext,
+): Promise<void> {
   const { clock, signal } = context;
   const deadlineMs = clock.monotonicMs() + LOAD_TIMEOUT_MS;
   try {

@@ -41,11 +41,9 @@ import {
   withPreviousKey,
   type ClusterKey,
 } from "../../network/transport/key.ts";
-import { CERTIFICATE_PREFIX_FLAG, customFlag, pickFlags } from "../../cli/args/options.ts";
 import { parseClusterName } from "../../cli/args/values.ts";
 import { earlySuggestions } from "../../cli/cluster/target.ts";
-import { CHANGE_FLAGS } from "../../cli/cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { confirmAction } from "../../cli/confirmation.ts";
 import { CommandError, UsageError, type ExitCode } from "../../cli/exit-codes.ts";
 import { createClientCertificate, readCertificateRequest } from "./client-certificate.ts";
@@ -58,6 +56,7 @@ import {
 import { findLocalNodes, readOwnNodes } from "../../cli/host/local-nodes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 import { printPaths } from "../../cli/output/terminal.ts";
+import { KEY_FLAGS } from "./options.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
 const CLIENT_KEY_FILE_NAME = "client.key";
@@ -65,7 +64,7 @@ const CHOOSE_ANOTHER_PATH =
   "Move the file away first, or choose another path with --key-file FILE.";
 
 /** The declaration of `raft key`. */
-export const keyCommand: RaftCommand = {
+export const keyCommand = defineRaftCommand({
   name: "key",
   overview: [
     "Without a cluster key, only the machines of members get the data, but anyone on the network can append entries or forge packets. Every machine needs a copy of the key file, which also contains the cluster name.",
@@ -85,25 +84,7 @@ export const keyCommand: RaftCommand = {
     max: 2,
     choices: ["new", "rotate", "client", "cert", "revoke", "show"],
   },
-  args: {
-    yes: customFlag(
-      "yes",
-      "Do not ask for confirmation before creating a cluster key while nodes on this machine are running without one; for `key revoke`, accept a certificate that seems foreign, expired or mistyped",
-    ),
-    ...pickFlags("finish"),
-    prefix: CERTIFICATE_PREFIX_FLAG,
-    ...pickFlags("read-only", "lifetime", "out", "undo"),
-    json: customFlag(
-      "json",
-      "For `key cert` and `key revoke`: print the result, or the error, as one JSON object",
-    ),
-    ...CHANGE_FLAGS,
-    "key-file": customFlag(
-      "key-file",
-      "Key file to create, rotate or read. If you omit it, `key new` creates raft.key next to the executable (in your configuration directory if npm has installed it), or in /etc/raft/CLUSTER if the cluster is installed as a systemd service",
-      "the key file in use, which `key show` prints",
-    ),
-  },
+  args: KEY_FLAGS,
   json: {
     shape: "{name, serial, prefixes, readOnly, ca, cert, key, expires, caFingerprint}",
     fields: [
@@ -239,7 +220,7 @@ export const keyCommand: RaftCommand = {
     );
     return 0;
   },
-};
+});
 
 /**
  * Returns the path for a new key file: the path that the user specified, or else the default, whose

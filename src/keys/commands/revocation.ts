@@ -24,6 +24,7 @@ import { diagnoseOpenPorts } from "../../cli/output/open-ports.ts";
 import { formatCertificate } from "../../cli/output/revocations.ts";
 import { findDoubt, readRevocationTarget, type RevocationTarget } from "./revocation-target.ts";
 import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import type { KeyOption } from "./options.ts";
 
 /** The time for which the command waits for the servers. They normally need up to 1.5 s. */
 const CONFIRMATION_TIMEOUT_MS = 6_000;
@@ -39,7 +40,10 @@ interface Enforcement {
 }
 
 /** Runs `raft key revoke`. Returns exit code 6 if a node has not confirmed the list. */
-export async function runRevoke(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
+export async function runRevoke(
+  args: ArgumentReader<KeyOption>,
+  context: CommandContext,
+): Promise<ExitCode> {
   const [, argument] = args.positionals;
   const isUndo = args.isEnabled("undo");
   if (isUndo && argument === undefined)

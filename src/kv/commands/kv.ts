@@ -1,25 +1,21 @@
 /** `raft kv` reads, writes and watches the key-value store. */
 
-import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
-import { customFlag, FLAGS, pickFlags } from "../../cli/args/options.ts";
 import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
-import { CLIENT_FLAGS, withClient } from "../../cli/cluster/with-client.ts";
-import type { RaftCommand } from "../../cli/command.ts";
+import { withClient } from "../../cli/cluster/with-client.ts";
+import { defineRaftCommand } from "../../cli/command.ts";
 import { clearStore } from "./clear.ts";
 import { explainKvError } from "./failures.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "./operations.ts";
 import { showOrSetQuota } from "./quota.ts";
 import { KV_ARGUMENTS, readKvRequest } from "./request.ts";
 import { watchKeys } from "./watch.ts";
+import { KV_FLAGS, IMPORT_TIMEOUT_MS } from "./options.ts";
 
 const DASH_ADVICE =
   'To use a key or a value that starts with a dash, put "--" after all options and before the key.';
-
-/** The default timeout of each step of an import, which may have to wait for a server's restart. */
-const IMPORT_TIMEOUT_MS = 15_000;
 
 const ACTIONS = {
   get: getKeys,
@@ -29,7 +25,7 @@ const ACTIONS = {
 };
 
 /** The declaration of `raft kv`. */
-export const kvCommand: RaftCommand = {
+export const kvCommand = defineRaftCommand({
   name: "kv",
   notes: [
     "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, which must not be empty. A put without --ttl makes an expiring key permanent. To renew a key, put it again with --ttl and --if-value.",
@@ -56,38 +52,7 @@ export const kvCommand: RaftCommand = {
     acceptsNegativeNumbers: true,
     dashAdvice: DASH_ADVICE,
   },
-  args: {
-    ...pickFlags("prefix", "revision", "keys-only", "start", "start-base64", "end", "limit"),
-    offline: customFlag(
-      "offline",
-      "For get and list: read from a backup or from the data directory of a stopped node, instead of from a running cluster",
-    ),
-    ttl: customFlag(
-      "ttl",
-      "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s. An outage or a leader change extends it",
-      "never",
-    ),
-    ...pickFlags("if-absent", "if-value", "if-revision"),
-    from: {
-      ...FLAGS.from,
-      valueHint: "REVISION",
-      description: "For watch: first revision to print",
-      defaultText: "the next change",
-    },
-    count: FLAGS.count,
-    raw: customFlag("raw", "For get: print exactly the bytes of the value, without a newline"),
-    yes: FLAGS.yes,
-    json: customFlag(
-      "json",
-      "Print the result, or the error, as one JSON object; one per line for watch",
-    ),
-    ...CLIENT_FLAGS,
-    timeout: customFlag(
-      "timeout",
-      "Time to wait for the cluster to respond to each request",
-      `${formatDurationArgument(DEFAULT_SEND_TIMEOUT_MS)}, ${formatDurationArgument(IMPORT_TIMEOUT_MS)} for import, or ${formatDurationArgument(DEFRAGMENT_TIMEOUT_MS)} for defrag`,
-    ),
-  },
+  args: KV_FLAGS,
   json: {
     shape: "{key, value, revision, createRevision, version, lease}",
     fields: [
@@ -224,4 +189,4 @@ export const kvCommand: RaftCommand = {
       },
     );
   },
-};
+});

@@ -9,9 +9,9 @@ import { advice } from "../../diagnostics/format.ts";
 import { MAX_QUOTA_BYTES, MIN_QUOTA_BYTES } from "../../formats/kv/limits.ts";
 import { parseTtlSeconds } from "../../formats/kv/ttl.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { FLAGS } from "../../cli/args/options.ts";
 import { formatCommaHint } from "../../cli/args/parser.ts";
 import type { CommandContext } from "../../cli/command.ts";
+import { KV_FLAGS, type KvOption } from "./options.ts";
 
 /** The arguments that follow each subcommand. */
 export const KV_ARGUMENTS = {
@@ -29,7 +29,7 @@ export const KV_ARGUMENTS = {
 type Action = keyof typeof KV_ARGUMENTS;
 
 /** The options that only some subcommands accept. */
-const ACTIONS_BY_FLAG: readonly (readonly [keyof typeof FLAGS, readonly Action[]])[] = [
+const ACTIONS_BY_FLAG: readonly (readonly [KvOption, readonly Action[]])[] = [
   ["prefix", ["get", "list", "delete", "watch"]],
   ["revision", ["get", "list"]],
   ["offline", ["get", "list"]],
@@ -112,7 +112,7 @@ export interface KvRequest {
 
 /** Reads the request, and adds any mistakes to the problems of `args`. */
 export function readKvRequest(
-  args: ArgumentReader,
+  args: ArgumentReader<KvOption>,
   { argv, executable }: Pick<CommandContext, "argv" | "executable">,
 ): KvRequest {
   const literals = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
@@ -208,7 +208,7 @@ export function formatPrefixHint({ key, isPrefix, condition, format }: KvRequest
 
 /** Checks the key and the value. `literals` holds the arguments after "--". */
 function checkPositionals(
-  args: ArgumentReader,
+  args: ArgumentReader<KvOption>,
   action: Action,
   literals: readonly string[],
   { argv, executable }: Pick<CommandContext, "argv" | "executable">,
@@ -224,7 +224,7 @@ function checkPositionals(
     const isLateOption = /^--?[a-z]/.test(extra) && literals.includes(extra);
     const hint = isLateOption
       ? '\nOptions must come before "--".'
-      : (formatCommaHint(extra, argv, FLAGS) ?? EXTRA_ARGUMENT_HINTS[action] ?? "");
+      : (formatCommaHint(extra, argv, KV_FLAGS) ?? EXTRA_ARGUMENT_HINTS[action] ?? "");
     args.problems.push(`unexpected argument ${quoted(extra)}\n${usage}${hint}`);
   } else if (action === "import") {
     if (!key) args.problems.push(`missing file\n${usage}`);
@@ -249,7 +249,7 @@ function checkPositionals(
     );
 }
 
-function readStart(args: ArgumentReader): Uint8Array | null {
+function readStart(args: ArgumentReader<KvOption>): Uint8Array | null {
   const text = args.read("start", (key) => parseBound(key, "Use --start-base64."), null);
   return text === null ? args.read("start-base64", parseBase64, null) : Buffer.from(text);
 }
@@ -267,7 +267,7 @@ function parseBase64(text: string): Parsed<Uint8Array> {
   return parseFailure("expected base64, such as the field nextBase64 of --json");
 }
 
-function readQuotaBytes(args: ArgumentReader): number | null {
+function readQuotaBytes(args: ArgumentReader<KvOption>): number | null {
   const text = args.positionals[1];
   if (text === undefined) return null;
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)([mg]i?b)?$/.exec(text.toLowerCase()) ?? [];
@@ -279,7 +279,7 @@ function readQuotaBytes(args: ArgumentReader): number | null {
   return null;
 }
 
-function readCondition(args: ArgumentReader): KvRequest["condition"] {
+function readCondition(args: ArgumentReader<KvOption>): KvRequest["condition"] {
   const value = args.text("if-value");
   const revision = args.read("if-revision", parseConditionRevision, null);
   if (value !== null) return { ifValue: value };

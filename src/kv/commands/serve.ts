@@ -12,10 +12,10 @@ import { FileLock } from "../../base/os/file-lock.ts";
 import { loopbackId } from "../../base/os/loopback-id.ts";
 import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
-import { pickFlags } from "../../cli/args/options.ts";
+import { pickFlags, valueFlag } from "../../cli/args/options.ts";
 import { parseEtcdAddress } from "../../cli/args/values.ts";
 import { type ClusterTarget, readTarget } from "../../cli/cluster/target.ts";
-import type { CommandContext, ListedCommand } from "../../cli/command.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { EXIT } from "../../cli/exit-codes.ts";
 import type { Logger } from "../../cli/output/logger.ts";
 import { type PortSettings, readPorts, TLS_FILE_FLAGS } from "../../cli/service/port-options.ts";
@@ -31,31 +31,39 @@ const RELEASE_MESSAGES: Readonly<Record<ReleaseCause, string>> = {
 };
 
 /** The declaration of `raft kv serve`. Without an address, the service opens no port. */
-export const serveCommand: ListedCommand = {
+export const serveCommand = defineRaftCommand({
   name: "kv serve",
-  summary: "Run the store service of a node",
   notes: [],
   positionals: { usage: "[[HOST:]PORT]", min: 0, max: 1 },
-  args: pickFlags(
-    "port-lock",
-    "etcd-advertise",
-    "etcd-insecure",
-    ...TLS_FILE_FLAGS,
-    "cluster",
-    "key-file",
-    "log-level",
-    "log-format",
-  ),
+  args: {
+    "port-lock": valueFlag(
+      "FILE",
+      "Share the etcd port with the other store services that lock this file",
+      "none",
+    ),
+    ...pickFlags(
+      "etcd-advertise",
+      "etcd-insecure",
+      ...TLS_FILE_FLAGS,
+      "cluster",
+      "key-file",
+      "log-level",
+      "log-format",
+    ),
+  },
   examples: [],
   exitCodes: [8, 130],
   hasSideEffects: true,
   handlesShutdown: true,
   isServer: true,
   async run(args, commandContext) {
-    const { parent, context, openLog } = await prepareService(args, commandContext);
+    const { parent, context, openLog } = await prepareService(
+      args.including("verbose"),
+      commandContext,
+    );
     assert(parent !== null && parent.incarnation !== null, "the store service has no node");
     const etcd = args.readPositional(args.positionals[0], parseEtcdAddress);
-    const port = readPorts(args, { etcd, http: null }, context).etcd;
+    const port = readPorts(args.including("http", "http-tls"), { etcd, http: null }, context).etcd;
     const target = readTarget(args, context);
     const log = openLog(target.cluster);
     const reporter = new EventReporter(target, port, parent, log, context);
@@ -88,7 +96,7 @@ export const serveCommand: ListedCommand = {
     await runService(service, parent, context.signal);
     return EXIT.success;
   },
-};
+});
 
 function sharePort(lockPath: string, parent: ParentLink): PortSharing {
   return {

@@ -1,15 +1,15 @@
 /** `raft lock` runs a program on one machine at a time. src/lock runs the program. */
 
 import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../../base/limits.ts";
-import { parseDuration } from "../../base/parse.ts";
+import { parseDuration, formatDurationArgument } from "../../base/parse.ts";
 import { printableJson } from "../../base/text.ts";
 import type { LockInfo } from "../../client/lock/keys.ts";
 import { runWithLock } from "../lock.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { customFlag, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { CLIENT_FLAGS, withClient } from "../../cli/cluster/with-client.ts";
 import { withSupervisor } from "./with-supervisor.ts";
-import type { CommandContext, JsonHelp, RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, type JsonHelp, defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, type ExitCode, UsageError, EXIT } from "../../cli/exit-codes.ts";
 import { type Column, left, formatTable, right } from "../../cli/output/table.ts";
 import { VERBATIM } from "../../cli/output/terminal.ts";
@@ -36,8 +36,26 @@ const REQUEST_TIMEOUT_FLAG = customFlag(
   "Time to wait for the cluster to respond to each request. It limits neither the wait before COMMAND starts nor the time for which COMMAND runs",
 );
 
+/** The options of `raft lock`, in the order of its help. */
+const LOCK_FLAGS = {
+  restart: booleanFlag(
+    "If the lock is lost, wait to acquire it again and then restart the command",
+  ),
+  "no-wait": booleanFlag("Exit with code 124 instead of waiting if another client holds the lock"),
+  ttl: valueFlag(
+    "TIME",
+    `Time to live of the lock, from ${formatDurationArgument(MIN_TTL_MS)} to ${formatDurationArgument(MAX_TTL_MS)}. If the holder does not renew the lock for this long, another client can take over`,
+    formatDurationArgument(DEFAULT_TTL_MS),
+  ),
+  json: customFlag("json", "Print the list of locks, or an error, as one JSON object"),
+  ...CLIENT_FLAGS,
+  timeout: REQUEST_TIMEOUT_FLAG,
+};
+
+type LockOption = keyof typeof LOCK_FLAGS;
+
 /** The declaration of `raft lock`. */
-export const lockCommand: RaftCommand = {
+export const lockCommand = defineRaftCommand({
   name: "lock",
   overview: [
     "Of all machines that use the same NAME, one runs COMMAND and the others wait in order of arrival. If raft cannot renew the lock, it terminates COMMAND.",
@@ -48,14 +66,7 @@ export const lockCommand: RaftCommand = {
     "The lock consists of the keys under locks/NAME/ in the key-value store, so NAME cannot contain a slash. In COMMAND, `raft kv put` and `raft kv delete` take effect only while the lock is held.",
   ],
   positionals: { usage: "[NAME -- COMMAND...]", min: 0, max: Infinity, programAfter: "NAME" },
-  args: {
-    restart: FLAGS.restart,
-    "no-wait": FLAGS["no-wait"],
-    ttl: FLAGS.ttl,
-    json: customFlag("json", "Print the list of locks, or an error, as one JSON object"),
-    ...CLIENT_FLAGS,
-    timeout: REQUEST_TIMEOUT_FLAG,
-  },
+  args: LOCK_FLAGS,
   json: LOCKS_JSON_HELP,
   commonOptions: ["restart", "no-wait", "ttl", "cluster"],
   examples: [
@@ -77,9 +88,9 @@ export const lockCommand: RaftCommand = {
       runWithLock(supervisor, name, { ttlMs, shouldWait, shouldRestart }),
     ).catch(rethrowWithReservedCode);
   },
-};
+});
 
-function readTtlMs(args: ArgumentReader): number {
+function readTtlMs(args: ArgumentReader<LockOption>): number {
   return args.read("ttl", (text) => parseDuration(text, MIN_TTL_MS, MAX_TTL_MS), DEFAULT_TTL_MS);
 }
 
@@ -93,7 +104,7 @@ function rethrowWithReservedCode(error: unknown): never {
   throw new CommandError(error.message, EXIT.lockFailed, error.details);
 }
 
-function listLocks(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
+function listLocks(args: ArgumentReader<LockOption>, context: CommandContext): Promise<ExitCode> {
   const { terminal } = context;
   return withClient(args, context, async ({ client }) => {
     const locks = await client.locks();

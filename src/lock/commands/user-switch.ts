@@ -6,6 +6,10 @@ import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT } from "../../cli/exit-codes.ts";
 import { readTarget } from "../../cli/cluster/target.ts";
+import type { ClientOption } from "../../cli/cluster/with-client.ts";
+
+/** The options of `raft lock` that the suggested command line repeats. */
+export type RerunOption = ClientOption | "ttl" | "restart" | "no-wait";
 
 /** The programs that run a job as another user. */
 const USER_SWITCHERS = ["sudo", "doas", "su", "pkexec"];
@@ -19,7 +23,7 @@ const USER_SWITCHERS = ["sudo", "doas", "su", "pkexec"];
 export function checkNoUserSwitch(
   name: string,
   command: readonly string[],
-  args: ArgumentReader,
+  args: ArgumentReader<RerunOption>,
   context: CommandContext,
 ): void {
   const [file = "", ...rest] = command;

@@ -24,8 +24,12 @@ import {
 } from "./supervisor-messages.ts";
 import { clusterVariables, inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
 import { earlySuggestions } from "../../cli/cluster/target.ts";
-import { checkNoUserSwitch } from "./user-switch.ts";
-import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import { checkNoUserSwitch, type RerunOption } from "./user-switch.ts";
+import {
+  type CommandClient,
+  withClient,
+  type ClientOption,
+} from "../../cli/cluster/with-client.ts";
 
 /** The user's program, and the name of the lock under which it runs. */
 export interface SupervisedProgram extends Program {
@@ -40,7 +44,7 @@ export interface SupervisedProgram extends Program {
  *   cluster fails, or the outcome is a failure.
  */
 export async function withSupervisor(
-  args: ArgumentReader,
+  args: ArgumentReader<RerunOption>,
   context: CommandContext,
   program: SupervisedProgram,
   task: (supervisor: Supervisor) => Promise<SupervisorOutcome>,
@@ -109,7 +113,7 @@ export async function withSupervisor(
 /** Checks that `program` can be supervised on this platform, and returns its file name. */
 function checkProgram(
   { name, argv: [file] }: SupervisedProgram,
-  args: ArgumentReader,
+  args: ArgumentReader<ClientOption>,
   context: CommandContext,
 ): string {
   const { argv, machine } = context;

@@ -2,7 +2,7 @@
 
 import { PAGE_SIGNATURE, type StaticContent } from "../../web/portable/api.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { customFlag, type FlagDefinition } from "../../cli/args/options.ts";
+import { customFlag, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { parseOrigin } from "../../cli/args/values.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { UsageError } from "../../cli/exit-codes.ts";
@@ -22,12 +22,12 @@ export interface PageOutput {
 }
 
 /** Returns the options for a page that shows `subject`, such as "the playground". */
-export function pageFlags(subject: string): Readonly<Record<string, FlagDefinition>> {
+export function pageFlags(subject: string) {
   return {
-    html: customFlag("html", `Write ${subject} to one HTML file that works offline`),
-    ui: customFlag("ui", `Serve ${subject} and open it in a browser, until Ctrl-C`),
-    port: customFlag(
-      "port",
+    html: valueFlag("FILE", `Write ${subject} to one HTML file that works offline`, "none"),
+    ui: booleanFlag(`Serve ${subject} and open it in a browser, until Ctrl-C`),
+    port: valueFlag(
+      "PORT",
       `With --ui, the TCP port on which to serve ${subject}`,
       "a free port, which changes with every start",
     ),
@@ -35,16 +35,19 @@ export function pageFlags(subject: string): Readonly<Record<string, FlagDefiniti
       "proxy-origin",
       "With --ui, the origin of a reverse proxy that may serve the page, such as https://lab.example",
     ),
-    "no-open": customFlag("no-open", "With --ui, print the address but do not open a browser"),
+    "no-open": booleanFlag("With --ui, print the address but do not open a browser"),
   };
 }
+
+/** The names of the options that {@link readPageOutput} reads. */
+type PageOption = keyof ReturnType<typeof pageFlags> | "json";
 
 /**
  * Reads the options of `pageFlags`. Call it after reading all other options.
  *
  * @throws {UsageError} If any option is invalid, or if the HTML file cannot be written.
  */
-export function readPageOutput(args: ArgumentReader, subject: string): PageOutput {
+export function readPageOutput(args: ArgumentReader<PageOption>, subject: string): PageOutput {
   const htmlPath = args.text("html");
   const server = readServerOptions(args, subject);
   if (htmlPath === "") args.problems.push("option --html requires a file, but its value is empty");
@@ -76,7 +79,7 @@ export async function showPage(
 }
 
 /** Reads the options of `--ui`. Returns null without that option. */
-function readServerOptions(args: ArgumentReader, subject: string): PageOptions | null {
+function readServerOptions(args: ArgumentReader<PageOption>, subject: string): PageOptions | null {
   const port = args.readInteger("port", "a port", 0, 65_535);
   if (!args.isEnabled("ui")) {
     for (const name of ["port", "proxy-origin", "no-open"] as const)

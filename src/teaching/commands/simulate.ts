@@ -15,10 +15,10 @@ import { demonstrate, type DemonstrationOptions } from "../simulator/demonstrati
 import { type DetailedOutcome, simulate } from "../simulator/simulate.ts";
 import { isTraceEvent, type SimulationResult } from "../simulator/simulation.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { pickFlags, SIMULATE } from "../../cli/args/options.ts";
+import { pickFlags, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { didYouMean } from "../../cli/args/suggestions.ts";
 import { parseFraction } from "../../cli/args/values.ts";
-import { type CommandContext, type RaftCommand, formatCommandLine } from "../../cli/command.ts";
+import { type CommandContext, formatCommandLine, defineRaftCommand } from "../../cli/command.ts";
 import { UsageError } from "../../cli/exit-codes.ts";
 import {
   formatChallenge,
@@ -29,6 +29,9 @@ import {
 } from "./scenario-text.ts";
 import { SimulationLines } from "./simulation-lines.ts";
 import { pageFlags, readPageOutput, showPage } from "./page-output.ts";
+
+/** The defaults of `raft simulate`. */
+const SIMULATE = { defaultNodes: 3, defaultEntries: 10 } as const;
 
 /** The options that describe a run with random faults. A scenario decides all of them itself. */
 const RANDOM_RUN_FLAGS = [
@@ -57,8 +60,54 @@ interface CompletedRun extends Destination {
   readonly exitCode: 0 | 1 | 130;
 }
 
+/** The options of `raft simulate`, in the order of its help. */
+const SIMULATE_FLAGS = {
+  scenario: {
+    ...valueFlag("NAME", "Run a scenario from the list in `raft help simulate`", "none"),
+    valueChoices: SCENARIO_NAMES,
+  },
+  replay: valueFlag(
+    "LINK",
+    "Repeat the run in a link from the playground; put the link in quotes",
+    "none",
+  ),
+  seed: valueFlag(
+    "N",
+    `Random seed, from 0 to ${RUN_LIMITS.seed}; the same seed and options repeat a run exactly`,
+    "derived from the current time",
+  ),
+  nodes: valueFlag("N", `Number of nodes, from 1 to ${RUN_LIMITS.nodes}`, SIMULATE.defaultNodes),
+  entries: valueFlag(
+    "N",
+    `Number of entries to append, at most ${RUN_LIMITS.entries}`,
+    SIMULATE.defaultEntries,
+  ),
+  loss: valueFlag("RATE", "Fraction of datagrams to drop, such as 10% or 0.1", 0),
+  duplicate: valueFlag("RATE", "Fraction of datagrams to deliver twice, such as 10% or 0.1", 0),
+  reorder: valueFlag(
+    "RATE",
+    "Fraction of datagrams to deliver out of order, such as 10% or 0.1",
+    0,
+  ),
+  crash: valueFlag(
+    "N",
+    `Number of times to crash and restart a node (the leader first), at most ${RUN_LIMITS.faults}`,
+    0,
+  ),
+  partition: valueFlag(
+    "N",
+    `Number of times to disconnect a node from the others temporarily, at most ${RUN_LIMITS.faults}`,
+    0,
+  ),
+  trace: booleanFlag("Print every message when it is delivered or dropped"),
+  ...pageFlags("the playground"),
+  ...pickFlags("json", "verbose"),
+};
+
+type SimulateOption = keyof typeof SIMULATE_FLAGS;
+
 /** The declaration of `raft simulate`. */
-export const simulateCommand: RaftCommand = {
+export const simulateCommand = defineRaftCommand({
   name: "simulate",
   positionals: {
     usage: "",
@@ -69,11 +118,7 @@ export const simulateCommand: RaftCommand = {
       return name === null ? null : `--scenario ${name}`;
     },
   },
-  args: {
-    ...pickFlags("scenario", "replay", ...RANDOM_RUN_FLAGS, "trace"),
-    ...pageFlags("the playground"),
-    ...pickFlags("json", "verbose"),
-  },
+  args: SIMULATE_FLAGS,
   json: {
     shape:
       "{seed, nodes, entries, crashes, partitions, loss, duplicate, reorder, violations, acknowledged, unknown, leaders, lastIndex, faults: {crashes, partitions, lost, duplicated, delayed, blocked}, fingerprint, events, finished, simulatedMs, safe}",
@@ -146,14 +191,14 @@ export const simulateCommand: RaftCommand = {
     await showPage(destination, page, context);
     return exitCode;
   },
-};
+});
 
 /**
  * Simulates and prints the run that the user has chosen. If the user has asked only for the
  * playground, it returns the first lesson and prints nothing.
  */
 async function printRun(
-  args: ArgumentReader,
+  args: ArgumentReader<SimulateOption>,
   choice: Link | ScenarioName | DemonstrationOptions,
   output: OutputOptions,
   context: CommandContext,
@@ -174,7 +219,10 @@ async function printRun(
 }
 
 /** Reads the options of `raft simulate`. The default seed is derived from `wallMs`. */
-export function readSimulateOptions(args: ArgumentReader, wallMs: number): DemonstrationOptions {
+export function readSimulateOptions(
+  args: ArgumentReader<SimulateOption>,
+  wallMs: number,
+): DemonstrationOptions {
   const readFraction = (name: "loss" | "duplicate" | "reorder"): number =>
     args.read(name, parseFraction, 0);
   const options = {
@@ -198,13 +246,13 @@ export function readSimulateOptions(args: ArgumentReader, wallMs: number): Demon
 }
 
 /** Reads `--scenario`, and reports the options that conflict with it. */
-function readScenario(args: ArgumentReader): ScenarioName | null {
+function readScenario(args: ArgumentReader<SimulateOption>): ScenarioName | null {
   reportConflicts(args, "scenario", RANDOM_RUN_FLAGS, "a scenario");
   return args.read("scenario", parseScenarioName, null);
 }
 
 /** Reads `--replay`, and reports the options that conflict with it. */
-function readLink(args: ArgumentReader): Link | null {
+function readLink(args: ArgumentReader<SimulateOption>): Link | null {
   reportConflicts(args, "replay", ["scenario", ...RANDOM_RUN_FLAGS], "the run in a link");
   const text = args.text("replay");
   if (text === null) return null;
@@ -215,7 +263,7 @@ function readLink(args: ArgumentReader): Link | null {
 }
 
 function reportConflicts(
-  args: ArgumentReader,
+  args: ArgumentReader<SimulateOption>,
   option: "scenario" | "replay",
   others: readonly ("scenario" | (typeof RANDOM_RUN_FLAGS)[number])[],
   subject: string,

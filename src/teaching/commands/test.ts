@@ -19,8 +19,8 @@ import {
 } from "../tester/search.ts";
 import { formatStory, type Story, tellStory } from "../tester/story.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { customFlag, FLAGS } from "../../cli/args/options.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { customFlag, FLAGS, valueFlag } from "../../cli/args/options.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
 import { terminalColumns } from "../../cli/output/terminal.ts";
 import { pageFlags, readPageOutput, showPage } from "./page-output.ts";
@@ -60,8 +60,37 @@ interface SearchArguments extends Pick<SearchOptions, "part" | "seed"> {
   readonly seconds: number | null;
 }
 
+/** The options of `raft test`, in the order of its help. */
+const TEST_FLAGS = {
+  skeleton: valueFlag(
+    "NAME",
+    "Print a file to start from: python, javascript or go for a program with empty handlers, or runner for a script that runs your program on real machines",
+    "none",
+  ),
+  part: valueFlag(
+    "N",
+    "Search only what part N of the guide asks for: 1 has elections and heartbeats, 2 adds commands, and 3 adds crashes",
+    "the last part",
+  ),
+  seconds: valueFlag(
+    "N",
+    "Search for this time instead of a fixed number of runs",
+    `no limit; the search has ${formatNumber(DEFAULT_RUNS)} runs`,
+  ),
+  seed: valueFlag(
+    "N",
+    "Seed of the first run; the same seed repeats a finding or, without --seconds, the whole search",
+    "derived from the current time",
+  ),
+  ...pageFlags("the story"),
+  json: FLAGS.json,
+  verbose: customFlag("verbose", "Show the JSON input and answer of every step in the story"),
+};
+
+type TestOption = keyof typeof TEST_FLAGS;
+
 /** The declaration of `raft test`. */
-export const testCommand: RaftCommand = {
+export const testCommand = defineRaftCommand({
   name: "test",
   positionals: {
     usage: "-- COMMAND... | --skeleton NAME",
@@ -69,23 +98,7 @@ export const testCommand: RaftCommand = {
     max: Infinity,
     dashAdvice: 'If it is an option of your program, put "--" before the command.',
   },
-  args: {
-    skeleton: FLAGS.skeleton,
-    part: FLAGS.part,
-    seconds: customFlag(
-      "seconds",
-      "Search for this time instead of a fixed number of runs",
-      `no limit; the search has ${formatNumber(DEFAULT_RUNS)} runs`,
-    ),
-    seed: customFlag(
-      "seed",
-      "Seed of the first run; the same seed repeats a finding or, without --seconds, the whole search",
-      "derived from the current time",
-    ),
-    ...pageFlags("the story"),
-    json: FLAGS.json,
-    verbose: customFlag("verbose", "Show the JSON input and answer of every step in the story"),
-  },
+  args: TEST_FLAGS,
   json: {
     shape:
       "{result, name, conclusion, part, seed, steps: [{node, prelude, sentence, blame, input, answer, stderr}], tried: {runs, steps, elections, crashes, commits}}",
@@ -166,12 +179,15 @@ export const testCommand: RaftCommand = {
     await showPage({ story: replayOf(story, commandLine) }, output, context);
     return EXIT_BY_KIND[story.kind];
   },
-};
+});
 
-async function printSkeleton(args: ArgumentReader, context: CommandContext): Promise<ExitCode> {
+async function printSkeleton(
+  args: ArgumentReader<TestOption>,
+  context: CommandContext,
+): Promise<ExitCode> {
   const skeleton = args.read("skeleton", parseSkeleton, null);
-  const others = Object.keys(testCommand.args).filter((name) => name !== "skeleton");
-  if (args.positionals.length > 0 || others.some((name) => args.isSpecified(name as "seed")))
+  const others = (Object.keys(TEST_FLAGS) as TestOption[]).filter((name) => name !== "skeleton");
+  if (args.positionals.length > 0 || others.some((name) => args.isSpecified(name)))
     throw new UsageError(
       "--skeleton only prints a file, so it takes no command and no other option",
     );

@@ -13,7 +13,11 @@ import type { KeysRequest, KeysResponse } from "../portable/keys-api.ts";
 import type { LiveSource } from "../server.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import { readTarget } from "../../cli/cluster/target.ts";
-import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
+import {
+  type CommandClient,
+  withClient,
+  type ClientOption,
+} from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError } from "../../cli/exit-codes.ts";
 import { createPageFormatter } from "./formatter.ts";
@@ -55,7 +59,7 @@ interface Connection extends ActionDependencies {
  * fixed, and each new cluster with that name gets a new client and a new collector.
  */
 export class LiveCluster implements LiveSource {
-  readonly #args: ArgumentReader;
+  readonly #args: ArgumentReader<ClientOption>;
   readonly #context: CommandContext;
   readonly #localCluster: ParentLink | undefined;
   #localNodes: LiveUpdate["localNodes"] = [];
@@ -67,7 +71,11 @@ export class LiveCluster implements LiveSource {
   #fixedName: string | null = null;
 
   /** @param localCluster - The connection to `raft up --local`, if that serves the page. */
-  constructor(args: ArgumentReader, context: CommandContext, localCluster?: ParentLink) {
+  constructor(
+    args: ArgumentReader<ClientOption>,
+    context: CommandContext,
+    localCluster?: ParentLink,
+  ) {
     this.#args = args;
     this.#context = context;
     this.#localCluster = localCluster;

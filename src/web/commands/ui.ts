@@ -8,16 +8,32 @@ import { type ParentLink, runService } from "../../service/child.ts";
 import { type Service, servingAt, withFindings } from "../../service/service.ts";
 import type { PageAddress } from "../server.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
-import { customFlag, FLAGS } from "../../cli/args/options.ts";
+import { customFlag, FLAGS, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { parseClusterName, parseOrigin } from "../../cli/args/values.ts";
 import { CLIENT_FLAGS, readClientSettings } from "../../cli/cluster/with-client.ts";
-import type { CommandContext, RaftCommand } from "../../cli/command.ts";
+import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import type { ExitCode } from "../../cli/exit-codes.ts";
 import { formatForwardingAdvice, formatProxyAdvice } from "./browser.ts";
 import { isChildService, prepareService } from "../../cli/service/service-command.ts";
 
+/** The options of `raft ui`, in the order of its help. */
+const UI_FLAGS = {
+  port: valueFlag(
+    "PORT",
+    "TCP port on which to serve the page",
+    "a free port, which changes with every start",
+  ),
+  "proxy-origin": FLAGS["proxy-origin"],
+  "no-open": booleanFlag("Print the address of the page, but do not open a browser"),
+  json: customFlag("json", "Print the address, or the error, as one JSON object"),
+  ...CLIENT_FLAGS,
+  timeout: customFlag("timeout", "Time to wait for the result of an action of the page", "5s"),
+};
+
+type UiOption = keyof typeof UI_FLAGS;
+
 /** The declaration of `raft ui`. */
-export const uiCommand: RaftCommand = {
+export const uiCommand = defineRaftCommand({
   name: "ui",
   overview: [
     "Serves a web page to this machine until you press Ctrl-C. The nodes need no option.",
@@ -29,18 +45,7 @@ export const uiCommand: RaftCommand = {
     max: 0,
     suggestFor: (argument) => (parseClusterName(argument).ok ? `--cluster ${argument}` : null),
   },
-  args: {
-    port: customFlag(
-      "port",
-      "TCP port on which to serve the page",
-      "a free port, which changes with every start",
-    ),
-    "proxy-origin": FLAGS["proxy-origin"],
-    "no-open": FLAGS["no-open"],
-    json: customFlag("json", "Print the address, or the error, as one JSON object"),
-    ...CLIENT_FLAGS,
-    timeout: customFlag("timeout", "Time to wait for the result of an action of the page", "5s"),
-  },
+  args: UI_FLAGS,
   json: {
     shape: "{url, port}",
     fields: [["url", "Address of the page, including its token"]],
@@ -74,13 +79,13 @@ export const uiCommand: RaftCommand = {
     await presentPage(server, "the page", options, context, running);
     return 0;
   },
-};
+});
 
 /** Loads the page and its server, which `raft --help` does not need, and starts to listen. */
 async function startPage(
   address: PageAddress,
   parent: ParentLink | null,
-  args: ArgumentReader,
+  args: ArgumentReader<UiOption>,
   context: CommandContext,
 ) {
   const { LiveCluster } = await import("./live-cluster.ts");
@@ -111,10 +116,12 @@ async function startPage(
 /** Serves the page for `raft up --ui`, which logs the address, until the parent process stops. */
 async function runAsChild(
   address: PageAddress,
-  args: ArgumentReader,
+  args: ArgumentReader<UiOption>,
   commandContext: CommandContext,
 ): Promise<ExitCode> {
-  const { parent, context, openLog } = await prepareService(args, commandContext);
+  // The log settings of `raft up` arrive in environment variables.
+  const withLogging = args.including("log-level", "log-format");
+  const { parent, context, openLog } = await prepareService(withLogging, commandContext);
   const log = openLog(args.text("cluster"));
   const { server, service } = await startPage(address, parent, args, context);
   const { url, port } = server;

@@ -52,7 +52,6 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { MAX_ENTRY_BYTES, MAX_MEMBERS } from "../../../src/base/limits.ts";
 import { MIN_BENCH_ENTRY_BYTES } from "../../../src/bench/entry-format.ts";
-import { BENCH } from "../../../src/cli/args/options.ts";
 import {
   parsePositiveNumber,
   parseNames,
@@ -84,6 +83,7 @@ import {
 import { raftSystem } from "./raft.ts";
 import { runRounds, type Series } from "./rounds.ts";
 import type { ComparedSystem } from "./system.ts";
+import { BENCH } from "../../../src/bench/commands/options.ts";
 
 /** The report warns that its ratios are unreliable if there were fewer rounds than this. */
 const MIN_RELIABLE_ROUNDS = 5;

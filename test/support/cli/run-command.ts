@@ -2,7 +2,6 @@
 
 import { ArgumentReader, type ParsedArguments } from "../../../src/cli/args/argument-reader.ts";
 import { inspectOptions, runStrictly } from "../../../src/cli/args/parser.ts";
-import type { CommandSyntax } from "../../../src/cli/args/syntax.ts";
 import type { CommandContext, RaftCommand } from "../../../src/cli/command.ts";
 import { UsageError } from "../../../src/cli/exit-codes.ts";
 
@@ -12,10 +11,7 @@ type ParsedLine =
   | { readonly type: "invalid"; readonly problems: readonly string[] };
 
 /** Parses the arguments of a command as the executable does, without running the command. */
-export async function parseLine(
-  command: CommandSyntax,
-  raw: readonly string[],
-): Promise<ParsedLine> {
+export async function parseLine(command: RaftCommand, raw: readonly string[]): Promise<ParsedLine> {
   const inspection = inspectOptions(raw, command, "./raft");
   if (inspection.wantsHelp) return { type: "help" };
   try {

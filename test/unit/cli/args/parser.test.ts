@@ -5,7 +5,6 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
-import type { CommandSyntax } from "../../../../src/cli/args/syntax.ts";
 import { backupCommand } from "../../../../src/backup/commands/backup.ts";
 import { lockCommand } from "../../../../src/lock/commands/lock.ts";
 import { logCommand } from "../../../../src/cli/commands/log.ts";
@@ -15,19 +14,26 @@ import { checkOutputFile } from "../../../../src/cli/host/user-file.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { parseLine, runCommand } from "../../../support/cli/run-command.ts";
+import { defineRaftCommand, type RaftCommand } from "../../../../src/cli/command.ts";
 
-const PICK_COMMAND: CommandSyntax = {
+const PICK_COMMAND = defineRaftCommand({
   name: "pick",
   args: {},
   positionals: { usage: "add | remove", min: 1, max: 2, choices: ["add", "remove"] },
-};
+  examples: [],
+  exitCodes: [],
+  run: async () => 0,
+});
 
-async function problemsOf(argv: readonly string[], command: CommandSyntax = sendCommand) {
+async function problemsOf(argv: readonly string[], command: RaftCommand = sendCommand) {
   const parsed = await parseLine(command, argv);
   return parsed.type === "invalid" ? parsed.problems : [parsed.type];
 }
 
-async function parseArguments(command: CommandSyntax, ...argv: string[]): Promise<ArgumentReader> {
+async function parseArguments(
+  command: RaftCommand,
+  ...argv: string[]
+): Promise<ArgumentReader<string>> {
   const parsed = await parseLine(command, argv);
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
   return new ArgumentReader(parsed.args, {});
@@ -184,7 +190,7 @@ describe("command-line parser", () => {
 });
 
 describe("a dash that a user has pasted or misplaced", () => {
-  it.each<[string, CommandSyntax]>([
+  it.each<[string, RaftCommand]>([
     ["—cluster a", sendCommand],
     ["x —cluster=a", sendCommand],
     ["–q x", sendCommand],
@@ -196,7 +202,7 @@ describe("a dash that a user has pasted or misplaced", () => {
     expect(problems).toEqual([expect.stringContaining("typographic dash")]);
   });
 
-  it.each<[string[], CommandSyntax]>([
+  it.each<[string[], RaftCommand]>([
     [["—from Anna", "—cluster a", "—Anna", "—"], sendCommand],
     [["--", "—cluster"], sendCommand],
     [["job", "echo", "—cluster"], lockCommand],

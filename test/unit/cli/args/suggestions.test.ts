@@ -4,7 +4,6 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { FLAGS } from "../../../../src/cli/args/options.ts";
 import {
   COMMAND_GUESSES,
   OPTION_GUESSES,
@@ -12,7 +11,7 @@ import {
 } from "../../../../src/cli/args/suggestions.ts";
 import { nearestWord } from "../../../../src/base/nearest-word.ts";
 import { GUIDE_NAMES } from "../../../../src/main/help/guides.ts";
-import { loadCommand, COMMAND_NAMES } from "../../../../src/main/registry.ts";
+import { loadAllCommands, loadCommand, COMMAND_NAMES } from "../../../../src/main/registry.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 async function isAccepted(line: string): Promise<boolean> {
@@ -31,8 +30,9 @@ describe('"Did you mean" suggestions', () => {
     },
   );
 
-  it("name only options that exist", () => {
-    expect(Object.keys(OPTION_GUESSES).filter((name) => !(name in FLAGS))).toEqual([]);
+  it("name only options that exist", async () => {
+    const names = (await loadAllCommands()).flatMap(({ args }) => Object.keys(args));
+    expect(Object.keys(OPTION_GUESSES).filter((name) => !names.includes(name))).toEqual([]);
   });
 
   it.each([

@@ -14,7 +14,7 @@ describe("withEmptyLogHint", () => {
     const pages = (async function* () {
       yield await first.promise;
     })();
-    const args = stub<ArgumentReader>({ isEnabled: (name: string) => name === "follow" });
+    const args = stub<ArgumentReader<"follow">>({ isEnabled: (name: string) => name === "follow" });
     const after = () => {
       timers.push("hint");
       return () => {};

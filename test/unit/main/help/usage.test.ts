@@ -188,10 +188,9 @@ describe.each(commands.map((command) => [command.name, command] as const))(
     });
 
     it("mentions only options that exist", () => {
-      for (const flag of help.match(/(?<=\s)--[a-z][a-z\d-]*/g) ?? [])
-        expect(["--help", "--version", ...Object.keys(FLAGS).map((name) => `--${name}`)]).toContain(
-          flag,
-        );
+      const names = ["help", "version", ...commands.flatMap(({ args }) => Object.keys(args))];
+      for (const name of help.match(/(?<=\s--)[a-z][a-z\d-]*/g) ?? [])
+        expect(names).toContain(name);
     });
 
     it("mentions only commands that exist", () => {
