@@ -11,8 +11,14 @@ import { chooseCluster, onlyInstalledCluster } from "./lookup/cluster-choice.ts"
 import { ENV_FILE_NAME, withEnvFile } from "./lookup/env-file.ts";
 import { KEY_FILE_NAME, programDirectory } from "./lookup/key-file.ts";
 import { LookupError, type LookupProblem } from "./lookup/lookup-error.ts";
-import { hasLiveHolder, savedPeerAddresses } from "./lookup/node-directories.ts";
-import { candidateClusters, listOwnNodes, ownLogIds, ownNodeIds } from "./lookup/own-nodes.ts";
+import { inferLockState } from "./lookup/node-directories.ts";
+import {
+  savedPeerAddresses,
+  candidateClusters,
+  listOwnNodes,
+  ownLogIds,
+  ownNodeIds,
+} from "./lookup/own-nodes.ts";
 import { configurationDirectory, currentHost, type HostEnvironment } from "./lookup/paths.ts";
 import {
   CLUSTER_VARIABLE,
@@ -89,7 +95,7 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     const source = formatVariable(variable, machine.envFile);
     throw new LookupError(`invalid value ${quoted(text)} for ${source}: ${parsed.rule}`);
   };
-  const nodes = listOwnNodes(machine, hasLiveHolder);
+  const nodes = listOwnNodes(machine, inferLockState);
   const search = {
     specifiedCluster: options.cluster ?? read(CLUSTER_VARIABLE, parseCluster) ?? null,
     specifiedPath:
@@ -102,8 +108,8 @@ function lookUp(options: ConnectOptions, machine: HostEnvironment): ClientOption
     key,
     reloadKey: options.reloadKey ?? reloadKey,
     clusterId: options.clusterId ?? inheritedClusterId(cluster, environment),
-    ownLogIds: () => ownLogIds(listOwnNodes(machine, hasLiveHolder), cluster),
-    ownNodeIds: () => ownNodeIds(listOwnNodes(machine, hasLiveHolder), cluster),
+    ownLogIds: () => ownLogIds(listOwnNodes(machine, inferLockState), cluster),
+    ownNodeIds: () => ownNodeIds(listOwnNodes(machine, inferLockState), cluster),
     peers: options.peers ?? read(PEERS_VARIABLE, parsePeers),
     knownAddresses: options.knownAddresses ?? savedPeerAddresses(nodes, cluster),
     loopbackOnly: options.loopbackOnly ?? isLoopbackOnly(environment),

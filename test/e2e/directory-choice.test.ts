@@ -8,7 +8,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { systemClock } from "../../src/base/os/clock.ts";
 import { orNull } from "../../src/base/os/disk.ts";
 import { openRealDisk } from "../../src/base/os/real-disk.ts";
-import { lockDataDirectory } from "../../src/cli/host/local-nodes.ts";
+import { lockDataDirectory } from "../../src/cli/host/node-locks.ts";
 import { recordCustomDirectory } from "../../src/client/lookup/custom-directories.ts";
 import { clusterIdOf } from "../../src/formats/cluster-id.ts";
 import { createStorage } from "../../src/storage/open.ts";

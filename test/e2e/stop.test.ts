@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { stopNode } from "../../src/cli/cluster/stop-node.ts";
-import { readLocalNode } from "../../src/cli/host/local-nodes.ts";
+import { readLocalNode } from "../../src/cli/host/node-data.ts";
 import { RaftError } from "../../src/client/errors.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {

@@ -25,7 +25,7 @@ import { FLAGS } from "../../cli/args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
 import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
-import { checkDataFormat } from "../../cli/host/local-nodes.ts";
+import { checkDataFormat } from "../../cli/host/node-errors.ts";
 import { CORRUPT_BACKUP_ADVICE } from "../../cli/host/offline-log.ts";
 import {
   formatComplete,

@@ -19,7 +19,7 @@ import { formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT } from "../../cli/exit-codes.ts";
-import { readLocalIdentity } from "../../cli/host/local-nodes.ts";
+import { readLocalIdentity } from "../../cli/host/node-data.ts";
 
 /**
  * Copies a data directory, whose lock the caller holds, and syncs the copy.

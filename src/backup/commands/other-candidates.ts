@@ -6,10 +6,9 @@
  * lead through a link to unrelated data.
  */
 
-import { isSameFile } from "../../base/os/file-system.ts";
 import type { NodeId } from "../../base/types.ts";
-import { listCustomDirectories } from "../../client/lookup/custom-directories.ts";
 import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
+import { listNodeDirectories, withDistinctDirectories } from "../../client/lookup/node-scan.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { OFF } from "../../client/lookup/variables.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
@@ -39,25 +38,12 @@ export function listOtherCandidates(
   cluster: string | null,
   id: NodeId | null,
 ): readonly NodeDirectory[] {
-  const matching = listCustomDirectories(machine).filter(
+  const matching = listNodeDirectories(machine, "record").filter(
     (node) => (cluster ?? node.cluster) === node.cluster && (id ?? node.id) === node.id,
   );
   return withDistinctDirectories(matching, known).toSorted((a, b) =>
     a.directory.localeCompare(b.directory, "en"),
   );
-}
-
-/** Omits each node whose directory is in `known` or earlier in the list, under any path. */
-export function withDistinctDirectories<Node extends NodeDirectory>(
-  nodes: readonly Node[],
-  known: readonly string[],
-): readonly Node[] {
-  const seen = [...known];
-  return nodes.filter(({ directory }) => {
-    if (seen.some((other) => isSameFile(other, directory))) return false;
-    seen.push(directory);
-    return true;
-  });
 }
 
 /** Data that the user may mean, and the options that select it. */

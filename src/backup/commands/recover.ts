@@ -50,18 +50,15 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/
 import { type CommandContext, formatRetryCommand, defineRaftCommand } from "../../cli/command.ts";
 import { promptUser } from "../../cli/confirmation.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
 import {
-  checkDataFormat,
-  checkNoRemoteHolder,
-  tryInspect,
-  lockDataDirectory,
-  type LocalNode,
   listDefaultNodesChecked,
   findLocalNodes,
   filterRunningNodes,
-  readLocalNode,
-  nodeRunningError,
 } from "../../cli/host/local-nodes.ts";
+import { tryInspect, readLocalNode } from "../../cli/host/node-data.ts";
+import { checkDataFormat, nodeRunningError } from "../../cli/host/node-errors.ts";
+import { checkNoRemoteHolder, lockDataDirectory } from "../../cli/host/node-locks.ts";
 import { withCorruptionReport } from "../../cli/host/offline-log.ts";
 import {
   listOtherCandidates,

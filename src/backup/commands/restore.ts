@@ -61,26 +61,21 @@ import { earlySuggestions } from "../../cli/cluster/target.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
 import { type CommandContext, formatRetryCommand, defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, type ExitCode, EXIT } from "../../cli/exit-codes.ts";
-import {
-  checkDataFormat,
-  checkNoRemoteHolder,
-  tryInspect,
-  defaultDataDirectory,
-  findLocalNodes,
-  readLocalIdentity,
-  lockDataDirectory,
-} from "../../cli/host/local-nodes.ts";
+import { defaultDataDirectory, findLocalNodes } from "../../cli/host/local-nodes.ts";
+import { tryInspect, readLocalIdentity } from "../../cli/host/node-data.ts";
+import { checkDataFormat } from "../../cli/host/node-errors.ts";
+import { checkNoRemoteHolder, lockDataDirectory } from "../../cli/host/node-locks.ts";
 import {
   type OfflineSource,
   openOfflineLog,
   runLogSteps,
   withCorruptionReport,
 } from "../../cli/host/offline-log.ts";
+import { withDistinctDirectories } from "../../client/lookup/node-scan.ts";
 import {
   listOtherCandidates,
   readChosenDirectory,
   unclearDirectoryError,
-  withDistinctDirectories,
 } from "./other-candidates.ts";
 import { saveOldData } from "./old-data.ts";
 import { suggestSaveDirectory } from "../../cli/host/save-directory.ts";
@@ -327,8 +322,10 @@ function withoutNeighbors(
   { source, directory, keyPath }: { source: string; directory: string; keyPath: string | null },
   machine: HostEnvironment,
 ): readonly DiscoveredCluster[] {
-  const directories = [source, directory, ...findLocalNodes(machine).map((node) => node.directory)];
-  const localNodes = directories.flatMap((each) => readLocalIdentity(each) ?? []);
+  const localNodes = [
+    ...[source, directory].flatMap((each) => readLocalIdentity(each) ?? []),
+    ...findLocalNodes(machine).flatMap(({ identity }) => identity ?? []),
+  ];
   const isKeyMissing =
     keyPath === null && orNull(() => requiresKey(openOfflineDisk(source))) === true;
   return sameNameClusters.filter(

@@ -20,7 +20,7 @@ import { CLIENT_FLAGS, type CommandClient, withClient } from "../../cli/cluster/
 import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { promptUser } from "../../cli/confirmation.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
-import { readLocalIdentity, findLocalNodes } from "../../cli/host/local-nodes.ts";
+import { findLocalNodes } from "../../cli/host/local-nodes.ts";
 import { suggestSaveDirectory } from "../../cli/host/save-directory.ts";
 
 /**
@@ -150,7 +150,7 @@ function checkSuccessorsAreGone(
       8,
     );
   for (const node of findLocalNodes(machine)) {
-    const bootstrapRecord = readLocalIdentity(node.directory)?.bootstrapRecord ?? null;
+    const bootstrapRecord = node.identity?.bootstrapRecord ?? null;
     if (bootstrapRecord === null || !successors.includes(clusterIdOf(bootstrapRecord))) continue;
     const id = shortId(clusterIdOf(bootstrapRecord));
     const copy = suggestSaveDirectory(`cluster-${id}-node-${node.id}`, machine);

@@ -25,7 +25,8 @@ import { readSpecifiedCluster, TARGET_FLAGS } from "../../cli/cluster/target.ts"
 import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
 import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { findNodesWithData } from "../../cli/host/data-search.ts";
-import { listDefaultNodes, type LocalNode } from "../../cli/host/local-nodes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { listDefaultNodes } from "../../cli/host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../../cli/host/offline-log.ts";
 import { listOtherCandidates } from "./other-candidates.ts";
 import {

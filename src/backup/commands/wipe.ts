@@ -33,27 +33,27 @@ import { type CommandContext, formatRetryCommand, defineRaftCommand } from "../.
 import { confirmAction } from "../../cli/confirmation.ts";
 import { CommandError, UsageError } from "../../cli/exit-codes.ts";
 import { findNodesUnder } from "../../cli/host/data-search.ts";
+import { type LocalNode, withDistinctDirectories } from "../../client/lookup/node-scan.ts";
 import {
-  checkNoRemoteHolder,
   findLocalNodes,
+  listDefaultNodesChecked,
+  filterRunningNodes,
+} from "../../cli/host/local-nodes.ts";
+import {
   readInitialVoters,
   tryInspect,
-  lockDataDirectory,
   readLocalIdentity,
   readLocalNode,
   readLockState,
-  listDefaultNodesChecked,
-  filterRunningNodes,
-  nodeRunningError,
-  type LocalNode,
-} from "../../cli/host/local-nodes.ts";
+} from "../../cli/host/node-data.ts";
+import { nodeRunningError } from "../../cli/host/node-errors.ts";
+import { checkNoRemoteHolder, lockDataDirectory } from "../../cli/host/node-locks.ts";
 import { withLookupErrors } from "../../cli/host/lookup-failure.ts";
 import {
   type Candidate,
   listOtherCandidates,
   readChosenDirectory,
   unclearDirectoryError,
-  withDistinctDirectories,
 } from "./other-candidates.ts";
 import { saveOldData } from "./old-data.ts";
 
@@ -194,8 +194,10 @@ function readSpecifiedNode(
 function findUnreadableNode(directory: string, fallback: NodeOfCluster): LocalNode | null {
   if (!listNames(directory).includes(IDENTITY_FILE) || !hasBadSector(directory)) return null;
   if (!hasOtherNodeFile(directory)) return null;
-  const { cluster, id } = readLocalIdentity(directory) ?? fallback;
-  return { cluster, id, directory, dataDir: directory, lock: readLockState(directory) };
+  const identity = readLocalIdentity(directory);
+  const { cluster, id } = identity ?? fallback;
+  const lock = readLockState(directory);
+  return { cluster, id, directory, origin: "path", dataDir: directory, identity, lock };
 }
 
 /** Reports whether the inspection of a directory fails with an I/O error. */

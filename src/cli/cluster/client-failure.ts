@@ -31,13 +31,9 @@ import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.
 import { unsupportedReasonOf } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, exitCodeOf } from "../exit-codes.ts";
-import {
-  tryInspect,
-  type LocalNode,
-  findLocalNodes,
-  readLocalIdentity,
-  describeSuspendedNodes,
-} from "../host/local-nodes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { findLocalNodes, describeSuspendedNodes } from "../host/local-nodes.ts";
+import { tryInspect } from "../host/node-data.ts";
 import { formatClientError, formatErrorSummary } from "../output/client-errors.ts";
 import { diagnoseFromThisMachine, type DiagnosingClient } from "../output/status-report.ts";
 
@@ -89,9 +85,7 @@ function withoutNeighborKeys(
   details: UnreachableDetails,
   nodes: readonly LocalNode[],
 ): UnreachableDetails {
-  const ownIds = nodes
-    .flatMap(({ directory }) => readLocalIdentity(directory)?.bootstrapRecord ?? [])
-    .map(clusterIdOf);
+  const ownIds = nodes.flatMap(({ identity }) => identity?.bootstrapRecord ?? []).map(clusterIdOf);
   const diagnostics = details.diagnostics.filter(
     (each) =>
       each.type !== "key mismatch" || !each.nodes?.every((node) => isNeighbor(node, ownIds)),

@@ -13,7 +13,7 @@ import { advice, lines } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { readLocalIdentity, readLockState } from "../host/local-nodes.ts";
+import { readLocalIdentity, readLockState } from "../host/node-data.ts";
 import { inheritedLock } from "./inherited-cluster.ts";
 import type { TargetOption } from "./target.ts";
 
@@ -56,7 +56,7 @@ export function checkNotMeantForDemo(
   const { machine, argv } = context;
   const implied = findImpliedName(args, machine);
   if (implied === null) return;
-  const demos = listOwnNodes(machine, () => false)
+  const demos = listOwnNodes(machine, () => null)
     .filter(({ identity, directory }) => identity?.isLocal && readLockState(directory) !== null)
     .map(({ cluster }) => cluster);
   const [demo] = demos;

@@ -10,14 +10,9 @@ import { advice } from "../../diagnostics/format.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import {
-  hasNodeExited,
-  waitForNodeExit,
-  readLockState,
-  readLocalIdentity,
-  type LocalNode,
-  signalNode,
-} from "../host/local-nodes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { readLockState, readLocalIdentity } from "../host/node-data.ts";
+import { hasNodeExited, waitForNodeExit, signalNode } from "../host/node-signals.ts";
 import type { CommandClient } from "./with-client.ts";
 
 /** The client and the knowledge about the cluster that {@link stopNode} works with. */

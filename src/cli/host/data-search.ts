@@ -12,13 +12,9 @@ import { isDirectory, isRegularFile, listDirectories } from "../../base/os/file-
 import { inspect } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import {
-  tryInspect,
-  readLocalNode,
-  listDefaultNodesChecked,
-  checkTreeAccess,
-  type LocalNode,
-} from "./local-nodes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { listDefaultNodesChecked, checkTreeAccess } from "./local-nodes.ts";
+import { tryInspect, readLocalNode } from "./node-data.ts";
 
 /**
  * Returns the data directories and backups in or below `path`. If `path` is null, returns the nodes

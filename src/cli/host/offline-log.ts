@@ -19,7 +19,7 @@ import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
 import { formatMissingCopies } from "../output/log-defects.ts";
 import { findNodesWithData } from "./data-search.ts";
-import { nodeRunningError } from "./local-nodes.ts";
+import { nodeRunningError } from "./node-errors.ts";
 
 /** The part of the log that the flags of `raft log` select. */
 export type LogSelection = LogOptions & { readonly from?: LogIndex };

@@ -19,12 +19,8 @@ import { formatTimingValue } from "../../node/types.ts";
 import { connectedInterfaces, describeMissingNetwork, userAtHost } from "../../base/os/host.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
 import type { CommandContext } from "../command.ts";
-import {
-  readLocalIdentity,
-  type LocalNode,
-  findLocalNodes,
-  describeSuspendedNodes,
-} from "../host/local-nodes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { findLocalNodes, describeSuspendedNodes } from "../host/local-nodes.ts";
 import {
   diagnoseOpenPorts,
   diagnoseUnevenPorts,
@@ -130,8 +126,7 @@ function withLocalSuccessors(
   const logId = leader?.predecessor?.clusterId ?? leader?.clusterId;
   const rows = status.nodes.map((row) => {
     const node = localNodes.find(({ cluster, id }) => cluster === status.cluster && id === row.id);
-    const bootstrapRecord =
-      node === undefined ? null : (readLocalIdentity(node.directory)?.bootstrapRecord ?? null);
+    const bootstrapRecord = node?.identity?.bootstrapRecord ?? null;
     const predecessor = bootstrapRecord?.predecessor ?? null;
     if (node === undefined || bootstrapRecord === null || predecessor === null) return row;
     if (predecessor.clusterId !== logId || predecessor.index <= (leader?.predecessor?.index ?? 0))

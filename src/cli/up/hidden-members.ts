@@ -10,7 +10,9 @@ import { realPath } from "../../base/os/file-system.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { findNodesOfBothUsers, type LocalNode, readLocalIdentity } from "../host/local-nodes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { findNodesOfBothUsers } from "../host/local-nodes.ts";
+import { readLocalIdentity } from "../host/node-data.ts";
 import { sudoUserHost } from "../host/paths.ts";
 import type { NodeSettings } from "./node-options.ts";
 
@@ -32,7 +34,7 @@ export async function checkNoHiddenMember(
   const { machine } = context;
   const candidates = findNodesOfBothUsers(machine)
     .filter((node) => node.cluster === cluster && node.lock === null)
-    .filter(({ directory }) => readLocalIdentity(directory)?.member === true)
+    .filter(({ identity }) => identity?.member === true)
     // A service sees the standard directory of another service, but not the target of a link.
     .filter(({ directory }) => serviceNameOf(realPath(directory) ?? directory) === null)
     .toSorted((a, b) => Number(b.id === id) - Number(a.id === id));

@@ -16,7 +16,7 @@ import { DETACHED_VARIABLE } from "../../base/os/signals.ts";
 import type { ServiceReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { readInitialVoters } from "../host/local-nodes.ts";
+import { readInitialVoters } from "../host/node-data.ts";
 import { EVENT_LEVELS } from "../output/log-events.ts";
 import { type Logger, textOf } from "../output/logger.ts";
 import { KeyWatcher } from "./key-watcher.ts";

@@ -9,7 +9,7 @@ import { spawnSameBuild } from "../../base/os/same-build.ts";
 import type { LocalClusterControl } from "../../service/pipe.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
-import { readLockState } from "../host/local-nodes.ts";
+import { readLockState } from "../host/node-data.ts";
 import { type Logger, parseChildLine } from "../output/logger.ts";
 import { CHILD_VARIABLE, type NodeSettings } from "./node-options.ts";
 

@@ -16,16 +16,14 @@ import type { LocalMember } from "../../node/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
+import type { LocalNode } from "../../client/lookup/node-scan.ts";
+import { filterRunningNodes, findLocalNodes, findNodesOfBothUsers } from "../host/local-nodes.ts";
 import {
-  filterRunningNodes,
-  findLocalNodes,
-  findNodesOfBothUsers,
-  type LocalNode,
   readInitialVoters,
   readLocalIdentity,
   readLockState,
   tryInspect,
-} from "../host/local-nodes.ts";
+} from "../host/node-data.ts";
 import { suggestSaveDirectory } from "../host/save-directory.ts";
 import type { Logger } from "../output/logger.ts";
 import { belongsToUnit, hasAbsoluteDataDir } from "./existing-data.ts";

@@ -31,7 +31,7 @@ import type { FlagDefinition } from "../args/options.ts";
 import { parseEtcdAddress, parseHttpAddress } from "../args/values.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode, UsageError } from "../exit-codes.ts";
-import { readLockState, readLocalIdentity } from "../host/local-nodes.ts";
+import { readLockState, readLocalIdentity } from "../host/node-data.ts";
 import { sudoUserDataDirectory } from "../host/paths.ts";
 import { hasAbsoluteDataDir } from "./existing-data.ts";
 import { checkNoHiddenMember } from "./hidden-members.ts";

@@ -71,14 +71,6 @@ export function isUnmounted({ mountPoint }: DirectoryRecord): boolean {
   return mountPointOf(mountPoint) !== mountPoint;
 }
 
-/** Returns the recorded directories that contain a node now. */
-export function listCustomDirectories(machine: HostEnvironment): readonly NodeDirectory[] {
-  return listRecords(machine).flatMap(({ directory }) => {
-    const identity = readStoredIdentity(directory);
-    return identity === null ? [] : { cluster: identity.cluster, id: identity.id, directory };
-  });
-}
-
 /** Returns the records of this machine. Other machines may share the home directory. */
 export function listOwnRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
   // A Mac's record has the host name if the stable name was not known when it was written.
@@ -91,7 +83,8 @@ function formatSuffix(machineName: string): string {
   return `-${encodeURIComponent(machineName)}`;
 }
 
-function listRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
+/** Returns the records of all machines that share the home directory. */
+export function listRecords(machine: HostEnvironment): readonly DirectoryRecord[] {
   const state = findStateDirectory(machine);
   if (state === null) return [];
   return listNames(join(state, FOLDER_NAME)).flatMap((name) => {

@@ -5,39 +5,25 @@
  */
 
 import { join } from "node:path";
+import { type Address, parseAddress } from "../../base/hosts.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import { isReadable } from "../../base/os/file-system.ts";
 import { logIdOf } from "../../formats/cluster-id.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
-import type { Identity } from "../../storage/directory/identity-file.ts";
 import { LOCAL_CLUSTER } from "./cluster-choice.ts";
-import { listCustomDirectories } from "./custom-directories.ts";
-import {
-  listDefaultDirectories,
-  type NodeDirectory,
-  readStoredIdentity,
-} from "./node-directories.ts";
+import { readStoredIdentity } from "./node-directories.ts";
+import { type DirectoryReader, type LocalNode, scanNodes } from "./node-scan.ts";
 import type { HostEnvironment } from "./paths.ts";
-
-/** A node of this user or of a readable service. */
-export interface OwnNode extends NodeDirectory {
-  readonly isRunning: boolean;
-  /** The content of the identity file, or null if it is corrupt or has not been written yet. */
-  readonly identity: Identity | null;
-}
 
 /** Returns the nodes in the default and the recorded directories. Wiped nodes are omitted. */
 export function listOwnNodes(
   machine: HostEnvironment,
-  isRunning: (node: NodeDirectory) => boolean,
-): readonly OwnNode[] {
-  return [...listDefaultDirectories(machine), ...listCustomDirectories(machine)]
-    .map((node) => ({
-      ...node,
-      isRunning: isRunning(node),
-      identity: readStoredIdentity(node.directory),
-    }))
-    .filter((node) => node.isRunning || isReadable(join(node.directory, IDENTITY_FILE)));
+  readLock: DirectoryReader["readLock"],
+): readonly LocalNode[] {
+  const reader = { readIdentity: readStoredIdentity, readLock };
+  return scanNodes(machine, ["user", "service", "record"], reader).filter(
+    ({ lock, directory }) => lock !== null || isReadable(join(directory, IDENTITY_FILE)),
+  );
 }
 
 /**
@@ -49,12 +35,12 @@ export function listOwnNodes(
  * @param alternatives - Clusters that this machine uses otherwise, for example through a service.
  */
 export function candidateClusters(
-  nodes: readonly OwnNode[],
+  nodes: readonly LocalNode[],
   alternatives: readonly string[],
 ): readonly string[] {
-  const running = nodes.filter(({ isRunning }) => isRunning);
+  const running = nodes.filter(({ lock }) => lock !== null);
   if (running.length > 0) return running.map(({ cluster }) => cluster);
-  const lastUsedMs = ({ identity }: OwnNode): number => identity?.lastUsedMs ?? 0;
+  const lastUsedMs = ({ identity }: LocalNode): number => identity?.lastUsedMs ?? 0;
   const [latest] = nodes.toSorted((a, b) => lastUsedMs(b) - lastUsedMs(a));
   const stopped = nodes.filter(
     (node) => !isDemoOrUnused(node) || (node === latest && alternatives.length === 0),
@@ -63,13 +49,15 @@ export function candidateClusters(
 }
 
 /** Reports whether a node belongs to `raft up --local`, or has never been part of a cluster. */
-export function isDemoOrUnused({ cluster, identity }: OwnNode): boolean {
+export function isDemoOrUnused({ cluster, identity }: LocalNode): boolean {
   return cluster === LOCAL_CLUSTER || identity?.bootstrapRecord === null;
 }
 
 /** Returns the IDs of the nodes of `cluster` that are running, or have been part of a cluster. */
-export function ownNodeIds(nodes: readonly OwnNode[], cluster: string): readonly NodeId[] {
-  const used = nodes.filter((node) => node.isRunning || node.identity?.bootstrapRecord !== null);
+export function ownNodeIds(nodes: readonly LocalNode[], cluster: string): readonly NodeId[] {
+  const used = nodes.filter(
+    (node) => node.lock !== null || node.identity?.bootstrapRecord !== null,
+  );
   return [...new Set(used.flatMap((node) => (node.cluster === cluster ? node.id : [])))];
 }
 
@@ -78,9 +66,9 @@ export function ownNodeIds(nodes: readonly OwnNode[], cluster: string): readonly
  * stopped nodes. Unlike a cluster ID, a log ID survives a restore or recovery. The result is empty
  * if none of these nodes has become a member.
  */
-export function ownLogIds(nodes: readonly OwnNode[], cluster: string): readonly ClusterId[] {
+export function ownLogIds(nodes: readonly LocalNode[], cluster: string): readonly ClusterId[] {
   const named = nodes.filter((node) => node.cluster === cluster);
-  const running = named.filter(({ isRunning }) => isRunning);
+  const running = named.filter(({ lock }) => lock !== null);
   const identities = (running.length > 0 ? running : named).flatMap(
     ({ identity }) => identity ?? [],
   );
@@ -91,4 +79,19 @@ export function ownLogIds(nodes: readonly OwnNode[], cluster: string): readonly 
   return hasLog
     ? identities.flatMap(({ bootstrapRecord }) => bootstrapRecord ?? []).map(logIdOf)
     : [];
+}
+
+/**
+ * Returns the last known peer addresses from the identity files of `nodes`.
+ *
+ * @param cluster - The cluster whose addresses to return, or null for all clusters.
+ */
+export function savedPeerAddresses(
+  nodes: readonly LocalNode[],
+  cluster: string | null,
+): readonly Address[] {
+  const texts = nodes
+    .filter((node) => (cluster ?? node.cluster) === node.cluster)
+    .flatMap(({ identity }) => Object.values(identity?.addresses ?? {}));
+  return [...new Set(texts)].flatMap((text) => parseAddress(text) ?? []);
 }

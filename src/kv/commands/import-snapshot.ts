@@ -18,7 +18,7 @@ import { MAX_QUOTA_BYTES } from "../../formats/kv/limits.ts";
 import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { tryInspect } from "../../cli/host/local-nodes.ts";
+import { tryInspect } from "../../cli/host/node-data.ts";
 import { ImportProgress } from "./import-progress.ts";
 import type { KvRequest } from "./request.ts";
 

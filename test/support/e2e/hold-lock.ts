@@ -5,7 +5,7 @@
  *     bun hold-lock.ts DIRECTORY
  */
 import { systemClock } from "../../../src/base/os/clock.ts";
-import { lockDataDirectory } from "../../../src/cli/host/local-nodes.ts";
+import { lockDataDirectory } from "../../../src/cli/host/node-locks.ts";
 
 lockDataDirectory(process.argv[2]!, systemClock);
 process.on("SIGTERM", () => console.log("signaled"));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { CommandClient } from "../../../../src/cli/cluster/with-client.ts";
 import { recoverCluster } from "../../../../src/backup/commands/recover.ts";
-import { lockDataDirectory } from "../../../../src/cli/host/local-nodes.ts";
+import { lockDataDirectory } from "../../../../src/cli/host/node-locks.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import { systemClock } from "../../../../src/base/os/clock.ts";
 import { openRealDisk } from "../../../../src/base/os/real-disk.ts";

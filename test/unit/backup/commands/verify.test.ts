@@ -27,7 +27,14 @@ describe("raft verify", () => {
     expect(found(join(root, "none"))).toEqual([]);
   });
 
-  const node = { id: 2, cluster: "g4", directory: "/data", dataDir: null };
+  const node = {
+    id: 2,
+    cluster: "g4",
+    directory: "/data",
+    origin: "user",
+    dataDir: null,
+    identity: null,
+  } as const;
   const running = { ...node, lock: { holder: null } };
   const failedReport = { identity: null, isBackup: false, problem: null, ok: false };
 

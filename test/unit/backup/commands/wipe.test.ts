@@ -92,7 +92,13 @@ describe("raft wipe", () => {
   });
 
   it("lists the possible wipe commands if the arguments match several nodes", () => {
-    const location = { directory: "", dataDir: null, lock: null };
+    const location = {
+      directory: "",
+      origin: "user",
+      dataDir: null,
+      identity: null,
+      lock: null,
+    } as const;
     const node = (cluster: string, id: number) => ({ cluster, id, ...location });
     const labNodes = [node("lab", 1), node("lab", 2)];
     const choice = (

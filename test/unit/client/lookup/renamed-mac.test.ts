@@ -10,7 +10,7 @@ import {
   listOwnRecords,
   recordCustomDirectory,
 } from "../../../../src/client/lookup/custom-directories.ts";
-import { hasLiveHolder } from "../../../../src/client/lookup/node-directories.ts";
+import { inferLockState } from "../../../../src/client/lookup/node-directories.ts";
 import { acquireLock, lockHolder } from "../../../../src/storage/directory/lock.ts";
 import { fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
@@ -53,7 +53,7 @@ describe("a Mac whose host name changes", () => {
     onTestFinished(() => void (result.ok && result.lock.release()));
     mac.name = "wifi-17";
     expect(lockHolder(directory)?.holder?.pid).toBe(isOwn ? pid : null);
-    expect(hasLiveHolder({ cluster: "raft", id: 1, directory })).toBe(isOwn);
+    expect(inferLockState(directory) !== null).toBe(isOwn);
   });
 
   it("still knows the data directories that it has recorded", () => {
