@@ -208,8 +208,9 @@ function hasPlainWipe(text: string): boolean {
 const FILES_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
   "the errors of the command itself": ["backup/commands/wipe.ts"],
   "data that cannot be copied": ["backup/commands/old-data.ts"],
+  "a caution against a wipe": ["backup/commands/restore.ts"],
   "a node without entries, or a log that the user gives up on purpose": [
-    "backup/commands/restore.ts",
+    "backup/commands/restore-errors.ts",
     "cli/up/other-data.ts",
     "diagnostics/directory-errors.ts",
     "diagnostics/messages/bootstrap.ts",
