@@ -2,12 +2,13 @@
  *  them. */
 
 import { spawnSync } from "node:child_process";
-import { symlinkSync, writeFileSync } from "node:fs";
+import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createFixture, executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { commandsOf, partsOf, readDocument, root, sectionOf } from "../support/guides.ts";
+import { writeExecutable } from "../support/programs.ts";
 
 const guide = readDocument("src/docs/etcd.md");
 
@@ -38,7 +39,7 @@ describe("the guide to the store", () => {
     env["RAFT_TIMEOUT"] = "20s";
     env["PATH"] = `${directory}:${env["PATH"]}`;
     symlinkSync(executable, join(directory, "raft"));
-    writeFileSync(join(directory, "on-change"), "#!/bin/sh\ncat\nexit 1\n", { mode: 0o755 });
+    writeExecutable(join(directory, "on-change"), "#!/bin/sh\ncat\nexit 1\n");
     const section = sectionOf(readDocument("src/docs/kv.md"), "Run a command on each change");
     // The count ends the pipeline, and the revision avoids a race with the start of the watch.
     const script = partsOf(section)

@@ -1,8 +1,9 @@
 /** Runs the scripts of `raft help locks`. */
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { executable, ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { writeExecutable } from "../support/programs.ts";
 
 const GUIDE = readFileSync(join(import.meta.dirname, "../../src/docs/locks.md"), "utf8");
 
@@ -22,7 +23,7 @@ afterAll(() => fixture.end());
 function saveExample(heading: string): string {
   const [example] = /(^ {4}.*\n)+/m.exec(GUIDE.slice(GUIDE.indexOf(`## ${heading}\n`)))!;
   const path = join(fixture.directory, heading.replaceAll(" ", "-"));
-  writeFileSync(path, example.replaceAll(/^ {4}/gm, ""), { mode: 0o755 });
+  writeExecutable(path, example.replaceAll(/^ {4}/gm, ""));
   return path;
 }
 

@@ -1,5 +1,4 @@
 /** Runs PostgreSQL under `raft lock`, behind a shell script, while the cluster is disturbed. */
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { DEFAULT_TTL_MS } from "../../src/base/limits.ts";
@@ -14,6 +13,7 @@ import { signalProcessChain, untilChildExecs } from "../support/e2e/lock-writer.
 import { isAlive } from "../bench/process-use.ts";
 import { postgresBinDirectory } from "../support/etcd/patroni-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { writeExecutable } from "../support/programs.ts";
 
 const IS_LARGE = process.env["RAFT_TEST_LARGE"] === "1";
 const ROUNDS = IS_LARGE ? 10 : 1;
@@ -95,7 +95,7 @@ describe("PostgreSQL under raft lock", () => {
       skip(postgresBinDirectory === undefined, "needs the Debian package postgresql");
       const directory = temporaryDirectory("postgres");
       const script = join(directory, "start.sh");
-      writeFileSync(script, SCRIPT, { mode: 0o755 });
+      writeExecutable(script, SCRIPT);
       mustRun("chown", ["postgres", directory]);
       const fixture = await startCluster(3);
       const client = await fixture.client({ timeoutMs: STEP_TIMEOUT_MS });

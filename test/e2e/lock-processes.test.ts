@@ -15,6 +15,7 @@ import {
 import { signalProcessChain } from "../support/e2e/lock-writer.ts";
 import { buildWithPatches } from "../support/e2e/patched-build.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { writeExecutable } from "../support/programs.ts";
 
 const isLinux = process.platform === "linux";
 const canChangeUser = isLinux && process.geteuid?.() === 0 && Bun.which("setpriv") !== null;
@@ -43,7 +44,7 @@ describe.skipIf(!isLinux)("raft lock on a system that cannot adopt orphans, such
     // This ps(1) also records the state that each process has when a listing begins.
     const ps = join(temporaryDirectory("ps"), "ps");
     const script = `#!/bin/sh\n/bin/ps ax -o pid,state >>"$0.log"\nexec /bin/ps "$@"\n`;
-    writeFileSync(ps, script, { mode: 0o755 });
+    writeExecutable(ps, script);
     const patched = buildWithPatches(
       ["src/base/os/posix/libc.ts", /IS_LINUX = .*;/, "IS_LINUX = false;"],
       ["src/base/os/posix/process-tracker.ts", /"\/bin\/ps"/, JSON.stringify(ps)],
@@ -171,7 +172,7 @@ describe.skipIf(!canChangeUser)("raft lock with sudo and its relatives", () => {
   it("runs them for root", async () => {
     const fixture = await startCluster(1);
     const fake = join(fixture.directory, "sudo");
-    writeFileSync(fake, "#!/bin/sh\necho ran\n", { mode: 0o755 });
+    writeExecutable(fake, "#!/bin/sh\necho ran\n");
     expect(await fixture.mustRun(["lock", "job", "--", fake])).toBe("ran\n");
   });
 });

@@ -12,6 +12,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { hostTarget } from "../../src/base/os/npm.ts";
 import { executable, createFixture } from "../support/e2e/cluster-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { writeExecutable } from "../support/programs.ts";
 
 const release = fileURLToPath(new URL("../../build/out/release", import.meta.url));
 
@@ -102,7 +103,7 @@ function copyForWine(path: string): string {
   const bytes = readFileSync(path);
   bytes.write("VirtualUnlock".padEnd(missing.length, "\0"), bytes.indexOf(missing));
   const copy = join(temporaryDirectory("wine"), "raft.exe");
-  writeFileSync(copy, bytes, { mode: 0o755 });
+  writeExecutable(copy, bytes);
   return copy;
 }
 

@@ -13,6 +13,7 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient } from "../support/e2e/http-fixture.ts";
 import { UiFixture } from "../support/e2e/ui-fixture.ts";
+import { writeExecutable } from "../support/programs.ts";
 
 const isLinux = process.platform === "linux";
 if (!isLinux) console.warn("skipped: some tests of raft ui need Linux");
@@ -21,7 +22,7 @@ if (!isLinux) console.warn("skipped: some tests of raft ui need Linux");
 function installOpener(fixture: ProcessFixture) {
   const [bin, record] = [join(fixture.directory, "bin"), join(fixture.directory, "opened")];
   mkdirSync(bin);
-  writeFileSync(join(bin, "xdg-open"), `#!/bin/sh\nprintf %s "$*" > ${record}\n`, { mode: 0o755 });
+  writeExecutable(join(bin, "xdg-open"), `#!/bin/sh\nprintf %s "$*" > ${record}\n`);
   return { env: { PATH: bin, DISPLAY: ":0", TMPDIR: fixture.directory }, record };
 }
 

@@ -1,5 +1,6 @@
-/** Finds the third-party programs that tests and benchmarks run. */
+/** Finds the third-party programs that tests and benchmarks run, and writes their scripts. */
 import { execFileSync } from "node:child_process";
+import { rmSync, writeFileSync } from "node:fs";
 import { delimiter } from "node:path";
 
 /**
@@ -25,4 +26,15 @@ export function findCommand(command: string): string | null {
   const folders = (process.env["PATH"] ?? "").split(delimiter);
   const all = folders.flatMap((folder) => [folder, folder.replace(/bin\/?$/, "sbin")]);
   return Bun.which(command, { PATH: all.join(delimiter) });
+}
+
+/**
+ * Writes a file that a test will execute. A child process writes it, because a process that another
+ * test's thread forks would inherit our open descriptor, and the file would fail with ETXTBSY.
+ */
+export function writeExecutable(path: string, contents: string | Uint8Array): void {
+  const source = `${path}.contents`;
+  writeFileSync(source, contents);
+  execFileSync("install", ["-m", "755", source, path]);
+  rmSync(source);
 }
