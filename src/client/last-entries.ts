@@ -13,7 +13,7 @@ export class LastEntries {
   /** The number of entries in all pages so far. */
   seenCount = 0;
   readonly #count: number;
-  /** The first index and the number of entries of each page that has any. */
+  /** The first index and the number of entries of each page that is not empty. */
   readonly #pages: { readonly firstIndex: LogIndex; readonly count: number }[] = [];
   /** As many of the last entries as fit into `MAX_HELD_BYTES`. */
   #held: readonly LogEntry[] = [];

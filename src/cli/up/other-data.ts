@@ -85,7 +85,7 @@ export async function checkOtherData(
     );
     throw new CommandError(message, EXIT.rejected);
   }
-  // The background process logs the warning, and `raft up -d` then shows it.
+  // With -d, the background process logs the warnings below, and this process shows that log.
   if (args.isEnabled("detach")) return;
   // The node itself reports a member that keeps it from bootstrapping.
   const insists = insistsOnDirectory(args, nodes[0], machine);

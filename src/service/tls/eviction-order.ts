@@ -14,7 +14,7 @@
  * idle connections from many addresses, one from each, would keep out every new client.
  */
 export class EvictionOrder<Handshake> {
-  /** The handshakes of each host that has any, oldest first. */
+  /** The handshakes by host, oldest first. A host without handshakes has no entry. */
   readonly #byHost = new Map<string, Handshake[]>();
   /**
    * The hosts that have N handshakes, at index N - 1, in the order in which they reached that

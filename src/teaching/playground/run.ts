@@ -49,7 +49,7 @@ export function initialRunOf(scenario: ScenarioName): Run {
   return { scenario, seed: DEFAULT_SEED, rulesOff, actions: [] };
 }
 
-/** A request to repeat the actions of a run with another set of rules. */
+/** A request to repeat the actions of a run after the user has switched rules on or off. */
 export interface Flip {
   readonly run: Run;
   /** The rules that are off in the new run, in any order. */
