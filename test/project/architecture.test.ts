@@ -44,6 +44,8 @@ const INVALID: readonly Files[] = [
   { "src/cli/a.ts": 'import { b } from "../backup/commands/b.ts";' },
   { "src/cli/commands/a.ts": 'import { b } from "../../http/b.ts";' },
   { "src/keys/commands/a.ts": 'import { b } from "../../kv/commands/b.ts";' },
+  { "src/index.ts": 'export { b } from "./cli/b.ts";' },
+  { "src/server.ts": 'export { b } from "./keys/commands/b.ts";' },
   { "src/web/a.ts": 'import { b } from "../teaching/simulator/b.ts";' },
   { "src/cli/a.ts": 'import { b } from "../web/worker/adapter/b.ts";' },
   { "src/teaching/trace/a.ts": 'import { b } from "../../base/os/b.ts";' },
