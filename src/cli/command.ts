@@ -71,7 +71,7 @@ export interface CommandDeclaration<Name extends string> {
   /** The further paragraphs of `raft help COMMAND`. */
   readonly notes?: readonly string[];
   /** The subcommands, each of which has a `--help` of its own. */
-  readonly subcommands?: readonly Subcommand[];
+  readonly subcommands?: readonly Subcommand<NoInfer<Name>>[];
   /**
    * The options that `--help` describes, each by the first sentence of its description. It only
    * names the others. By default, it describes all.
@@ -143,14 +143,16 @@ export function defineRaftCommand<Name extends string = never>(
 /**
  * The help of a subcommand. Its `--help` shows those notes and examples of the command that
  * start with the subcommand, such as "`kv put KEY VALUE` stores a value".
+ *
+ * @typeParam Name - The names of the command's options.
  */
-export interface Subcommand {
+export interface Subcommand<Name extends string = string> {
   /** The subcommand's name and arguments, such as "put KEY VALUE". */
   readonly usage: string;
   /** A one-line description for the command's `--help`, capitalized and without a period. */
   readonly summary: string;
   /** The options that apply to this subcommand, but not to all. */
-  readonly options?: readonly string[];
+  readonly options?: readonly Name[];
 }
 
 /** A command together with its summary from the registry. */

@@ -27,6 +27,8 @@ describe("defineRaftCommand", () => {
       },
       // @ts-expect-error The help cannot describe an undeclared option.
       commonOptions: ["json"],
+      // @ts-expect-error Neither can the help of a subcommand.
+      subcommands: [{ usage: "all", summary: "Greet all users", options: ["json"] }],
       async run(args, context) {
         values.push(args.text("name"), args.isEnabled("loud"), args.text("cluster"));
         // @ts-expect-error Other commands share --json, but this one does not declare it.
