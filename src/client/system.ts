@@ -11,7 +11,7 @@ import { createEnvironment, type NetworkDependencies } from "./network.ts";
  * The real clock, entropy and sockets of the local host. The network interfaces are read when a
  * client connects.
  */
-export const systemNetworkDependencies: NetworkDependencies = {
+const systemNetworkDependencies: NetworkDependencies = {
   clock: systemClock,
   discovery: systemDiscovery,
   maxDatagramBytes: datagramSizeLimits(),

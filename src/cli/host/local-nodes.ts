@@ -116,7 +116,7 @@ function listNearbyDirectories(machine: HostEnvironment): readonly string[] {
   return [workingDirectory, ...subdirectories];
 }
 
-/** Reports whether a directory has the very identity file that a node wrote, and not a copy. */
+/** Reports whether a directory has the identity file that its node wrote, and not a copy of it. */
 function isOriginal(directory: string): boolean {
   const read = orNull(() => readIdentity(openRealDisk(directory, false)));
   return read?.ok === true && !read.isCopy;

@@ -37,8 +37,11 @@ export function directoryInUseError(
   );
 }
 
-/** Returns the error (exit code 8) for a command that needs the data of a stopped node.
- *  `action` completes "cannot ...", for example "recover". */
+/**
+ * Returns the error (exit code 8) for a command that needs the data of a stopped node.
+ *
+ * @param action - Completes "cannot ...", for example "recover".
+ */
 export function nodeRunningError(
   action: string,
   node: LocalNode,

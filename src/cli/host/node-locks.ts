@@ -36,9 +36,9 @@ export async function checkNoRemoteHolder(
  * @throws {DiskFailure} If the lock file cannot be written.
  */
 export function lockDataDirectory(directory: string, clock: Clock): DirectoryLock {
-  const userNodes = { ...splitUserHost(userAtHost()), pid: process.pid, address: "" };
+  const self = { ...splitUserHost(userAtHost()), pid: process.pid, address: "" };
   const now = { machineBootId: machineBootId(), sinceMs: clock.wallMs() };
-  const result = acquireLock(directory, { ...userNodes, ...now });
+  const result = acquireLock(directory, { ...self, ...now });
   if (result.ok) return result.lock;
   const { holder } = result;
   const pid = holder?.pid ?? null;

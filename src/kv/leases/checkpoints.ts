@@ -11,7 +11,7 @@
  */
 
 /** The time until a leader's first checkpoint. A shorter leadership does not age a lease. */
-export const FIRST_CHECKPOINT_MS = 250;
+const FIRST_CHECKPOINT_MS = 250;
 
 /**
  * Returns the time at which the next checkpoint is due. The intervals double, so a leader writes

@@ -108,7 +108,7 @@ type DiscoveryDatagram =
 /**
  * The maximum size of a discovery datagram. Larger datagrams are dropped without being decrypted.
  */
-export const MAX_DISCOVERY_BYTES = 1_024;
+const MAX_DISCOVERY_BYTES = 1_024;
 
 const MAGIC_0 = 0x72;
 const MAGIC_1 = 0x42;

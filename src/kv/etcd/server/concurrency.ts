@@ -72,7 +72,7 @@ const WITHDRAWAL_RETRY_DELAY_MS = 250;
  * The total size of the names and values of the pending calls of Lock, Campaign and Observe, in
  * bytes. Each call holds several copies of its name.
  */
-export const MAX_WAITER_BYTES = 16_000_000;
+const MAX_WAITER_BYTES = 16_000_000;
 /** The number of grants that a server remembers. A retry of an older one rewrites its key. */
 const MAX_REMEMBERED_GRANTS = 10_000;
 
