@@ -11,6 +11,7 @@ import { DiskFailure } from "../base/os/disk.ts";
 import type { TerminationSignal } from "../base/os/signals.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
 import type { ArgumentReader } from "./args/argument-reader.ts";
+import { editOptions } from "./args/edit-options.ts";
 import type { FlagDefinition } from "./args/options.ts";
 import type { PositionalSyntax } from "./args/syntax.ts";
 import type { CommandError, ExitCode } from "./exit-codes.ts";
@@ -21,7 +22,10 @@ import type { Terminal } from "./output/terminal.ts";
 export interface CommandContext {
   /** The executable as the user invoked it, such as "./raft". Suggested commands start with it. */
   readonly executable: string;
-  /** The command-line arguments after the executable, starting with the command's name. */
+  /**
+   * The command-line arguments after the executable, starting with the command's name. A program to
+   * run always follows `--`, even if the user has omitted that.
+   */
   readonly argv: readonly string[];
   /** The program and arguments that start this executable again as a child process. */
   readonly selfCommand: readonly string[];
@@ -194,11 +198,8 @@ export function formatRetryCommand(
   cluster: string,
   ...options: readonly string[]
 ): string {
-  const { argv } = context;
-  const optionsEnd = argv.includes("--") ? argv.indexOf("--") : argv.length;
-  const isNamed = argv.slice(0, optionsEnd).some((argument) => /^--cluster(=|$)/.test(argument));
-  const added = [...(isNamed ? [] : ["--cluster", cluster]), ...options];
-  return formatCommandLine({ ...context, argv: argv.toSpliced(optionsEnd, 0, ...added) });
+  const argv = editOptions(context.argv, { ensure: { cluster }, add: options });
+  return formatCommandLine({ ...context, argv });
 }
 
 /**

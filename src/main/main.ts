@@ -55,7 +55,7 @@ let signalInterceptor: ((signal: TerminationSignal) => void) | null = null;
 let failureInterceptor: ((failure: CommandError, stack?: string) => void) | null = null;
 const terminal = openTerminal((lost) => outputLoss.abort(lost));
 const machine = currentHost(isCompiled ? keyDirectoryOf(process.execPath) : null);
-const context: CommandContext = {
+let context: CommandContext = {
   argv: process.argv.slice(2),
   executable: isCompiled ? formatExecutable(machine, process.argv0) : "./raft",
   selfCommand: isCompiled ? [process.execPath] : [process.execPath, process.argv[1] ?? ""],
@@ -150,6 +150,10 @@ async function runCommand(
     if (inspection.wantsHelp)
       return print(formatShortCommandHelp(context.executable, command, inspection.firstPositional));
     ownArguments = inspection.ownArguments;
+    const program = rest.slice(ownArguments.length);
+    // Without "--", a suggested command would pass its further options to the program.
+    if (program.length > 0 && program[0] !== "--")
+      context = { ...context, argv: context.argv.toSpliced(-program.length, 0, "--") };
     return await runStrictly(command, inspection, context.executable, (args) => {
       const host = hostFor(command);
       const reader = new ArgumentReader(args, host.environment, host.envFile);

@@ -51,6 +51,9 @@ describe.each(["the key file", "the environment variable"])("if %s names a clust
     ])
       await expectFailure(fixture, line.split(" "), 8, refusal);
     await expectFailure(fixture, ["lock", "job", "--", "true"], 125, refusal);
+    // The suggested option must reach raft, and not the program.
+    const beforeProgram = new RegExp(` lock job --cluster ${name} -- echo --cluster$`, "m");
+    await expectFailure(fixture, ["lock", "job", "echo", "--cluster"], 125, beforeProgram);
     await fixture.mustRun(["kv", "put", "color", "blue", ...real]);
     for (const line of ["log", "kv get color", "members", "retention", "lock", "backup saved"])
       await fixture.mustRun(line.split(" "));

@@ -13,6 +13,7 @@ import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { OFF } from "../../client/lookup/variables.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
+import { editOptions } from "../../cli/args/edit-options.ts";
 import { type CommandContext, formatRetryCommand } from "../../cli/command.ts";
 import { UsageError } from "../../cli/exit-codes.ts";
 
@@ -73,7 +74,7 @@ export function unclearDirectoryError(
   candidates: readonly Candidate[],
   context: CommandContext,
 ): UsageError {
-  const retry = { ...context, argv: withoutDataDir(context.argv) };
+  const retry = { ...context, argv: editOptions(context.argv, { remove: ["data-dir"] }) };
   const commands = candidates.map(({ cluster, dataDir }) =>
     formatRetryCommand(retry, cluster, "--data-dir", dataDir),
   );
@@ -86,9 +87,4 @@ export function unclearDirectoryError(
     ),
   );
   return new UsageError(message, false);
-}
-
-/** Removes `--data-dir` and its value, because a command rejects a repeated option. */
-function withoutDataDir(argv: readonly string[]): readonly string[] {
-  return argv.filter((text, at) => !/^--data-dir(=|$)/.test(text) && argv[at - 1] !== "--data-dir");
 }

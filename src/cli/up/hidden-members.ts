@@ -8,6 +8,7 @@ import { formatNodeFlags } from "../../diagnostics/directory-errors.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { realPath } from "../../base/os/file-system.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
+import { editOptions } from "../args/edit-options.ts";
 import { type CommandContext, formatCommandLine } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import type { LocalNode } from "../../client/lookup/node-scan.ts";
@@ -15,9 +16,6 @@ import { findNodesOfBothUsers } from "../host/local-nodes.ts";
 import { readLocalIdentity } from "../host/node-data.ts";
 import { sudoUserHost } from "../host/paths.ts";
 import type { NodeSettings } from "./node-options.ts";
-
-/** Matches an option that selects a node's data. The second group is empty if its value follows. */
-const NODE_OPTION = /^--(id|cluster|data-dir)(=|$)/;
 
 /**
  * Refuses to create a service in `dataDirectory` if that has no member's data, while this user or
@@ -55,10 +53,7 @@ function formatRemedy(member: LocalNode, isSudo: boolean, context: CommandContex
   const service = serviceNameOf(member.directory);
   if (service !== null)
     return advice("Start the service of that node first:", `sudo systemctl start ${service}`);
-  const argv = context.argv.filter(
-    (argument, at, all) =>
-      !NODE_OPTION.test(argument) && NODE_OPTION.exec(all[at - 1] ?? "")?.[2] !== "",
-  );
+  const argv = editOptions(context.argv, { remove: ["id", "cluster", "data-dir"] });
   const node = { ...member, dataDir: member.directory };
   return advice(
     "To run that node as the service:",

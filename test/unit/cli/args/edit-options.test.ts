@@ -1,0 +1,31 @@
+/** Tests the changes to a command line that a message suggests. */
+import { describe, expect, it } from "vitest";
+import { editOptions, type OptionEdits } from "../../../../src/cli/args/edit-options.ts";
+
+function edit(line: string, edits: OptionEdits): string {
+  return editOptions(line.split(" "), edits).join(" ");
+}
+
+describe("editOptions", () => {
+  it.each(["up -dv --id 2 --data-dir x --etcd", "up --data-dir=x -dv --etcd --id=2"])(
+    "removes options with their values from: %s",
+    (line) => {
+      expect(edit(line, { remove: ["id", "data-dir"] })).toBe("up -dv --etcd");
+    },
+  );
+
+  it.each([
+    ["wipe 1", "wipe 1 --cluster a"],
+    ["wipe --cluster b 1", "wipe --cluster b 1"],
+    ["wipe --cluster=b 1", "wipe --cluster=b 1"],
+  ])("adds an option only if it is missing from: %s", (line, expected) => {
+    expect(edit(line, { ensure: { cluster: "a" } })).toBe(expected);
+  });
+
+  it("leaves the arguments after -- unchanged", () => {
+    const edits = { remove: ["id"], ensure: { cluster: "a" }, add: ["--yes"] };
+    expect(edit("lock x -- job --id 1 --cluster b", edits)).toBe(
+      "lock x --cluster a --yes -- job --id 1 --cluster b",
+    );
+  });
+});
