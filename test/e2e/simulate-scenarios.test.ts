@@ -125,6 +125,17 @@ describe("raft simulate --replay", () => {
     });
   });
 
+  it("repeats the link of another version, or names that version if the run differs", async () => {
+    const { link, outcome } = await Player.open("election");
+    const older = link.replace(/\d+\.\d+\.\d+/, "0.9.0");
+    const { fingerprint } = outcome;
+    expect(JSON.parse(await simulate(`--replay ${older} --json`))).toMatchObject({ fingerprint });
+    const changed = older.replace(fingerprint.slice(0, 8), "00000000");
+    const result = await createFixture().run(argsOf(`--replay ${changed}`));
+    expect(result).toMatchObject({ code: 2, stdout: "" });
+    expect(result.stderr).toContain("The link is from raft 0.9.0");
+  });
+
   it("rejects a link to which a switch was added", async () => {
     const { link } = await Player.open("figure-8");
     const edited = link.replace("figure-8", "figure-8+no-own-term-commit");

@@ -8,7 +8,13 @@ import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../playground/lessons.ts";
-import { type Destination, findMismatch, type Link, parseLink } from "../playground/link.ts";
+import {
+  type Destination,
+  explainLinkFailure,
+  findMismatch,
+  type Link,
+  parseLink,
+} from "../playground/link.ts";
 import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../playground/run.ts";
 import type { Violation } from "../playground/safety.ts";
 import { demonstrate, type DemonstrationOptions } from "../simulator/demonstration.ts";
@@ -350,7 +356,7 @@ async function simulateLink(link: Link, context: CommandContext): Promise<Detail
     return outcome;
   } catch (error) {
     if (!(error instanceof InvalidRun)) throw error;
-    throw new UsageError(`${REPLAY_FAILURE}\n${error.message}`, false);
+    throw new UsageError(`${REPLAY_FAILURE}\n${explainLinkFailure(link, error.message)}`, false);
   }
 }
 

@@ -52,6 +52,8 @@ export interface Link {
    * have the same scenario and seed. The page compares them to show what a rule has prevented.
    */
   readonly before?: Run | undefined;
+  /** The version of raft that made the link, unless it is this version. */
+  readonly otherVersion?: string | undefined;
 }
 
 /** A run to show. Without a step, the page opens it at its last action or at its start. */
@@ -99,10 +101,7 @@ export function parseLink(text: string): Parsed<Link> {
   const [linkVersion = "", ...parts] = value.split("/");
   if (!/^\d{1,4}\.\d{1,4}\.\d{1,4}(-[\w.]{1,20})?$/.test(linkVersion))
     return parseFailure(`The link does not contain a run of the playground. ${COPY_ADVICE}`);
-  if (linkVersion !== version)
-    return parseFailure(
-      `The link is from raft ${linkVersion}, but this is raft ${version}. A run repeats exactly only in the version that made it, so open the link with raft ${linkVersion}.`,
-    );
+  const otherVersion = linkVersion === version ? undefined : linkVersion;
   try {
     const { run, fingerprint } = parseRun(parts);
     const link = {
@@ -110,12 +109,26 @@ export function parseLink(text: string): Parsed<Link> {
       fingerprint,
       step: step === undefined ? undefined : Number(step),
       before: before === undefined ? undefined : parseRunBefore(before, run),
+      otherVersion,
     };
     return { ok: true, value: link };
   } catch (error) {
     if (!(error instanceof MalformedLink)) throw error;
-    return parseFailure(`The link is malformed: ${error.message}. ${COPY_ADVICE}`);
+    const problem = `The link is malformed: ${error.message}. ${COPY_ADVICE}`;
+    return parseFailure(explainLinkFailure({ otherVersion }, problem));
   }
+}
+
+/**
+ * Returns the sentences for a link whose run cannot be repeated. If another version made the link,
+ * that is the likely cause, and they say so in place of `problem`.
+ */
+export function explainLinkFailure(
+  { otherVersion }: Pick<Link, "otherVersion">,
+  problem: string,
+): string {
+  if (otherVersion === undefined) return problem;
+  return `The link is from raft ${otherVersion}, and raft ${version} cannot repeat its run. ${COPY_ADVICE} If so, open it with raft ${otherVersion}.`;
 }
 
 /**

@@ -4,6 +4,7 @@ import { messageOf } from "../../../base/text.ts";
 import { branch, obstacleTo } from "../../../teaching/playground/branch.ts";
 import {
   type Destination,
+  explainLinkFailure,
   findMismatch,
   formatFragment,
   parseLink,
@@ -190,13 +191,17 @@ export class RunHistory {
   #load(destination: Destination, origin: Origin): Promise<void> {
     const { run, step, fingerprint } = destination;
     return this.#replace({ run, rulesOff: run.rulesOff }, origin, async (signal) => {
-      const shown = this.#remember(
-        this.#cache.get(keyOf(destination)) ?? (await this.#simulate(destination, signal)),
-      );
-      const mismatch =
-        fingerprint === undefined ? null : findMismatch({ fingerprint }, shown.outcome);
-      if (mismatch !== null) throw new Error(mismatch);
-      return { ...shown, start: step ?? shown.start };
+      try {
+        const shown = this.#remember(
+          this.#cache.get(keyOf(destination)) ?? (await this.#simulate(destination, signal)),
+        );
+        const mismatch =
+          fingerprint === undefined ? null : findMismatch({ fingerprint }, shown.outcome);
+        if (mismatch !== null) throw new Error(mismatch);
+        return { ...shown, start: step ?? shown.start };
+      } catch (cause) {
+        throw new Error(explainLinkFailure(destination, messageOf(cause)), { cause });
+      }
     });
   }
 
