@@ -62,6 +62,29 @@ describe.skipIf(noLanReason !== null).concurrent("nodes on a LAN without multica
     },
   );
 
+  it("can be administered from outside a NAT router while a node behind it leads", async (context) => {
+    const machines = createLanWithoutMulticast(4, context);
+    const [outside, second, third, router] = machines as [LanHost, LanHost, LanHost, LanHost];
+    const room = [second, third];
+    const address = outside.moveOutside(router, room);
+    for (const machine of room) machine.dropUnsolicited();
+    outside.up(1);
+    await Promise.all(room.map((machine) => machine.up(machine.id, "--peers", address).ready()));
+    await outside.ready();
+    await outside.runUntil(["status", "--check"], 0);
+    await second.mustRun(["transfer-leader", "2"]);
+    await outside.mustRun(["send", "trimmed"]);
+    const { index } = JSON.parse(await outside.mustRun(["send", "kept", "--json"]));
+
+    await outside.mustRun(["retention", "30GB"]);
+    expect(await outside.mustRun(["retention"])).toContain("keep up to 30");
+    await outside.mustRun(["trim", "--before", `${index}`, "--yes"]);
+    await outside.mustRun(["members", "remove", "3"]);
+    expect(await outside.mustRun(["log", "--raw"])).toBe("kept\n");
+    expect(JSON.parse(await outside.mustRun(["leader", "--json"]))).toMatchObject({ id: 2 });
+    await outside.mustRun(["transfer-leader", "1"]);
+  });
+
   it("show their cluster on the machine of an empty node, if no ID is from 1 to 3", async (context) => {
     const [member, empty] = createLanWithoutMulticast(2, context) as [LanHost, LanHost];
     await member.up(4, "--voters", "4").ready();

@@ -277,10 +277,7 @@ function hasOnlyBackupEntries({ bytes, lastIndex, commitIndex }: RecordsResponse
   return isLastPage && recordHeadersOf(bytes).every(({ kind }) => kind === RECORD_KIND.backup);
 }
 
-/**
- * Returns the leader's report, or undefined if it is unknown. The report comes from the cluster
- * status because `client.retention` fails if this machine reaches only a follower.
- */
+/** Returns the leader's report, or undefined if it is unknown. */
 async function leaderReport(client: RaftClient): Promise<NodeReport | undefined> {
   const { reports, leader } = await client.status();
   return reports.find(({ id }) => id === leader);

@@ -8,6 +8,7 @@ import type { NodeReport } from "../../formats/status-report.ts";
 import type { TimeLimit } from "../call.ts";
 import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
+import { STATUS_RELAY_DELAY_MS } from "../status/collect.ts";
 import type { LeaderInfo } from "../types.ts";
 
 /** The interval at which the client polls the leader while it waits for a change. */
@@ -32,6 +33,8 @@ const LEADERLESS_ROUNDS = 4;
  * node's status report.
  */
 const LEADER_RECHECK_INTERVAL_MS = 100;
+/** The time for which the client waits for one node to relay the leader's status report. */
+const RELAY_TIMEOUT_MS = 1_000;
 
 /**
  * Returns the leader that two nodes name, or else the one with the highest term that any node
@@ -162,11 +165,36 @@ async function requestReportWhileLeader(
   try {
     return await Promise.race([
       rpc.request({ type: "status", targetId: null }, id, step).then(({ report }) => report),
+      requestRelayedReport(rpc, id, step),
       waitForLeaderChange(rpc, id, step).then(() => null),
     ]);
   } finally {
     removeAbortHandler();
     ended.abort();
+  }
+}
+
+/**
+ * Asks the other nodes in turn to relay the status report of node `id`, because a NAT router or a
+ * firewall may hide that node from the client. Returns null once `limit` is aborted.
+ */
+async function requestRelayedReport(
+  rpc: RpcClient,
+  id: NodeId,
+  limit: TimeLimit,
+): Promise<NodeReport | null> {
+  const { clock, tracker } = rpc;
+  for (let attempt = 0; ; attempt++) {
+    await sleep(clock, STATUS_RELAY_DELAY_MS, limit.signal);
+    if (limit.signal?.aborted === true) return null;
+    const others = tracker.nodes(tracker.isOwn).filter(({ remote }) => remote.identity.id !== id);
+    const viaId = others[attempt % others.length]?.remote.identity.id;
+    if (viaId === undefined) continue;
+    const step = { ...limit, deadlineMs: clock.monotonicMs() + RELAY_TIMEOUT_MS };
+    const response = await rpc
+      .request({ type: "status", targetId: id }, viaId, step)
+      .catch(() => null);
+    if (response !== null) return response.report;
   }
 }
 

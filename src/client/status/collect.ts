@@ -15,7 +15,7 @@ const STATUS_GRACE_MS = 1_000;
  * If a node's status report has not arrived after this delay, the client asks another node to relay
  * it.
  */
-const STATUS_RELAY_DELAY_MS = 150;
+export const STATUS_RELAY_DELAY_MS = 150;
 /**
  * A node is asked to relay a peer's status report only if it has heard from the peer within this
  * time.
