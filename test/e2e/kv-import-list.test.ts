@@ -65,6 +65,7 @@ describe("raft kv import of a list", () => {
     for (const [contents, message] of [
       [Buffer.from(text, "latin1"), "not valid UTF-8"],
       [lastIsBad, 'item 300 ("k/299") has no value'],
+      [text.replace(" }", ', "value": "red" }'), 'item 1 repeats the field "value" in line 3'],
       [listOf(1, "v".repeat(1_600_000)), "Split the value"],
       ["color=blue\n", "kv list --json"],
     ] as const)

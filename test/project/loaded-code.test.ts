@@ -24,6 +24,7 @@ const PARTS = {
   servers: /^src\/(http|web|kv\/etcd\/transport)\/|_pb\.ts|hono|^node:(net|http)/,
   tls: /@peculiar|^node:tls/,
   metrics: /prom-client/,
+  listParser: /jsonc-parser/,
   simulator: /^src\/teaching\/simulator\/(?!scenarios\/names)/,
   supervisor: /^src\/lock\/(?!watchdog-protocol|commands\/)/,
   terminal: /^node:(readline|worker_threads)/,

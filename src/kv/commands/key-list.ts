@@ -3,6 +3,7 @@
  * People edit such a file, so each error names the item. Performs no I/O.
  */
 
+import { type JSONPath, visit } from "jsonc-parser";
 import { messageOf, quoted } from "../../base/text.ts";
 import { toTxn } from "../../client/kv/conversions.ts";
 import { fence } from "../../client/kv/fencing.ts";
@@ -20,6 +21,8 @@ export const MAX_LIST_BYTES = 100_000_000;
 
 /** The number of terminal columns of a key that an error message repeats. */
 const MAX_SHOWN_KEY_COLUMNS = 60;
+/** The deepest nesting of objects and arrays, which bounds the recursion. A list needs three. */
+const MAX_DEPTH = 100;
 /** The fields that `kv list --json` prints for a key. */
 const ITEM_FIELDS: ReadonlySet<string> = new Set([
   ...["key", "keyBase64", "value", "valueBase64"],
@@ -141,6 +144,7 @@ function parseItems(text: string): { items: readonly unknown[]; isCut: boolean }
       "If 'kv list' failed while it wrote the list, run it again. If you have edited the list, check its commas, quotes and backslashes. 'jq . FILE' names the line.",
     );
   }
+  checkRepeatedFields(text);
   const { keys, error, next, nextBase64 } = isObject(list) ? list : ({} as JsonObject);
   if (Array.isArray(keys)) return { items: keys, isCut: (next ?? nextBase64 ?? null) !== null };
   if (typeof error === "string")
@@ -149,6 +153,48 @@ function parseItems(text: string): { items: readonly unknown[]; isCut: boolean }
       "Run 'kv list --json' again.",
     );
   throw new KeyListError('the JSON has no list named "keys"', LIST_FORM);
+}
+
+/**
+ * Throws if an object in valid JSON has a field twice, because `JSON.parse` drops the first.
+ * As for a repeated key, the same text or number twice is no mistake.
+ */
+function checkRepeatedFields(text: string): void {
+  /** The fields so far of each open object, innermost last. An open array is null. */
+  const open: (Map<string, unknown> | null)[] = [];
+  let field = "";
+  const handleValue = (value: unknown, line: number, getPath: () => JSONPath): void => {
+    const fields = open.at(-1);
+    if (fields?.has(field) === true && fields.get(field) !== value) {
+      const [list, position] = getPath();
+      const name =
+        list === "keys" && typeof position === "number" ? `item ${position + 1}` : "the JSON";
+      throw new KeyListError(
+        `${name} repeats the field ${quoted(truncateToWidth(field, MAX_SHOWN_KEY_COLUMNS))} in line ${line + 1}`,
+        `Remove one of the two fields, or give each key an item of its own. ${LIST_FORM}`,
+      );
+    }
+    fields?.set(field, value);
+  };
+  const begin = (
+    fields: Map<string, unknown> | null,
+    line: number,
+    getPath: () => JSONPath,
+  ): void => {
+    // An object or an array equals no other value.
+    handleValue({}, line, getPath);
+    if (open.push(fields) > MAX_DEPTH)
+      throw new KeyListError(`the JSON is nested more than ${MAX_DEPTH} levels deep`, LIST_FORM);
+  };
+  visit(text, {
+    onObjectBegin: (_offset, _length, line, _column, getPath) => begin(new Map(), line, getPath),
+    onArrayBegin: (_offset, _length, line, _column, getPath) => begin(null, line, getPath),
+    onObjectProperty: (name) => void (field = name),
+    onLiteralValue: (value, _offset, _length, line, _column, getPath) =>
+      handleValue(value, line, getPath),
+    onObjectEnd: () => void open.pop(),
+    onArrayEnd: () => void open.pop(),
+  });
 }
 
 /** Returns the bytes of the field `field`, or of its counterpart in base64. */

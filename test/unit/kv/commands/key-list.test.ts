@@ -65,8 +65,28 @@ describe("parseKeyList", () => {
     ['{"error":"no node responds\\nStart one."}', 'the error of a command: "no node responds"'],
     ['{"color":"blue"}', 'no list named "keys"'],
     ["[]", 'no list named "keys"'],
+    [
+      '{"keys":[{"key":"a","value":"1","value":"2"}]}',
+      'item 1 repeats the field "value" in line 1',
+    ],
+    [
+      '{"keys":[{"key":"a","value":""},{"key":"b","value":"",\n"k\\u0065y":"c","value":""}]}',
+      'item 2 repeats the field "key" in line 2',
+    ],
+    ['{"keys":[{"key":"a","value":"","lease":"7","lease":null}]}', 'repeats the field "lease"'],
+    ['{"keys":[{"key":"a","value":""}],"keys":[]}', 'the JSON repeats the field "keys"'],
   ])("refuses the text %j", (text, message) => {
     expect(() => parseKeyList(text)).toThrow(message);
+  });
+
+  it("accepts a field twice with the same value, and repeated fields inside a value's text", () => {
+    const value = '{"a":1,"a":2}';
+    const text = `{"keys":[{"key":"a","key":"a","value":${JSON.stringify(value)}}]}`;
+    expect(parseKeyList(text).puts).toEqual([{ put: Buffer.from("a"), value: Buffer.from(value) }]);
+  });
+
+  it("refuses JSON that is nested too deeply to check", () => {
+    expect(() => parseKeyList("[".repeat(50_000) + "]".repeat(50_000))).toThrow("levels deep");
   });
 });
 
