@@ -8,7 +8,7 @@
 
 import type { Operation } from "../base/access.ts";
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from "../base/limits.ts";
-import { revokesOnlyIfEmpty, type StoreCommand, tryDecodeCommand } from "./kv/commands.ts";
+import { type StoreCommand, tryDecodeCommand } from "./kv/commands.ts";
 import { MAX_REQUEST_BYTES } from "./kv/limits.ts";
 import type { StoreQuery } from "./kv/queries.ts";
 import { decodeQueries } from "./kv/query-codec.ts";
@@ -156,8 +156,6 @@ function permissionToAppend(payloads: Uint8Array): Permission {
 function permissionForStoreCommand(payload: Uint8Array): Permission {
   const command = payload.length <= MAX_REQUEST_BYTES ? tryDecodeCommand(payload) : null;
   if (command === null) return "invalid";
-  // Only a server knows the certificate of a caller. The exception names no certificate, and can do
-  // less than a plain `revoke`.
-  const namesCertificate = command.caller !== undefined && !revokesOnlyIfEmpty(command);
-  return namesCertificate ? "admin" : lookUp(STORE_COMMANDS, command);
+  // Only a server knows the certificate of a caller.
+  return command.caller === undefined ? lookUp(STORE_COMMANDS, command) : "admin";
 }

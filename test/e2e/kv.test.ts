@@ -193,15 +193,6 @@ describe("raft kv", () => {
     });
   });
 
-  it("leaves no empty lease behind if a put with a time to live is repeated", async () => {
-    await mustKv("put", "heartbeat", "x", "--ttl", "1d");
-    const lease = (await store.get("heartbeat"))!.lease!;
-    expect(await store.getLease(lease)).not.toBeNull();
-    await mustKv("put", "heartbeat", "x", "--ttl", "1d");
-    expect(await store.getLease(lease)).toBeNull();
-    expect(await mustKv("get", "heartbeat")).toBe("x\n");
-  });
-
   it("reads keys as they were at an earlier revision", async () => {
     const revision = await put("past/a", "old");
     await Promise.all([put("past/a", "new"), put("past/b", "new")]);

@@ -54,14 +54,6 @@ describe("a client key", () => {
       "a quota with a padded code": () =>
         replica.propose(Uint8Array.of(setQuota[0]! | 0x80, 0, ...setQuota.subarray(1))),
       "a member": () => replica.propose(encodeCommand({ type: "register", member })),
-      "a revocation in the name of a certificate": () =>
-        replica.propose(
-          encodeCommand({ type: "revoke", id: 7n, caller: { name: "ana", prefixes: [] } }),
-        ),
-      "a grant with a caller": () =>
-        replica.propose(
-          encodeCommand({ type: "grant", id: 7n, ttl: 5, caller: { name: "", prefixes: [] } }),
-        ),
       "a chunk": () => send(program.client, appendRequest("chunk", PUT)),
       "a snapshot record": () =>
         send(program.client, appendRequest("snapshot", encode(snapshotPayload, snapshot))),
@@ -103,14 +95,6 @@ describe("a client key", () => {
     const batch = { count: 300, payloads: encodePayloads(Array(300).fill(put)) };
     const request = { ...appendRequest("command", put), ...batch };
     expect((await sim.failure(send(program.client, request))).code).toBe("REJECTED");
-  });
-
-  it("revokes the lease that a put with a TTL replaces", async () => {
-    const { sim } = await SimulatedKvFixture.start();
-    const { kv } = (await sim.connect({ key: toClientKey(sim.scenario.cluster.key) })).client;
-    const { lease } = await sim.wait(kv.put("a", "1", { ttlMs: 60_000 }));
-    await sim.wait(kv.put("a", "2", { ttlMs: 60_000 }));
-    expect(await sim.wait(kv.getLease(lease!))).toBeNull();
   });
 
   it("can replicate a state machine", async () => {

@@ -274,60 +274,6 @@ describe("client.kv with a condition or a TTL", () => {
     expect((await sim.wait(kv.list())).entries).toMatchObject([{ key: "b", value: "permanent" }]);
   });
 
-  it.each(["no condition", "a condition", "a condition and a lock"])(
-    "leaves one lease, and restarts the TTL, if a put with %s is repeated",
-    async (kind) => {
-      const { sim, kv } = await SimulatedKvFixture.start();
-      const { revision: token } = await sim.wait(kv.put("locks/job/1", ""));
-      const options = {
-        ...(kind.includes("a condition") && { ifValue: "alive" }),
-        ...(kind.includes("lock") && { lock: { name: "job", token } }),
-      };
-      await sim.wait(kv.put("a", "alive", { ttlMs: 3_600_000 }));
-      const { dataBytes } = await sim.wait(kv.quota());
-      for (let version = 2; version < 6; version++) {
-        const { lease } = await sim.wait(kv.put("a", "alive", { ...options, ttlMs: 5_000 }));
-        await sim.runFor(4_000);
-        expect(await sim.wait(kv.get("a"))).toMatchObject({ lease, version });
-        expect(await sim.wait(kv.quota())).toMatchObject({ dataBytes });
-      }
-      await sim.runFor(3_000);
-      expect(await sim.wait(kv.get("a"))).toBeNull();
-    },
-  );
-
-  it("leaves one lease if several clients put a key concurrently", async () => {
-    const { sim, kv } = await SimulatedKvFixture.start();
-    const clients = [kv, (await sim.connect()).client.kv];
-    const puts = numbered(20).flatMap(() =>
-      clients.map((it) => it.put("a", "", { ttlMs: 60_000 })),
-    );
-    const results = await sim.wait(Promise.all(puts));
-    const leases = await sim.wait(Promise.all(results.map(({ lease }) => kv.getLease(lease!))));
-    const { lease: id } = (await sim.wait(kv.get("a")))!;
-    expect(leases.filter((lease) => lease !== null)).toMatchObject([{ id }]);
-  });
-
-  it("revokes no lease that the user has granted, or that a failed put would have replaced", async () => {
-    const { sim, kv } = await SimulatedKvFixture.start();
-    const ttlMs = 60_000;
-    const { id } = await sim.wait(kv.grantLease(ttlMs));
-    await sim.wait(kv.put("a", "1", { lease: id }));
-    const { lease } = await sim.wait(kv.put("a", "2", { ttlMs }));
-    await sim.failure(kv.put("a", "3", { ttlMs, ifAbsent: true }));
-    expect(await sim.wait(kv.getLease(id))).not.toBeNull();
-    expect(await sim.wait(kv.get("a"))).toMatchObject({ value: "2", lease });
-  });
-
-  it("keeps the replaced lease if a key is attached between the put and the revocation", async () => {
-    const { sim, kv } = await SimulatedKvFixture.start();
-    const ttlMs = 60_000;
-    const { lease } = await sim.wait(kv.put("a", "1", { ttlMs }));
-    // Both puts share a record, and the revocation follows the result of the first.
-    await sim.wait(Promise.all([kv.put("a", "2", { ttlMs }), kv.put("b", "kept", { lease })]));
-    expect(await sim.wait(kv.get("b"))).toMatchObject({ value: "kept", lease });
-  });
-
   it("leaves no lease behind if the put fails, and reports a lease that does not fit", async () => {
     const { sim, kv } = await SimulatedKvFixture.start({ defaultQuotaBytes: 1_000 });
     const ttlMs = 3_600_000;

@@ -97,8 +97,8 @@ export interface KvPutOptions extends KvDeleteOptions {
   /**
    * The time after which the cluster deletes the key, in milliseconds. It is at least 2,000, and is
    * rounded up to whole seconds. An outage or a leader change extends it. The key gets a new lease,
-   * so this option cannot be combined with `lease`. The next put of the key with `ttlMs` revokes
-   * that lease, unless other keys are attached to it.
+   * so this option cannot be combined with `lease`. That lease counts toward the quota until it
+   * expires, even if the key is overwritten. To extend the life of a key often, use `keepAlive`.
    */
   readonly ttlMs?: number | undefined;
   /** The ID of an existing lease with which the key expires. */
@@ -113,10 +113,7 @@ export interface KvWriteResult {
 
 /** The result of `KvClient.put`. */
 export interface KvPutResult extends KvWriteResult {
-  /**
-   * The ID of the lease that `ttlMs` has created, for `keepAlive`. Absent without `ttlMs`. The next
-   * put of the key with `ttlMs` revokes this lease, unless other keys are attached to it.
-   */
+  /** The ID of the lease that `ttlMs` has created, for `keepAlive`. Absent without `ttlMs`. */
   readonly lease?: string;
 }
 

@@ -1,7 +1,7 @@
 /** Formats a command of the key-value store. The text says what was requested, not the outcome. */
 
 import { BinaryReader } from "../kv/binary.ts";
-import { readCommand, revokesOnlyIfEmpty, type StoreCommand } from "../kv/commands.ts";
+import { readCommand, type StoreCommand } from "../kv/commands.ts";
 import { IMPORT_STEP, type ImportRequest } from "../kv/import.ts";
 import { isUnbounded } from "../kv/keys.ts";
 import {
@@ -37,8 +37,7 @@ export function formatStoreCommand(encoded: Uint8Array, maxIntegers: number): st
   try {
     const command = readCommand(reader);
     const { caller } = command;
-    const callerText = caller === undefined ? "" : ` as ${formatData(Buffer.from(caller.name))}`;
-    const suffix = revokesOnlyIfEmpty(command) ? " if it has no keys" : callerText;
+    const suffix = caller === undefined ? "" : ` as ${formatData(Buffer.from(caller.name))}`;
     return reader.isAtEnd ? formatDecoded(command) + suffix : null;
   } catch {
     return reader.hasTooManyIntegers ? `transaction of ${encoded.length} bytes` : null;

@@ -47,12 +47,6 @@ export interface StoreCaller {
 }
 
 /**
- * The caller that has no name and may delete no key. Its `revoke` command takes effect only if the
- * lease has no owner and no keys.
- */
-export const WITHOUT_KEYS: StoreCaller = { name: "", prefixes: [] };
-
-/**
  * A change to the store. A request must have passed the checks in validation.ts. Without a
  * `caller`, a command may use all leases, and the lease that it grants has no owner.
  */
@@ -329,11 +323,6 @@ export function tryDecodeCommand(encoded: Uint8Array): StoreCommand | null {
   } catch {
     return null;
   }
-}
-
-/** Reports whether a command is a `revoke` with the caller {@link WITHOUT_KEYS}. */
-export function revokesOnlyIfEmpty({ type, caller }: StoreCommand): boolean {
-  return type === "revoke" && caller?.name === "" && caller.prefixes.length === 0;
 }
 
 /** Recognizes, without decoding it, a put that has no caller and keeps neither value nor lease. */
