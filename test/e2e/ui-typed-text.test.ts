@@ -103,6 +103,29 @@ describe.skipIf(lacksBrowser("the text of the Keys view"))("the Keys view", () =
     await page.locator(".entry-text", { hasText: "👩\u200d💻" }).waitFor();
   });
 
+  it("marks each preview of a value that could be mistaken for another value", async () => {
+    const { kv, page } = await openKeys();
+    const values = ["no", "no\u200b", "no\u200f", "no\u202e", "no\n", "no\\n"];
+    for (const [at, value] of values.entries()) await kv.put(`k${at}`, value);
+    await expect
+      .poll(() => rows(page).allTextContents(), { timeout: 30_000 })
+      .toEqual([
+        "k0 no ",
+        "k1 no\u200binvisible characters ",
+        "k2 no\u200finvisible characters ",
+        "k3 no\\xe2\\x80\\xaeescaped ",
+        "k4 no\\nescaped ",
+        "k5 no\\n ",
+      ]);
+
+    await kv.put("k0", `no\u200b${"w".repeat(200)}`);
+    await rows(page).first().click();
+    await waitForRegion(page, "Versions", /Version 2 no.*invisible characters.*Version 1 no rev/);
+    await expectPresentable(page);
+    await button(page, "Delete").click();
+    expect(await page.getByRole("dialog").innerText()).toMatch(/Value: no.*invisible characters/s);
+  });
+
   it("returns to the same prefix, page and key after a reload", async () => {
     const { kv, page } = await openKeys();
     const success = Array.from({ length: 60 }, (_, at) => ({ put: `k${100 + at}`, value: "v" }));

@@ -7,7 +7,13 @@ import { type Base64, type KeyVersion, MAX_VALUE_BYTES } from "../../portable/ke
 import { KeyButton } from "../shell/controls.tsx";
 import { showNotice, unlessDisabled } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { type FieldText, formatKeyName, formatValue, revealInvisible } from "./text.ts";
+import {
+  type FieldText,
+  formatKeyName,
+  formatPreview,
+  formatValue,
+  revealInvisible,
+} from "./text.ts";
 
 /** The limit on the values that the page shows and edits, for messages. */
 export const VALUE_LIMIT = `${MAX_VALUE_BYTES >> 10} KiB`;
@@ -63,12 +69,12 @@ export function EscapesBox({ label, isEscaped, reason, toggle }: EscapesBoxProps
   );
 }
 
-/** Marks a key whose name could be mistaken for that of another key. */
-export function NameTags({ name }: { name: FieldText }): VNode {
+/** Marks a name or a preview that could be mistaken for one with other bytes. */
+export function Tags({ line }: { line: FieldText }): VNode {
   return (
     <>
-      {name.isEscaped && <span class="keys-tag">escaped</span>}
-      {revealInvisible(name) !== null && <span class="keys-tag">invisible characters</span>}
+      {line.isEscaped && <span class="keys-tag">escaped</span>}
+      {revealInvisible(line) !== null && <span class="keys-tag">invisible characters</span>}
     </>
   );
 }
@@ -80,9 +86,20 @@ export function KeyName({ bytes }: { bytes: Base64 }): VNode {
   return (
     <>
       <bdi dir="ltr">{name.text}</bdi>
-      <NameTags name={name} />
+      <Tags line={name} />
       {revealed !== null && <small class="keys-revealed">{revealed}</small>}
     </>
+  );
+}
+
+/** Shows the beginning of a value on one line, with its tags. */
+export function Preview({ version }: { version: KeyVersion }): VNode {
+  const line = formatPreview(version);
+  return (
+    <span class="keys-preview">
+      <code>{line.text}</code>
+      <Tags line={line} />
+    </span>
   );
 }
 

@@ -5,9 +5,9 @@ import { useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
 import { type KeyVersion, MAX_VALUE_BYTES, type VersionList } from "../../portable/keys-api.ts";
 import { Dialog } from "../shell/controls.tsx";
-import { Button, KeyName, Value, VALUE_LIMIT } from "./controls.tsx";
+import { Button, KeyName, Preview, Value, VALUE_LIMIT } from "./controls.tsx";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
-import { formatCountdown, formatPreview, formatValue } from "./text.ts";
+import { formatCountdown, formatValue } from "./text.ts";
 import { type Keys, whyUnwritable } from "./use-keys.ts";
 
 const MISSING = "The key no longer exists.";
@@ -107,8 +107,7 @@ function Versions({ keys, newest, shown, onChoose }: VersionsProps): VNode {
               aria-current={version.revision === shown.revision}
               onClick={() => onChoose(version)}
             >
-              <span>Version {version.version}</span>{" "}
-              <code class="muted">{formatPreview(version)}</code>{" "}
+              <span>Version {version.version}</span> <Preview version={version} />{" "}
               <span class="muted">revision {version.revision}</span>
             </button>
           </li>
@@ -150,7 +149,7 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
       </code>
       {/* The panel behind the dialog may show only earlier versions. */}
       <p>
-        Value: <code>{formatPreview(seen.current!) || "(empty)"}</code>
+        Value: {seen.current!.sizeBytes === 0 ? "(empty)" : <Preview version={seen.current!} />}
       </p>
       <p role="status" class={reason === null ? "muted" : "keys-warning"}>
         {reason ?? `The key is deleted only if it is still at version ${seen.current!.version}.`}

@@ -6,14 +6,13 @@ import { formatNumber } from "../../../base/text.ts";
 import { type KeyList, type KeyRow, PREVIEW_BYTES } from "../../portable/keys-api.ts";
 import { showNotice } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { Button, EscapesBox, NameTags } from "./controls.tsx";
+import { Button, EscapesBox, Preview, Tags } from "./controls.tsx";
 import { preconditionOf, type Reading } from "./reading.ts";
 import {
   ESCAPE_ADVICE,
   formatCountdown,
   formatKeyName,
   formatPrefix,
-  formatPreview,
   parseText,
   toggleKeyEscapes,
 } from "./text.ts";
@@ -142,7 +141,7 @@ function Rows({ keys, reading }: { keys: Keys; reading: Reading }): VNode {
             >
               <span class="keys-name">
                 <code>{name.text}</code>
-                <NameTags name={name} />
+                <Tags line={name} />
               </span>{" "}
               {isKey ? (
                 <RowSummary row={row} reading={reading} />
@@ -162,7 +161,7 @@ function RowSummary({ row, reading }: { row: KeyRow; reading: Reading }): VNode 
   const isCurrent = preview !== undefined && preview.revision >= row.revision;
   return (
     <>
-      <code class="muted">{isCurrent ? formatPreview(preview) : "…"}</code>{" "}
+      {isCurrent ? <Preview version={preview} /> : <code class="muted">…</code>}{" "}
       {row.lease && <span class="keys-lease">{formatCountdown(row.lease.remainingMs)} left</span>}
     </>
   );

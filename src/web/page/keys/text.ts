@@ -40,10 +40,7 @@ export function formatValue(data: Base64, isCut = false): FieldText {
  */
 export function formatKeyName(key: Base64, maxBytes = Infinity): FieldText {
   const binary = decodeStart(key, maxBytes + 1);
-  const isCut = binary.length > maxBytes;
-  const start = binary.slice(0, maxBytes);
-  const plain = /[\n\t]/.test(start) ? null : toPlain(start, isCut);
-  return { text: toLine(plain?.text ?? toEscaped(start, isCut), isCut), isEscaped: plain === null };
+  return toLine(binary.slice(0, maxBytes), binary.length > maxBytes);
 }
 
 /** Returns the text with escapes for its invisible characters too, or null if it has none. */
@@ -60,10 +57,9 @@ export function formatPrefix(prefix: Base64): FieldText {
   return revealed === null ? name : { text: revealed, isEscaped: true };
 }
 
-/** Returns the beginning of a value as one line. */
-export function formatPreview({ value, sizeBytes }: KeyVersion): string {
-  const isCut = sizeBytes > PREVIEW_BYTES;
-  return toLine(formatValue(btoa(decodeStart(value, PREVIEW_BYTES)), isCut).text, isCut);
+/** Returns the beginning of a value as one line, which is escaped only if it must be. */
+export function formatPreview({ value, sizeBytes }: KeyVersion): FieldText {
+  return toLine(decodeStart(value, PREVIEW_BYTES), sizeBytes > PREVIEW_BYTES);
 }
 
 /** Returns the bytes for which a text stands, or null if it has an invalid escape. */
@@ -125,8 +121,11 @@ function escapeCharacter(character: string): string {
   return character === "\r" ? "\\r" : escapeBytes(ENCODER.encode(character));
 }
 
-function toLine(text: string, isCut: boolean): string {
-  return text.replaceAll("\n", "\\n").replaceAll("\t", "\\t") + (isCut ? "…" : "");
+function toLine(binary: string, isCut: boolean): FieldText {
+  const plain = /[\n\t]/.test(binary) ? null : toPlain(binary, isCut);
+  const text = plain?.text ?? toEscaped(binary, isCut);
+  const line = text.replaceAll("\n", "\\n").replaceAll("\t", "\\t");
+  return { text: isCut ? `${line}…` : line, isEscaped: plain === null };
 }
 
 function decodeUtf8(binary: string, isCut: boolean): string | null {
