@@ -4,6 +4,7 @@
  */
 
 import { describe, it } from "vitest";
+import { formatFragment } from "../../src/teaching/playground/link.ts";
 import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { exerciseTitles, runExercise } from "../support/package/lab-fixture.ts";
 
@@ -21,8 +22,10 @@ describe.concurrent("the lab course", () => {
   it(`shows the real output of ${SWITCH_EXERCISE}`, async (context) => {
     const player = await playSolution(SOLUTIONS.find(({ name }) => name === "early-commit")!);
     const firstLink = player.link;
-    await player.flip();
-    const pasted = { FIRST_LINK: firstLink, SECOND_LINK: player.link };
+    const before = player.run;
+    const { run, outcome } = await player.flip();
+    const secondLink = formatFragment({ run, before, fingerprint: outcome.fingerprint });
+    const pasted = { FIRST_LINK: firstLink, SECOND_LINK: secondLink };
     await runExercise(SWITCH_EXERCISE, context, { pasted });
   });
 });

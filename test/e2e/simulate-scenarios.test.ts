@@ -6,9 +6,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { SCENARIO_NAMES } from "../../src/teaching/playground/lessons.ts";
+import { formatFragment } from "../../src/teaching/playground/link.ts";
 import type { Run } from "../../src/teaching/playground/run.ts";
 import { simulate as simulateRun } from "../../src/teaching/simulator/simulate.ts";
 import type { TraceEvent } from "../../src/formats/trace/events.ts";
+import { playSolution, SOLUTIONS } from "../support/challenge-solutions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { Player } from "../support/playground.ts";
 
@@ -134,6 +136,45 @@ describe("raft simulate --replay", () => {
     const result = await createFixture().run(argsOf(`--replay ${changed}`));
     expect(result).toMatchObject({ code: 2, stdout: "" });
     expect(result.stderr).toContain("The link is from raft 0.9.0");
+  });
+
+  /** Solves a challenge with a rule off, and replays the solution with the rule on. */
+  async function replayWithRuleOn() {
+    const player = await playSolution(SOLUTIONS.find(({ name }) => name === "early-commit")!);
+    const { run: before, outcome: earlier } = player;
+    const { run, outcome, rescue } = await player.flip();
+    const link = formatFragment({ run, before, fingerprint: outcome.fingerprint });
+    return { link, earlier, rescue: rescue!, stepNumber: player.position + 1 };
+  }
+
+  it("compares the run with the one before a rule switch, as the page does", async () => {
+    const { link, earlier, rescue, stepNumber } = await replayWithRuleOn();
+    const output = (await simulate(`--replay ${link}`)).replaceAll(/\s+/g, " ");
+    const [, before, after] = output.split(/== (?:Before|After) the rule switch ==/);
+    expect(before).toMatch(/Switched off: A leader counts replicas.*Solved\./);
+    expect(before).toContain(`${earlier.violations[0]} ${earlier.violation!.loss}`);
+    expect(before).toContain(earlier.recording.command);
+    expect(after).toContain(
+      `At step ${stepNumber}, the rule prevents a false promise. ${rescue.sentence}`,
+    );
+    expect(after).toContain("No safety property was violated.");
+    expect(after).not.toContain("Challenge:");
+    expect(JSON.parse(await simulate(`--replay ${link} --json`))).toMatchObject({
+      rulesOff: [],
+      violation: null,
+      before: {
+        rulesOff: ["own-term-commit"],
+        challenge: "solved",
+        violation: { property: "Leader Completeness" },
+      },
+    });
+  });
+
+  it("rejects a link whose run does not result from the one before the rule switch", async () => {
+    const { link } = await replayWithRuleOn();
+    const result = await createFixture().run(argsOf(`--replay ${link.replace(/\/[^/]*$/, "")}`));
+    expect(result).toMatchObject({ code: 2, stdout: "" });
+    expect(result.stderr).toContain("goes differently");
   });
 
   it("rejects a link to which a switch was added", async () => {

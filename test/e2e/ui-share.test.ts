@@ -70,10 +70,8 @@ describe.skipIf(lacksBrowser("the links"))("a link to the playground", () => {
   it("is refused if its run does not result from the run before the flip", async () => {
     const { link } = await openRescue();
     const edited = link.replace(/\/[^/]+&step=/, "&step=");
-    for (const url of [edited, await writeSimulation("--replay", edited)]) {
-      const { page } = await open(url);
-      expect(await page.getByRole("alert").textContent()).toContain("incomplete or edited");
-    }
+    const { page } = await open(edited);
+    expect(await page.getByRole("alert").textContent()).toContain("incomplete or edited");
   });
 
   it("reports what a flip has done, and lets Undo take the flip back", async () => {

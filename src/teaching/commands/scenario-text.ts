@@ -1,8 +1,9 @@
 /** Formats the recording of a scenario or a link for the terminal, with the logs side by side. */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
+import { describeSkippedActions } from "../playground/flip.ts";
 import { type RuleName, RULES } from "../playground/rules.ts";
-import type { ChallengeState } from "../playground/run.ts";
+import type { ChallengeState, FlippedRun } from "../playground/run.ts";
 import { formatEntryText } from "../trace/entry-text.ts";
 import type { DownCause, NodeState, Recording } from "../../formats/trace/events.ts";
 import { isOldLeader, latestLeaderTerm, termAt } from "../trace/node-state.ts";
@@ -108,6 +109,24 @@ export function formatRulesOff(names: readonly RuleName[]): string {
     return wrap(`Switched off: ${statement.replace(/\.$/, "")} (${section}).`);
   });
   return lines.join("\n");
+}
+
+/** Says what a flip has changed. The number of a step is the one that `formatSteps` prints. */
+export function formatFlip(flipped: FlippedRun): string {
+  const { run, outcome, averted, rescue } = flipped;
+  const rule = rescue && RULES[rescue.rule];
+  const position = buildReplay(outcome.recording).steps.findIndex(
+    ({ id }) => id === rescue?.stepId,
+  );
+  const sentences = [
+    `The steps above repeat those actions with ${run.rulesOff.length === 0 ? "all rules on" : "other rules"}.`,
+    rule && `At step ${position + 1}, the rule ${rule.benefit}. ${rescue.sentence}`,
+    averted && !rule && "The run takes another course this time.",
+    averted && `The actions no longer violate ${averted}.`,
+    rule?.caveat,
+    describeSkippedActions(flipped),
+  ];
+  return wrap(sentences.filter(Boolean).join(" "));
 }
 
 /** Formats a violation that a missing rule has caused, and what a user has lost by it. */

@@ -7,6 +7,7 @@ import { formatList } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
+import { repeatsSolution } from "../playground/flip.ts";
 import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../playground/lessons.ts";
 import {
   type Destination,
@@ -15,7 +16,14 @@ import {
   type Link,
   parseLink,
 } from "../playground/link.ts";
-import { initialRunOf, InvalidRun, type Run, RUN_LIMITS } from "../playground/run.ts";
+import {
+  type Flip,
+  type FlippedRun,
+  initialRunOf,
+  InvalidRun,
+  type Run,
+  RUN_LIMITS,
+} from "../playground/run.ts";
 import type { Violation } from "../playground/safety.ts";
 import { demonstrate, type DemonstrationOptions } from "../simulator/demonstration.ts";
 import { type DetailedOutcome, simulate } from "../simulator/simulate.ts";
@@ -28,6 +36,7 @@ import { type CommandContext, formatCommandLine, defineRaftCommand } from "../..
 import { UsageError } from "../../cli/exit-codes.ts";
 import {
   formatChallenge,
+  formatFlip,
   formatLoss,
   formatRulesOff,
   formatScenario,
@@ -64,6 +73,14 @@ interface OutputOptions {
 /** A run whose output has been printed, and where the playground opens it. */
 interface CompletedRun extends Destination {
   readonly exitCode: 0 | 1 | 130;
+}
+
+/** A run of a scenario or a link, with its outcome. */
+interface SimulatedRun {
+  readonly run: Run;
+  readonly outcome: DetailedOutcome;
+  /** The result of the flip that has made the run, and the run before that flip. */
+  readonly flip?: FlippedRun & { readonly before: SimulatedRun };
 }
 
 /** The options of `raft simulate`, in the order of its help. */
@@ -156,6 +173,10 @@ export const simulateCommand = defineRaftCommand({
         "challenge",
         "Only with --scenario or --replay: solved, failed or open, or null if the scenario is no challenge",
       ],
+      [
+        "before",
+        "Only with a link that was made after a rule switch: the fields of the run before that switch, without its trace",
+      ],
     ],
   },
   commonOptions: ["ui", "scenario", "nodes", "seed", "crash", "partition", "loss", "trace"],
@@ -211,12 +232,13 @@ async function printRun(
 ): Promise<CompletedRun> {
   if (typeof choice === "string") {
     const run = initialRunOf(choice);
-    return printOutcome(run, await simulateRun(run, context), formatScenario, output, context);
+    const outcome = await simulateRun(run, context);
+    return printOutcome({ run, outcome }, formatScenario, output, context);
   }
   if ("run" in choice) {
-    const outcome = await simulateLink(choice, context);
-    const { exitCode } = await printOutcome(choice.run, outcome, formatSteps, output, context);
-    return { ...choice, fingerprint: outcome.fingerprint, exitCode };
+    const simulated = await simulateLink(choice, context);
+    const { exitCode } = await printOutcome(simulated, formatSteps, output, context);
+    return { ...choice, fingerprint: simulated.outcome.fingerprint, exitCode };
   }
   const wantsRun =
     output.json || output.trace || RANDOM_RUN_FLAGS.some((name) => args.isSpecified(name));
@@ -342,18 +364,22 @@ async function runWithRandomFaults(
 }
 
 /**
- * Simulates the run in a link.
+ * Simulates the run in a link. If a flip has made that run, it repeats the flip, as the page does.
  *
  * @throws {UsageError} If the run is impossible, or differs from the one that made the link.
  */
-async function simulateLink(link: Link, context: CommandContext): Promise<DetailedOutcome> {
+async function simulateLink(link: Link, context: CommandContext): Promise<SimulatedRun> {
+  const { run, before } = link;
   try {
-    const outcome = await simulateRun(link.run, context);
+    const simulated =
+      before === undefined
+        ? { run, outcome: await simulateRun(run, context) }
+        : await simulateFlip({ run: before, rulesOff: run.rulesOff }, context);
     // If the replay has found a bug, report that bug. Otherwise check that it had the same outcome
     // as when the link was created.
-    const mismatch = hasFoundBug(link.run, outcome) ? null : findMismatch(link, outcome);
+    const mismatch = hasFoundBug(simulated) ? null : findMismatch(link, simulated.outcome);
     if (mismatch !== null) throw new InvalidRun(mismatch);
-    return outcome;
+    return simulated;
   } catch (error) {
     if (!(error instanceof InvalidRun)) throw error;
     throw new UsageError(`${REPLAY_FAILURE}\n${explainLinkFailure(link, error.message)}`, false);
@@ -368,56 +394,83 @@ async function simulateRun(run: Run, { clock, signal }: CommandContext): Promise
       await new Promise<void>((resolve) => clock.defer(resolve));
       signal.throwIfAborted();
     });
-  // The code in this process has no switches.
+  return (await requestFromWorker(run, signal)).outcome as DetailedOutcome;
+}
+
+/** Simulates the runs before and after a flip. */
+async function simulateFlip(flip: Flip, context: CommandContext): Promise<SimulatedRun> {
+  const before = { run: flip.run, outcome: await simulateRun(flip.run, context) };
+  const flipped = (await requestFromWorker(flip, context.signal)) as FlippedRun;
+  const outcome = flipped.outcome as DetailedOutcome;
+  return { run: flipped.run, outcome, flip: { ...flipped, before } };
+}
+
+/** Uses the worker's copy of the simulator, because the code in this process has no switches. */
+async function requestFromWorker(
+  request: Run | Flip,
+  signal: AbortSignal,
+): Promise<Pick<FlippedRun, "outcome">> {
   const { BundledSimulator } = await import("../../web/bundled-simulator.ts");
   const simulator = new BundledSimulator();
   try {
-    return (await simulator.request(run, signal)).outcome as DetailedOutcome;
+    return await simulator.request(request, signal);
   } finally {
     simulator.close();
   }
 }
 
 /** Reports whether a check has failed for another reason than a rule that is switched off. */
-function hasFoundBug({ rulesOff }: Run, { violation, violations }: DetailedOutcome): boolean {
-  return violations.length > (rulesOff.length > 0 && violation !== null ? 1 : 0);
+function hasFoundBug({ run, outcome: { violation, violations } }: SimulatedRun): boolean {
+  return violations.length > (run.rulesOff.length > 0 && violation !== null ? 1 : 0);
+}
+
+/** Returns the situations that a scenario has missed. It expects them only if all rules are on. */
+function failuresOf({ run, outcome }: SimulatedRun): readonly string[] {
+  return run.rulesOff.length === 0 ? outcome.failures : [];
 }
 
 /** Prints the outcome of a scenario or a link, as JSON or with `formatRecording`. */
 async function printOutcome(
-  run: Run,
-  outcome: DetailedOutcome,
+  simulated: SimulatedRun,
   formatRecording: typeof formatScenario,
   { json, trace }: OutputOptions,
   context: CommandContext,
 ): Promise<CompletedRun> {
-  const { recording, result, violation, challenge } = outcome;
-  // A scenario expects its situations only if all rules are on.
-  const failures = run.rulesOff.length === 0 ? outcome.failures : [];
-  const isBug = hasFoundBug(run, outcome) || failures.length > 0;
+  const { run, outcome, flip } = simulated;
+  const { recording } = outcome;
   let text: string;
   if (json) {
     const formatter = new SimulationLines(true);
     const lines = recording.events.flatMap((event) => formatter.format(event));
     const events = { traceEvents: recording.events, trace: lines.map((line) => line.trimStart()) };
-    const status = challenge && (challenge.verdicts.at(-1)?.status ?? "open");
-    text = JSON.stringify({
-      ...run,
-      failures,
-      challenge: status,
-      violation: violation && violationJson(violation),
-      ...resultJson(result),
-      ...(trace && events),
-    });
+    const before = flip && outcomeJson(flip.before);
+    text = JSON.stringify({ ...outcomeJson(simulated), before, ...(trace && events) });
   } else {
-    const loss = isBug ? null : (violation?.loss ?? null);
-    const verdict = formatVerdict(result, failures, formatCommandLine(context), loss);
-    const rules = run.rulesOff.length === 0 ? [] : [formatRulesOff(run.rulesOff)];
-    const task = challenge === null ? [] : [formatChallenge(challenge)];
-    text = [formatRecording(recording, trace), ...rules, ...task, verdict].join("\n\n");
+    const comparison = flip && [
+      "== Before the rule switch ==",
+      formatOutcome(flip.before, flip.before.outcome.recording.command!),
+      "== After the rule switch ==",
+      formatFlip(flip),
+    ];
+    const summary = formatOutcome(simulated, formatCommandLine(context));
+    text = [formatRecording(recording, trace), ...(comparison ?? []), summary].join("\n\n");
   }
   await context.terminal.writeOutput(`${text}\n`);
+  const runs = flip === undefined ? [simulated] : [flip.before, simulated];
+  const isBug = runs.some((each) => hasFoundBug(each) || failuresOf(each).length > 0);
   return { run, exitCode: isBug ? 1 : 0 };
+}
+
+/** Formats the switches, the challenge and the verdict of a run, and the command to repeat it. */
+function formatOutcome(simulated: SimulatedRun, command: string): string {
+  const { run, outcome, flip = null } = simulated;
+  const { result, violation, challenge } = outcome;
+  const loss = hasFoundBug(simulated) ? null : (violation?.loss ?? null);
+  const rules = run.rulesOff.length === 0 ? [] : [formatRulesOff(run.rulesOff)];
+  const task = challenge === null || repeatsSolution(run, flip) ? [] : [formatChallenge(challenge)];
+  return [...rules, ...task, formatVerdict(result, failuresOf(simulated), command, loss)].join(
+    "\n\n",
+  );
 }
 
 function formatTruncationWarning(truncatedAtMs: number): string {
@@ -481,6 +534,17 @@ const FAULT_LABELS: Readonly<Record<keyof SimulationResult["faults"], string>> =
   duplicated: "Datagrams duplicated",
   delayed: "Datagrams delayed",
 };
+
+function outcomeJson(simulated: SimulatedRun): object {
+  const { result, violation, challenge } = simulated.outcome;
+  return {
+    ...simulated.run,
+    failures: failuresOf(simulated),
+    challenge: challenge && (challenge.verdicts.at(-1)?.status ?? "open"),
+    violation: violation && violationJson(violation),
+    ...resultJson(result),
+  };
+}
 
 function violationJson({ property, nodes, term, lostEntry, loss }: Violation): object {
   return { property, nodes, term, lostEntry, loss };

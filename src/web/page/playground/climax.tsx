@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
+import { describeSkippedActions } from "../../../teaching/playground/flip.ts";
 import { RULES } from "../../../teaching/playground/rules.ts";
 import { STATEMENTS, type Violation } from "../../../teaching/playground/safety.ts";
 import type { Step } from "../../../teaching/trace/steps.ts";
@@ -11,7 +12,7 @@ import { Icon, ShortcutButton } from "../shell/controls.tsx";
 import { useReveal } from "../shell/reveal.ts";
 import type { Shortcut } from "../shell/shortcuts.ts";
 import type { RunHistory } from "./run-history.ts";
-import { describeSkippedActions, type ShownRun } from "./shown-run.ts";
+import type { ShownRun } from "./shown-run.ts";
 
 /** The key that goes from a violation to the run with the rule on, and back. */
 const COMPARE_KEY = "w";

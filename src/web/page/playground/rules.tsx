@@ -2,10 +2,11 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { describeSkippedActions } from "../../../teaching/playground/flip.ts";
 import { type Edit, RULE_NAMES, type RuleName, RULES } from "../../../teaching/playground/rules.ts";
 import { Dialog, Icon } from "../shell/controls.tsx";
 import { diffOf } from "./diff.ts";
-import { describeSkippedActions, type ShownRun } from "./shown-run.ts";
+import type { ShownRun } from "./shown-run.ts";
 
 interface RulesDialogProps {
   readonly shown: ShownRun;

@@ -68,14 +68,6 @@ export function matchPosition(
   );
 }
 
-/** Returns a sentence on the actions that a flip has left out, or "" if it has repeated all. */
-export function describeSkippedActions({ skippedActions: count }: FlipReport): string {
-  if (count === 0) return "";
-  return count === 1
-    ? "One action was left out, because this run lacks its message or ends before it."
-    : `${count} actions were left out, because this run lacks their messages or ends before them.`;
-}
-
 /** Makes the step of the violation the last one. Other nodes may have acted at the same instant. */
 function endAtViolation(replay: Replay, { violation }: Outcome): Replay {
   const position = replay.steps.findIndex(({ id }) => id === violation?.stepId);

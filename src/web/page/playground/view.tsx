@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { messagesInFlight, sentMessageOf } from "../../../teaching/playground/branch.ts";
+import { repeatsSolution } from "../../../teaching/playground/flip.ts";
 import {
   isIntroduction,
   LESSONS,
@@ -112,7 +113,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   };
   return (
     <StepView {...visible} simulation={simulation}>
-      {outcome.challenge && !repeatsSolution(shown) && (
+      {outcome.challenge && !repeatsSolution(run, shown.flip) && (
         <ChallengePanel
           challenge={outcome.challenge}
           verdict={verdict}
@@ -153,12 +154,6 @@ function progressAt({ run, outcome, replay: { steps } }: ShownRun, position: num
   const isDone = isAtEnd || isRescued || verdict?.status === "solved";
   const next = isDone ? SCENARIO_NAMES[SCENARIO_NAMES.indexOf(name) + 1] : undefined;
   return { verdict, next };
-}
-
-/** Reports whether a run repeats the solution of a rule's challenge safely. It has no goal then. */
-function repeatsSolution({ run: { scenario, rulesOff }, flip }: ShownRun): boolean {
-  const needsRuleOff = typeof scenario === "string" && LESSONS[scenario].section === "Break a rule";
-  return needsRuleOff && rulesOff.length === 0 && Boolean(flip?.averted);
 }
 
 interface PromptProps extends PlaygroundViewProps {
