@@ -108,6 +108,28 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       expect(await field.inputValue()).toBe("next");
     });
 
+    it("lets a text that is typed after a failure wait for Retry or Dismiss", async () => {
+      const { fixture, page, field } = await openLivePage();
+      const json = { outcome: "failed", message: "The disk is full." };
+      const typeAfterFailure = async (failing: string, next: string) => {
+        await page.route(ACTION_URL, (route) => route.fulfill({ json }), { times: 1 });
+        await field.click();
+        await page.keyboard.type(`${failing}\n`);
+        await waitForRegion(page, PROBLEMS, `“${failing}”`);
+        await page.keyboard.type(`${next}\n`);
+        await waitForRegion(page, PROBLEMS, new RegExp(`“${failing}”.*not sent.*“${next}”`));
+        await waitForNotice(page, /Retry.*Dismiss/);
+      };
+      await typeAfterFailure("red", "green");
+      await page.getByRole("button", { name: "Retry" }).click();
+      await region(page, PROBLEMS).waitFor({ state: "detached" });
+      await typeAfterFailure("bleu", "blue");
+      await page.getByRole("button", { name: "Dismiss" }).click();
+      await field.press("Enter");
+      await waitForRegion(page, "Logs", "blue");
+      expect(await readLog(fixture)).toEqual(["red", "green", "blue"]);
+    });
+
     it("keeps the order if Enter repeats the text that has come back", async () => {
       const { fixture, page, field } = await openLivePage();
       const json = { outcome: "failed", message: "The disk is full." };

@@ -3,6 +3,7 @@
 import { useRef, useState } from "preact/hooks";
 import { formatTimeOfDay } from "../../../base/text.ts";
 import type { ActionResult } from "../../portable/api.ts";
+import { showNotice } from "../shell/notice.tsx";
 import { useUnloadWarning } from "../shell/unload-warning.ts";
 import { requestAction } from "./requests.ts";
 
@@ -29,7 +30,10 @@ export interface Appends {
   /** The entries that have a problem, oldest first. They stay until committed or dismissed. */
   readonly unresolved: readonly SubmittedEntry[];
   readonly setDraft: (text: string) => void;
-  /** Queues the draft and empties the field. With an `obstacle`, it fails for that reason. */
+  /**
+   * Queues the draft and empties the field. With an `obstacle`, it fails for that reason. A new
+   * entry joins the unresolved ones if there are any, because it must not overtake them.
+   */
   readonly submit: (obstacle: string | null) => void;
   /** Queues the unresolved entries again. */
   readonly retry: () => void;
@@ -41,6 +45,9 @@ const NOT_SENT = {
   outcome: "failed",
   message: "The entry was not sent, because the one before it has not been committed.",
 } as const;
+
+const WAITING_ADVICE =
+  "The entry waits for an earlier one. Press “Retry” to append them in order, or “Dismiss” to drop them.";
 
 /** The state that changes in place, because responses and key presses arrive between renders. */
 interface Outbox {
@@ -107,13 +114,17 @@ export function useAppends(
           problem: null,
         };
       setDraft("");
-      // To send an unresolved entry again is a retry, which must not overtake the earlier ones.
-      const entries = outbox.unresolved.includes(entry)
-        ? outbox.unresolved.filter((other) => !isQueued(other))
-        : [entry];
+      const held = outbox.unresolved.filter((other) => !isQueued(other));
       // Behind an entry in flight, it shares that entry's fate, and so keeps its place.
-      if (obstacle === null || outbox.queue.length > 0) enqueue(entries);
-      else holdBack(outbox, [entry], { outcome: "failed", message: obstacle });
+      if (obstacle !== null && outbox.queue.length === 0)
+        holdBack(outbox, [entry], { outcome: "failed", message: obstacle });
+      // To send an unresolved entry again is a retry, which must not overtake the earlier ones.
+      else if (held.includes(entry)) enqueue(held);
+      else if (held.length === 0) enqueue([entry]);
+      else {
+        holdBack(outbox, [entry], NOT_SENT);
+        showNotice(WAITING_ADVICE);
+      }
     },
     retry() {
       const entries = outbox.unresolved.filter((entry) => !isQueued(entry));
