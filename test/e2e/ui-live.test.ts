@@ -15,6 +15,7 @@ import {
 } from "../support/browser/browser-fixture.ts";
 import {
   actOnNode,
+  holdKey,
   pressKeyOf,
   region,
   servePage,
@@ -173,7 +174,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await actOnNode(page, chosen, "Make leader");
     await waitForRegion(page, "Actions", `Done: Node ${chosen} is now the leader`);
     await waitForRole(page, chosen, "leader");
-    await page.keyboard.press("l");
+    await holdKey(page, "l");
     await waitForRegion(page, "Inspector", `Node ${chosen} is already the leader`);
     await expectPresentable(page);
     const { term } = await fixture.leader(1);
@@ -382,7 +383,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
 
     // Outside the field, the keys are shortcuts. New text replaces the text that has come back.
     await page.keyboard.press("Escape");
-    await page.keyboard.type("x");
+    await holdKey(page, "x");
     await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
     await page.keyboard.type("anext");
     expect(await page.getByRole("textbox").inputValue()).toBe("next");

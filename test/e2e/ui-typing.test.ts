@@ -58,6 +58,14 @@ async function freezeTime(page: Page): Promise<void> {
   await page.clock.pauseAt(Date.now() + 1_000_000);
 }
 
+/** Types a text with a pause after each character. The page's clock must be frozen. */
+async function typeWithPauses(page: Page, text: string, pauseMs: number): Promise<void> {
+  for (const character of text) {
+    await page.keyboard.type(character);
+    await page.clock.runFor(pauseMs);
+  }
+}
+
 describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
   const browser = new BrowserFixture();
 
@@ -187,10 +195,22 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
         expect(await page.getByRole("dialog").count(), text).toBe(1);
         await page.getByRole("button", { name: "Cancel" }).click();
       }
+      for (const text of ["skip", "msg"]) {
+        await typeWithPauses(page, text, 2_500);
+        expect(actions, text).toEqual([]);
+        await page.getByRole("button", { name: "Cancel" }).click();
+      }
+      await page.keyboard.press("s");
+      await page.getByRole("button", { name: "Stop gracefully" }).focus();
+      await typeWithPauses(page, "no \n", 2_500);
       expect(actions).toEqual([]);
-      await page.keyboard.type("sk");
+
+      await page.keyboard.down("k");
       await page.clock.resume();
       await fixture.node(1).exited;
+      // The key repeats until it is released, and must not open the Keys view meanwhile.
+      await page.keyboard.down("k");
+      expect(await region(page, "Logs").count()).toBe(1);
     });
 
     it("appends all of a long paste, or refuses it and names the limit", async () => {
@@ -291,7 +311,20 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
         await page.clock.runFor(3_000);
         expect(await draft.count(), text).toBe(1);
       }
-      await page.keyboard.press("q");
+      await typeWithPauses(page, "quiet", 2_500);
+      expect(await draft.count()).toBe(1);
+      await page.getByRole("button", { name: "Discard" }).focus();
+      await typeWithPauses(page, "to \n", 2_500);
+      expect(await draft.count()).toBe(1);
+
+      // The page never learns that a key was released in another window.
+      await page.keyboard.down("q");
+      await page.evaluate(`dispatchEvent(new Event("blur"))`);
+      await page.clock.runFor(3_000);
+      await page.keyboard.up("q");
+      expect(await draft.count()).toBe(1);
+      await waitForNotice(page, "Hold Q for a second");
+      await page.keyboard.down("q");
       await page.clock.resume();
       await draft.waitFor({ state: "detached" });
     });

@@ -45,10 +45,19 @@ export async function typeEntry(page: Page, text: string): Promise<void> {
   await page.keyboard.press("Escape");
 }
 
-/** Waits until the button with the given name is enabled, and presses the key that it names. */
+/** Holds the key of a destructive action down until the page has stopped asking for that. */
+export async function holdKey(page: Page, key: string): Promise<void> {
+  await page.keyboard.down(key);
+  await page.locator(".notice p", { hasText: /^Hold / }).waitFor({ state: "detached" });
+  await page.keyboard.up(key);
+}
+
+/** Waits until the button with the given name is enabled, and presses or holds its key. */
 export async function pressKeyOf(page: Page, name: string): Promise<void> {
   const button = page.getByRole("button", { name, disabled: false });
-  await page.keyboard.press((await button.getAttribute("aria-keyshortcuts"))!);
+  const key = (await button.getAttribute("aria-keyshortcuts"))!;
+  if ((await button.getAttribute("data-destructive")) === "true") await holdKey(page, key);
+  else await page.keyboard.press(key);
 }
 
 /** Opens the inspector of node `id` with the keyboard, and presses the key of one of its

@@ -6,7 +6,7 @@ import type { NodeId } from "../../../base/types.ts";
 import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
 import type { LiveUpdate } from "../../portable/api.ts";
 import { Dialog } from "../shell/controls.tsx";
-import { handleTextCharacter, runUnlessTyping } from "../shell/typing.ts";
+import { handleTextCharacter, runIfHeld } from "../shell/typing.ts";
 import type { ActionOnNode } from "./actions.tsx";
 import { findLeader, type QuorumShortfall, shortfallWithout } from "./cluster.ts";
 
@@ -39,7 +39,7 @@ export function StopDialog({ id, update, onClose }: StopDialogProps): VNode {
     const choice = choices.find(({ key }) => key === event.key.toLowerCase());
     if (choice !== undefined) {
       event.preventDefault();
-      runUnlessTyping(choice.key, () => isOpen.current && stop(choice.kill));
+      runIfHeld(event, choice.label, () => isOpen.current && stop(choice.kill));
     } else if (event.key.length === 1 && event.key !== " ") handleTextCharacter();
   };
   const host = update.nodes.find((node) => node.id === id)?.host ?? null;
@@ -71,9 +71,15 @@ export function StopDialog({ id, update, onClose }: StopDialogProps): VNode {
       {shortfall !== null && <QuorumWarning {...shortfall} />}
       <div class="live-choices">
         {choices.map(({ kill, key, label, effect }) => (
-          <button key={key} type="button" aria-keyshortcuts={key} onClick={() => stop(kill)}>
+          <button
+            key={key}
+            type="button"
+            aria-keyshortcuts={key}
+            data-destructive
+            onClick={() => stop(kill)}
+          >
             <strong>{label}</strong>
-            <kbd aria-hidden="true">{key.toUpperCase()}</kbd>
+            <kbd aria-hidden="true">Hold {key.toUpperCase()}</kbd>
             <span>{effect}</span>
           </button>
         ))}

@@ -69,13 +69,14 @@ export function KeyButton(props: {
   /** Why the action cannot work now. The shortcut still runs, so that it can say that. */
   readonly disabledReason?: string | null;
 }): VNode {
-  const { keys, label, run } = props.shortcut;
+  const { keys, label, isDestructive, run } = props.shortcut;
   return (
     <button
       type="button"
       class={props.class}
       aria-keyshortcuts={keys.join(" ")}
       aria-disabled={typeof props.disabledReason === "string"}
+      data-destructive={isDestructive}
       title={props.disabledReason ?? undefined}
       onClick={() => run()}
     >

@@ -87,10 +87,10 @@ export function Help({ allowsCharacters, onAllowCharacters, onClose, children }:
         <section>
           <h3>Keyboard</h3>
           <dl>
-            {listShortcuts().map(({ keys, label }) => (
+            {listShortcuts().map(({ keys, label, isDestructive }) => (
               <Fragment key={label}>
                 <dt>{namesOf(keys).flatMap((name) => [<kbd key={name}>{name}</kbd>, " "])}</dt>
-                <dd>{label}</dd>
+                <dd>{isDestructive ? `${label} (hold the key)` : label}</dd>
               </Fragment>
             ))}
           </dl>

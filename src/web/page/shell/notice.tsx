@@ -6,12 +6,17 @@ import { useLayoutEffect, useState } from "preact/hooks";
 /** The time for which a notice is shown, unless the user presses something else. */
 const NOTICE_SHOWN_MS = 8_000;
 
-/** Sets the text of the mounted {@link Notice}. */
-let setNotice: ((text: string) => void) | null = null;
+/** Sets the text of the mounted {@link Notice}, or hides it. */
+let setNotice: ((text: string | null) => void) | null = null;
 
 /** Shows a sentence on top of the page, and lets a screen reader announce it. */
 export function showNotice(text: string): void {
   setNotice?.(text);
+}
+
+/** Removes the notice, if the page shows one. */
+export function hideNotice(): void {
+  setNotice?.(null);
 }
 
 /**
@@ -35,12 +40,11 @@ export function refuseLineBreaks(event: ClipboardEvent): void {
 export function Notice(): VNode {
   const [notice, set] = useState<{ readonly text: string } | null>(null);
   useLayoutEffect(() => {
-    setNotice = (text) => set({ text });
-    const hide = () => set(null);
-    const timer = setTimeout(hide, NOTICE_SHOWN_MS);
+    setNotice = (text) => set(text === null ? null : { text });
+    const timer = setTimeout(hideNotice, NOTICE_SHOWN_MS);
     const unmounted = new AbortController();
     for (const type of ["keydown", "pointerdown"])
-      document.addEventListener(type, hide, { capture: true, signal: unmounted.signal });
+      document.addEventListener(type, hideNotice, { capture: true, signal: unmounted.signal });
     return () => {
       clearTimeout(timer);
       unmounted.abort();

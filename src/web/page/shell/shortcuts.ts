@@ -1,7 +1,7 @@
 /** Connects keys to actions. The help lists the shortcuts that are registered when it opens. */
 
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { handleTextCharacter, runUnlessTyping } from "./typing.ts";
+import { handleTextCharacter, runIfHeld } from "./typing.ts";
 
 /** An action and its keys. */
 export interface Shortcut {
@@ -9,7 +9,7 @@ export interface Shortcut {
   readonly keys: readonly string[];
   /** The name of the action in the help and in tooltips, such as "Next step". */
   readonly label: string;
-  /** True if the action cannot be undone. Its key then does nothing as part of a typed text. */
+  /** True if the action cannot be undone. Its key must then be held down for a second. */
   readonly isDestructive?: boolean;
   /** Performs the action. It receives the key that was pressed, or nothing after a click. */
   readonly run: (key?: string) => void;
@@ -71,7 +71,7 @@ export function handleKeyDown(event: KeyboardEvent, allowsCharacters: boolean): 
   event.preventDefault();
   if (!shortcut.isDestructive) return shortcut.run(key);
   if (event.repeat) return;
-  runUnlessTyping(key, () => {
+  runIfHeld(event, shortcut.label, () => {
     // The page may have changed meanwhile.
     const current = findShortcut();
     if (current?.label === shortcut.label) current.run(key);

@@ -1,70 +1,87 @@
 /**
- * Tells shortcuts from text that the user types while no field has the focus, so that such text
- * stops no node and discards no draft.
+ * Keeps text that the user types while no field has the focus from stopping a node or discarding a
+ * draft.
  *
- * A character belongs to a text if it follows one that is no shortcut, as the K of "risk" does, or
- * if another character or Backspace follows it immediately, as in "skip".
+ * No pause tells a shortcut from a letter of a slowly typed word. The key of a destructive action
+ * must therefore be held down, which no typist does.
  */
 
-import { showNotice } from "./notice.tsx";
+import { hideNotice, showNotice } from "./notice.tsx";
 
-/** The time without a character after which a text has ended. */
+/** The time for which the key of a destructive action must be held down. */
+const HOLD_MS = 1_000;
+
+/** The time without a character after which Space presses an ordinary button again. */
 const TEXT_PAUSE_MS = 2_000;
-
-/** The time for which a destructive shortcut waits to see whether a text continues. */
-const NEXT_CHARACTER_MS = 1_000;
 
 /** The time of the latest character of a text, on the clock of `performance.now`. */
 let lastTextMs = -Infinity;
 
-/** The destructive shortcut that is waiting, or null. */
-let waiting: { readonly key: string; readonly timer: number } | null = null;
+/** True if the user has typed a character since the focus has moved. */
+let hasTypedSinceFocus = false;
 
-/** Reports whether the user is in the middle of a text. */
-function isTyping(): boolean {
-  return performance.now() - lastTextMs < TEXT_PAUSE_MS;
-}
+/** The key of a destructive action that is down, as a `KeyboardEvent.code`, or null. */
+let held: { readonly code: string; readonly timer: number } | null = null;
 
 /** Notes that the user has typed a character that is no shortcut, outside of a field. */
 export function handleTextCharacter(): void {
   lastTextMs = performance.now();
 }
 
-/** Runs a destructive shortcut after a moment, unless its key turns out to be part of a text. */
-export function runUnlessTyping(key: string, run: () => void): void {
-  if (isTyping()) return explainIgnored(key);
+/**
+ * Runs a destructive action if the key that has just gone down stays down for a second.
+ *
+ * @param label - The name of the action, for the notice that asks the user to hold the key.
+ */
+export function runIfHeld({ key, code }: KeyboardEvent, label: string, run: () => void): void {
+  showNotice(`Hold ${key.toUpperCase()} for a second to choose “${label}”.`);
   const timer = setTimeout(() => {
-    waiting = null;
+    hideNotice();
     run();
-  }, NEXT_CHARACTER_MS);
-  waiting = { key, timer };
+  }, HOLD_MS);
+  held = { code, timer };
 }
 
 /** Watches the keys and clicks before any other handler does. Returns a function that ends this. */
 export function watchTyping(): () => void {
   const ended = new AbortController();
-  const options = { capture: true, signal: ended.signal };
-  document.addEventListener("keydown", handleKeyDown, options);
-  document.addEventListener("pointerdown", () => (lastTextMs = -Infinity), options);
+  const { signal } = ended;
+  const options = { capture: true, signal };
+  addEventListener("keydown", handleKeyDown, options);
+  addEventListener("keyup", ({ code }) => code === held?.code && release(), options);
+  // The page does not learn that a key is released while another window has the focus.
+  addEventListener("blur", release, { signal });
+  addEventListener("focus", () => (hasTypedSinceFocus = false), options);
+  addEventListener("pointerdown", endText, options);
   return () => ended.abort();
 }
 
 function handleKeyDown(event: KeyboardEvent): void {
-  const { key, repeat, target } = event;
-  if (repeat) return;
-  if (key === "Escape") lastTextMs = -Infinity;
-  else if (key.length !== 1 && key !== "Backspace") return;
-  else if (waiting !== null || isTyping()) handleTextCharacter();
-  // A space in a text must not press the focused button.
-  if (key === " " && isTyping() && target instanceof HTMLButtonElement) event.preventDefault();
-  if (waiting === null) return;
-  clearTimeout(waiting.timer);
-  if (key !== "Escape") explainIgnored(waiting.key);
-  waiting = null;
+  const { key, code, repeat, target } = event;
+  // The repeats of a held key must not reach the view that its action has uncovered.
+  if (repeat && code === held?.code) {
+    event.preventDefault();
+    return event.stopPropagation();
+  }
+  release();
+  const isTyping = performance.now() - lastTextMs < TEXT_PAUSE_MS;
+  if ((key === " " || key === "Enter") && target instanceof HTMLButtonElement) {
+    if (hasTypedSinceFocus && target.dataset["destructive"] === "true") {
+      event.preventDefault();
+      event.stopPropagation();
+      showNotice("The key was ignored as part of a text. Hold the button's own key, or click it.");
+    } else if (key === " " && isTyping) event.preventDefault();
+  } else if (key.length === 1) hasTypedSinceFocus = true;
+  if (key === "Escape") endText();
+  else if (isTyping && (key.length === 1 || key === "Backspace")) handleTextCharacter();
 }
 
-function explainIgnored(key: string): void {
-  showNotice(
-    `${key.toUpperCase()} was ignored, because it looked like part of a text. Wait a moment, and press it alone.`,
-  );
+function release(): void {
+  clearTimeout(held?.timer);
+  held = null;
+}
+
+function endText(): void {
+  lastTextMs = -Infinity;
+  hasTypedSinceFocus = false;
 }
