@@ -385,6 +385,10 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       const { page, field } = await openPlayground();
       const button = (name: string) => page.getByRole("button", { name, exact: true });
       await expectReason(button("Undo"), "nothing to undo");
+      await page.keyboard.press("o");
+      await waitForNotice(page, "not changed this run");
+      await page.keyboard.press("u");
+      await waitForNotice(page, "nothing to undo");
       await expectReason(button("Previous step"), "This is the first step");
       await page.keyboard.press("End");
       await page.keyboard.press("1");

@@ -9,6 +9,7 @@ import type { PlaygroundContent } from "../../portable/api.ts";
 import { EmptyReplay } from "../replay/view.tsx";
 import { App } from "../shell/app.tsx";
 import { Dialog, ShortcutButton } from "../shell/controls.tsx";
+import { unlessDisabled } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { useFinishedLessons } from "./finished-lessons.ts";
 import { LessonMenu } from "./lesson-menu.tsx";
@@ -108,9 +109,20 @@ interface RunControlProps extends PlaygroundState {
 
 /** Shows the playground's buttons in the header, and enables their keys. */
 function Toolbar({ shown, isBusy, runs, onOpenDialog }: RunControlProps): VNode {
-  const undo = { keys: ["u"], label: "Undo", run: () => runs.undo() };
-  const startOver = { keys: ["o"], label: "Start over", run: () => runs.startOver() };
-  const share = { keys: ["k"], label: "Share", run: () => shown && onOpenDialog("share") };
+  const whyNoUndo = runs.canUndo ? null : "There is nothing to undo.";
+  const whyNoStart = runs.canStartOver ? null : "You have not changed this run yet.";
+  const whyNoShare = shown === null ? "There is no run to share yet." : null;
+  const undo = { keys: ["u"], label: "Undo", run: unlessDisabled(whyNoUndo, () => runs.undo()) };
+  const startOver = {
+    keys: ["o"],
+    label: "Start over",
+    run: unlessDisabled(whyNoStart, () => runs.startOver()),
+  };
+  const share = {
+    keys: ["k"],
+    label: "Share",
+    run: unlessDisabled(whyNoShare, () => onOpenDialog("share")),
+  };
   const lessons = { keys: ["l"], label: "Lessons", run: () => onOpenDialog("lessons") };
   const rules = { keys: ["b"], label: "Rules", run: () => onOpenDialog("rules") };
   const hasRules = shown !== null && !isIntroduction(shown.run.scenario);
@@ -122,22 +134,10 @@ function Toolbar({ shown, isBusy, runs, onOpenDialog }: RunControlProps): VNode 
       data-is-busy={isBusy}
       onMouseDown={(event) => event.preventDefault()}
     >
-      <ShortcutButton
-        shortcut={undo}
-        class="quiet"
-        disabledReason={runs.canUndo ? null : "There is nothing to undo."}
-      />
-      <ShortcutButton
-        shortcut={startOver}
-        class="quiet"
-        disabledReason={runs.canStartOver ? null : "You have not changed this run yet."}
-      />
+      <ShortcutButton shortcut={undo} class="quiet" disabledReason={whyNoUndo} />
+      <ShortcutButton shortcut={startOver} class="quiet" disabledReason={whyNoStart} />
       {hasRules && <ShortcutButton shortcut={rules} class="quiet" />}
-      <ShortcutButton
-        shortcut={share}
-        class="quiet"
-        disabledReason={shown === null ? "There is no run to share yet." : null}
-      />
+      <ShortcutButton shortcut={share} class="quiet" disabledReason={whyNoShare} />
       <ShortcutButton shortcut={lessons} />
     </div>
   );

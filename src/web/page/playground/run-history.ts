@@ -80,6 +80,7 @@ export class RunHistory {
 
   /** True if there is an action, a flip or a fresh start to take back. */
   get canUndo(): boolean {
+    if (this.#pending?.origin === "change") return true;
     return this.#shown !== null && (isReplacement() || predecessorOf(this.#shown) !== null);
   }
 
