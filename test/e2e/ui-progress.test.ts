@@ -58,6 +58,21 @@ describe.skipIf(lacksBrowser("the finished lessons"))("the finished lessons", ()
     await expectFinished(await browser.open((await serve(fixture)).url), TITLES);
   });
 
+  it("reach the next server if the user has finished them after Ctrl-C", async () => {
+    const fixture = createFixture();
+    const first = await serve(fixture);
+    const page = await browser.open(first.url, { expectedErrors: /Failed to load resource/ });
+    await new PlaygroundDriver(page).waitUntilReady();
+    await first.server.stop("SIGINT");
+    await finish(page, "one-server");
+    const { url } = await serve(fixture);
+    const nextTab = await page.context().newPage();
+    await nextTab.goto(url);
+    await expectFinished(nextTab, TITLES.slice(0, 1));
+    await expect.poll(() => page.context().cookies(), { timeout: 10_000 }).toEqual([]);
+    await expectFinished(await browser.open(url), TITLES.slice(0, 1));
+  });
+
   it.each(["file", "server"])("of two tabs add up, if the page is from a %s", async (source) => {
     const url = source === "file" ? await writeSimulation() : (await serve(createFixture())).url;
     const first = await browser.open(url);
