@@ -1,13 +1,12 @@
 /** Compares `mayRead` with what the kernel lets the account do. */
 
 import { spawnSync } from "node:child_process";
-import { chmodSync, chownSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { dlopen } from "bun:ffi";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { mayRead } from "../../../../../src/base/os/posix/file-readers.ts";
 import { LIBC } from "../../../../../src/base/os/signals.ts";
-import { temporaryDirectory } from "../../../../support/temporary-directory.ts";
 
 /** The ID of the account "nobody", and of its group. */
 const ID = 65_534;
@@ -47,7 +46,9 @@ describe.skipIf(!canSwitch)("mayRead", () => {
   ])(
     "returns %s for a file with %j",
     (expected, { uid = 0, gid = 0, mode = 0o640, parent = 0o711, acl }) => {
-      const directory = temporaryDirectory("readers");
+      // TMPDIR may be private, and then no other account can reach a file below it.
+      const directory = mkdtempSync("/tmp/raft-readers-");
+      onTestFinished(() => rmSync(directory, { recursive: true }));
       const path = join(directory, "file");
       writeFileSync(path, "");
       chownSync(path, uid, gid);
