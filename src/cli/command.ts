@@ -77,8 +77,8 @@ export interface CommandDeclaration<Name extends string> {
   /** The subcommands, each of which has a `--help` of its own. */
   readonly subcommands?: readonly Subcommand<NoInfer<Name>>[];
   /**
-   * The options that `--help` describes, each by the first sentence of its description. It only
-   * names the others. By default, it describes all.
+   * The options that `--help` explains, with the first sentence of each description. `--help` lists
+   * all other options by name only. If this field is absent, `--help` explains every option.
    */
   readonly commonOptions?: readonly NoInfer<Name>[];
   /** A list that `raft help COMMAND` shows before the options, such as the values of one. */

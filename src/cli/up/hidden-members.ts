@@ -1,6 +1,7 @@
 /**
- * Keeps a new service from starting empty beside the data of its cluster. A running node makes that
- * check itself, but the sandbox of a service hides the users' directories from it.
+ * Refuses to create a systemd service with an empty data directory if this machine already has a
+ * stopped member of the same cluster. A node normally checks this when it starts, but systemd hides
+ * the users' home directories from a service, so the check must run before the service is created.
  */
 
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";

@@ -426,8 +426,8 @@ function untilWoken(waiter: Waiter): Promise<void> {
 }
 
 /**
- * Rethrows an error. An invalid request gets the gRPC status "unknown", as in etcd's Lock and
- * Election services.
+ * Rethrows an error, but replaces the gRPC statuses "not found" and "invalid argument" with
+ * "unknown", because etcd's Lock and Election services report these failures that way.
  */
 function rethrowLikeEtcd(error: unknown): never {
   const isInvalid =
