@@ -44,13 +44,16 @@ export interface LeaseContents {
 }
 
 /**
- * A lease and its age in one object, because a store can have millions. A checkpoint changes the
- * age in place, so callers get this object only as a `StoreLease`.
+ * An age in one field, because a store can have millions of leases. Most have no recorded age or
+ * outage, and need only `recordedAtMs`. The others share objects, which never change.
  */
-type AgedLease = StoreLease & { -readonly [Field in keyof LeaseAge]: LeaseAge[Field] };
+type PackedAge = WallMs | LeaseAge;
 
-/** The number of owners whose names are shared between their leases. */
-const MAX_SHARED_OWNERS = 1_024;
+/** A checkpoint replaces the age in place, so callers get this object only as a `StoreLease`. */
+type AgedLease = StoreLease & { age: PackedAge };
+
+/** The number of owners' names, and the number of ages, that are shared between leases. */
+const MAX_SHARED = 1_024;
 
 /**
  * Returns the longest outage between the last renewal of a lease and `untilMs`. Any period that no
@@ -65,6 +68,8 @@ export class LeaseRegistry {
   readonly #leases = new Map<LeaseId, AgedLease>();
   /** One copy of each recent owner's name. Every decoded command has a copy of its own. */
   readonly #owners = new Map<string, string>();
+  /** One recent age for each `ageMs`. The leases that a leader has inherited age together. */
+  readonly #ages = new Map<number, LeaseAge>();
 
   /** The number of leases. */
   get size(): number {
@@ -78,53 +83,43 @@ export class LeaseRegistry {
 
   /** Returns all leases, in the order in which they were granted. */
   list(): StoreLease[] {
-    return [...this.#leases.values()];
+    return this.#toArray();
   }
 
   /** Adds a lease, or replaces it after a renewal. */
-  set(lease: StoreLease, { ageMs, outageMs, recordedAtMs }: LeaseAge): void {
+  set(lease: StoreLease, age: LeaseAge): void {
     const { id, ttl, noGrace, renewalIndex } = lease;
     const owner = this.#shareOwner(lease.owner);
     // Name each field, because the runtime allocates a larger object for a spread.
-    this.#leases.set(id, { id, ttl, noGrace, owner, renewalIndex, ageMs, outageMs, recordedAtMs });
+    this.#leases.set(id, { id, ttl, noGrace, owner, renewalIndex, age: this.#pack(age) });
   }
 
   /** Returns the recorded age of an existing lease. */
   ageOf(id: LeaseId): LeaseAge {
-    const { ageMs, outageMs, recordedAtMs } = this.#leases.get(id)!;
-    return { ageMs, outageMs, recordedAtMs };
+    return unpack(this.#leases.get(id)!.age);
   }
 
-  /** Returns the leases as they are now. It copies their ages, and creates no object for each. */
+  /** Returns the leases as they are now. It creates no object for each. */
   contents(): LeaseContents {
-    const leases = [...this.#leases.values()];
-    const ages = new Float64Array(3 * leases.length);
-    leases.forEach(({ ageMs, outageMs, recordedAtMs }, position) => {
-      ages[3 * position] = ageMs;
-      ages[3 * position + 1] = outageMs;
-      ages[3 * position + 2] = recordedAtMs;
-    });
-    const leaseAgeAt = (position: number): LeaseAge => ({
-      ageMs: ages[3 * position]!,
-      outageMs: ages[3 * position + 1]!,
-      recordedAtMs: ages[3 * position + 2]!,
-    });
-    return { leases, leaseAgeAt };
+    const leases = this.#toArray();
+    const ages = leases.map(({ age }) => age);
+    return { leases, leaseAgeAt: (position) => unpack(ages[position]!) };
   }
 
   /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */
   addAge({ sinceIndex, elapsedMs, availableAtMs }: LeaseCheckpoint, nowMs: WallMs): void {
     for (const lease of this.#leases.values()) {
       if (lease.renewalIndex > sinceIndex) continue;
-      lease.outageMs = longestOutageMs(lease, availableAtMs, nowMs - elapsedMs);
-      lease.ageMs += elapsedMs;
-      lease.recordedAtMs = nowMs;
+      const age = unpack(lease.age);
+      const outageMs = longestOutageMs(age, availableAtMs, nowMs - elapsedMs);
+      lease.age = this.#pack({ ageMs: age.ageMs + elapsedMs, outageMs, recordedAtMs: nowMs });
     }
   }
 
   /** Gives every lease its full TTL again. */
   resetAges(): void {
-    for (const lease of this.#leases.values()) lease.ageMs = 0;
+    for (const lease of this.#leases.values())
+      lease.age = this.#pack({ ...unpack(lease.age), ageMs: 0 });
   }
 
   /** Removes a lease. */
@@ -132,11 +127,30 @@ export class LeaseRegistry {
     this.#leases.delete(id);
   }
 
+  #toArray(): AgedLease[] {
+    // A spread would grow the array in steps, and leave twice its size as garbage.
+    return Array.from(this.#leases.values());
+  }
+
+  #pack(age: LeaseAge): PackedAge {
+    const { ageMs, outageMs, recordedAtMs } = age;
+    if (ageMs === 0 && outageMs === 0) return recordedAtMs;
+    const shared = this.#ages.get(ageMs);
+    if (shared?.outageMs === outageMs && shared.recordedAtMs === recordedAtMs) return shared;
+    if (this.#ages.size === MAX_SHARED) this.#ages.clear();
+    this.#ages.set(ageMs, age);
+    return age;
+  }
+
   #shareOwner(owner: string): string {
     const shared = this.#owners.get(owner);
     if (shared !== undefined) return shared;
-    if (this.#owners.size === MAX_SHARED_OWNERS) this.#owners.clear();
+    if (this.#owners.size === MAX_SHARED) this.#owners.clear();
     this.#owners.set(owner, owner);
     return owner;
   }
+}
+
+function unpack(age: PackedAge): LeaseAge {
+  return typeof age === "number" ? { ageMs: 0, outageMs: 0, recordedAtMs: age } : age;
 }

@@ -347,6 +347,24 @@ describe("the recorded age of a lease", () => {
     expect(fixture.store.leaseAge(7n).ageMs).toBe(ageMs);
   });
 
+  it("has its own outage and time, even if another lease has the same age", () => {
+    const fixture = new StoreFixture();
+    const startMs = fixture.timeMs;
+    const checkpoint = (elapsedMs: number, availableAtMs: number) => {
+      fixture.timeMs += 5_000;
+      fixture.apply({ type: "checkpoint", sinceIndex: fixture.index, elapsedMs, availableAtMs });
+    };
+    fixture.apply({ type: "grant", id: 7n, ttl: 5 });
+    fixture.timeMs += 2_000;
+    fixture.apply({ type: "grant", id: 8n, ttl: 5 });
+    checkpoint(1_000, 0);
+    expect([7n, 8n].map((id) => fixture.store.leaseAge(id).outageMs)).toEqual([6_000, 4_000]);
+    fixture.apply({ type: "revoke", id: 7n });
+    checkpoint(0, fixture.timeMs + 5_000);
+    const recordedAtMs = startMs + 12_000;
+    expect(fixture.store.leaseAge(8n)).toEqual({ ageMs: 1_000, outageMs: 4_000, recordedAtMs });
+  });
+
   it("stays in a snapshot as it was when the snapshot began", () => {
     const fixture = new StoreFixture();
     const checkpoint = (elapsedMs: number) => {
