@@ -1,6 +1,7 @@
 /** Holds the timers of the leases. It reads no clock, and all times are on the `LeaseClock`. */
 
 import type { LeaseId } from "../../formats/kv/messages.ts";
+import { LargeMap } from "../store/large-map.ts";
 
 /** The resolution of lease expiry. Each deadline is rounded up to a multiple of this interval. */
 export const TICK_MS = 250;
@@ -33,7 +34,7 @@ interface LeaseTimer extends Link {
  * period is applied to a timer only when that timer comes due.
  */
 export class LeaseTimers {
-  readonly #timers = new Map<LeaseId, LeaseTimer>();
+  readonly #timers = new LargeMap<LeaseId, LeaseTimer>();
   /** The timers that are not due yet, by their tick. */
   readonly #running = new Map<number, TimerList>();
   /** The timers whose tick has passed, but which a grace period may have extended. */
@@ -68,7 +69,7 @@ export class LeaseTimers {
 
   /** Reports whether a lease has a timer, which may have ended. */
   has(id: LeaseId): boolean {
-    return this.#timers.has(id);
+    return this.#timers.get(id) !== undefined;
   }
 
   /** Starts a timer that ends at `ttlEndMs + graceMs`, and discards the lease's previous timer. */

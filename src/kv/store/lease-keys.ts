@@ -1,6 +1,7 @@
 /** Tracks which keys are attached to each lease. */
 
 import type { LeaseId } from "../../formats/kv/messages.ts";
+import { LargeMap } from "./large-map.ts";
 import { type RecordAddress, LINK, NO_ADDRESS, type Records } from "./records.ts";
 
 /**
@@ -10,7 +11,7 @@ import { type RecordAddress, LINK, NO_ADDRESS, type Records } from "./records.ts
 export class LeaseKeys {
   readonly #records: Records;
   /** The first record of each lease that has keys. */
-  readonly #heads = new Map<LeaseId, RecordAddress>();
+  readonly #heads = new LargeMap<LeaseId, RecordAddress>();
 
   constructor(records: Records) {
     this.#records = records;

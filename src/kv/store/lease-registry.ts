@@ -3,6 +3,7 @@
 import type { LogIndex, WallMs } from "../../base/types.ts";
 import type { LeaseCheckpoint } from "../../formats/kv/commands.ts";
 import type { LeaseId } from "../../formats/kv/messages.ts";
+import { LargeMap } from "./large-map.ts";
 
 /** A lease of the key-value store. A `renew` command replaces the object instead of changing it. */
 export interface StoreLease {
@@ -65,7 +66,7 @@ export function longestOutageMs(age: LeaseAge, availableAtMs: WallMs, untilMs: W
 
 /** The leases of a store. */
 export class LeaseRegistry {
-  readonly #leases = new Map<LeaseId, AgedLease>();
+  readonly #leases = new LargeMap<LeaseId, AgedLease>();
   /** One copy of each recent owner's name. Every decoded command has a copy of its own. */
   readonly #owners = new Map<string, string>();
   /** One recent age for each `ageMs`. The leases that a leader has inherited age together. */
@@ -83,7 +84,7 @@ export class LeaseRegistry {
 
   /** Returns all leases, in the order in which they were granted. */
   list(): StoreLease[] {
-    return this.#toArray();
+    return this.#leases.toArray();
   }
 
   /** Adds a lease, or replaces it after a renewal. */
@@ -101,14 +102,14 @@ export class LeaseRegistry {
 
   /** Returns the leases as they are now. It creates no object for each. */
   contents(): LeaseContents {
-    const leases = this.#toArray();
+    const leases = this.#leases.toArray();
     const ages = leases.map(({ age }) => age);
     return { leases, leaseAgeAt: (position) => unpack(ages[position]!) };
   }
 
   /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */
   addAge({ sinceIndex, elapsedMs, availableAtMs }: LeaseCheckpoint, nowMs: WallMs): void {
-    for (const lease of this.#leases.values()) {
+    for (const lease of this.#leases.toArray()) {
       if (lease.renewalIndex > sinceIndex) continue;
       const age = unpack(lease.age);
       const outageMs = longestOutageMs(age, availableAtMs, nowMs - elapsedMs);
@@ -118,18 +119,13 @@ export class LeaseRegistry {
 
   /** Gives every lease its full TTL again. */
   resetAges(): void {
-    for (const lease of this.#leases.values())
+    for (const lease of this.#leases.toArray())
       lease.age = this.#pack({ ...unpack(lease.age), ageMs: 0 });
   }
 
   /** Removes a lease. */
   delete(id: LeaseId): void {
     this.#leases.delete(id);
-  }
-
-  #toArray(): AgedLease[] {
-    // A spread would grow the array in steps, and leave twice its size as garbage.
-    return Array.from(this.#leases.values());
   }
 
   #pack(age: LeaseAge): PackedAge {
