@@ -19,11 +19,7 @@ const checks: [name: string, command: string[]][] = [
   ["types of the Raft core, without runtime APIs", [bin("tsc"), "--noEmit", "-p", "src/raft"]],
   ["types of the page, with browser APIs", [bin("tsc"), "--noEmit", "-p", "src/web/page"]],
   ["lint", [bin("oxlint"), "-c", "build/oxlint.json", "--type-aware", ...folders]],
-  // Node 20 cannot load a configuration that is written in TypeScript.
-  [
-    "architecture",
-    [process.execPath, "--bun", bin("oxlint"), "-c", "build/architecture.ts", "src"],
-  ],
+  ["architecture", [bin("oxlint"), "-c", "build/architecture.ts", "src"]],
   [
     "format",
     [

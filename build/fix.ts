@@ -1,10 +1,6 @@
-/**
- * `npm run fix`: applies automatic lint fixes, formats the code, wraps overlong comments, and
- * deletes the `engines` of optional packages from the lockfile.
- */
+/** `npm run fix`: applies automatic lint fixes, formats the code, and wraps overlong comments. */
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { withoutOptionalEngines } from "./lockfile.ts";
 import { wrapComments } from "./wrap-comments.ts";
 
 const root = resolve(import.meta.dir, "..");
@@ -31,7 +27,3 @@ for (const folder of folders) {
     if (wrapped !== text) writeFileSync(file, wrapped);
   }
 }
-
-const lockfile = join(root, "package-lock.json");
-const { text, changed } = withoutOptionalEngines(readFileSync(lockfile, "utf8"));
-if (changed.length > 0) writeFileSync(lockfile, text);

@@ -1,7 +1,4 @@
-/**
- * Finds what makes npm silently omit packages of package-lock.json, on some versions of Node.js or
- * with some settings.
- */
+/** Finds the packages of package-lock.json that npm silently omits with some settings. */
 
 interface Lockfile {
   /** The packages, by their path, such as "node_modules/a/node_modules/b". The project has "". */
@@ -12,33 +9,11 @@ interface Lockfile {
 type Ranges = Readonly<Record<string, string>>;
 
 interface LockedPackage {
-  readonly optional?: boolean;
-  engines?: object;
   readonly dependencies?: Ranges;
   readonly devDependencies?: Ranges;
   readonly optionalDependencies?: Ranges;
   readonly peerDependencies?: Ranges;
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
-}
-
-/**
- * Deletes the field `engines` of each optional package from the text of a lockfile.
- *
- * npm silently omits an optional package whose `engines` exclude the running Node.js. The tools
- * ship their native code in such packages, and the tests load that code into Bun, so the version of
- * Node.js does not matter. npm writes the field again when it updates a package.
- *
- * @returns The new text, and the names of the packages that had the field.
- */
-export function withoutOptionalEngines(text: string): { text: string; changed: string[] } {
-  const lockfile = JSON.parse(text) as Lockfile;
-  const changed: string[] = [];
-  for (const [path, entry] of Object.entries(lockfile.packages)) {
-    if (entry.optional !== true || entry.engines === undefined) continue;
-    delete entry.engines;
-    changed.push(path.replace(/.*node_modules\//, ""));
-  }
-  return { text: `${JSON.stringify(lockfile, null, 2)}\n`, changed };
 }
 
 /**

@@ -22,7 +22,7 @@ jobs:
     # CI fails if a test is skipped, so it needs the Debian packages that `.ci/run` names. The
     # privileges let the tests create network namespaces and mount file systems on loop devices.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init --volume /dev:/dev --sysctl net.ipv6.conf.all.disable_ipv6=0
     # The limit only ends a run that hangs.
     timeout-minutes: 160
@@ -51,7 +51,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: macos-latest, node: 20 }
+          - { os: macos-latest, node: 26 }
           - { os: ubuntu-24.04, node: current }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30

@@ -26,7 +26,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: npm ci && npm run build
       - run: docker compose up --build --wait
       - name: Write a key, and read it from new containers

@@ -31,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - name: Check that the tag matches the version in package.json
         if: github.ref_type == 'tag'
         run: |
@@ -76,7 +76,7 @@ jobs:
           bun build/smoke.ts ./raft-*/${{ matrix.file }}
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - name: Run the command and a node from the npm tarballs
         shell: bash
         run: |

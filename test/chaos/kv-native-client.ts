@@ -30,6 +30,8 @@ export interface ProgramReply {
   readonly value: unknown;
 }
 
+type WatchListener = Parameters<CampaignClient["watch"]>[2];
+
 /** A `RaftClient` in another process. */
 export class NativeCampaignClient implements CampaignClient {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>;
@@ -69,14 +71,14 @@ export class NativeCampaignClient implements CampaignClient {
   #call<Result>(
     method: ProgramCall["method"],
     args: readonly unknown[],
-    onMessage?: (message: never) => void,
+    onMessage?: WatchListener,
   ): Promise<Result> {
     const id = this.#nextId++;
     this.#child.stdin.write(`${JSON.stringify({ id, method, args } satisfies ProgramCall)}\n`);
     return new Promise<Result>((resolve, reject) => {
       void this.#exited.then(() => reject(new Error("the native client has exited")));
       this.#handlers.set(id, ({ type, value }) => {
-        if (type === "message") onMessage?.(value as never);
+        if (type === "message") onMessage?.(value as Parameters<WatchListener>[0]);
         else if (type === "result") resolve(value as Result);
         else reject(new ERROR_CLASSES[type](String(value)));
       });

@@ -22,9 +22,14 @@ describe("command-line parsing", () => {
   it("exits with a documented code and no stack trace for 100 random command lines", async () => {
     const fixture = createFixture({ env: { RAFT_TIMEOUT: "20ms" } });
     const quickCommands = commands.filter(({ name }) => !LONG_RUNNING_COMMANDS.includes(name));
-    const lines = fc
-      .sample(commandLines(quickCommands), { seed: 1, numRuns: COMMAND_LINE_COUNT })
-      .map(({ command, argv: typed }) => [command.name, ...typed.filter(isUsable)]);
+    const samples = await fc.sample(commandLines(quickCommands), {
+      seed: 1,
+      numRuns: COMMAND_LINE_COUNT,
+    });
+    const lines = samples.map(({ command, argv: typed }) => [
+      command.name,
+      ...typed.filter(isUsable),
+    ]);
     const codes = new Set<number | null>();
     const worker = async (): Promise<void> => {
       for (let line = lines.pop(); line !== undefined; line = lines.pop()) {

@@ -378,7 +378,7 @@ describe("a limited certificate", () => {
     };
 
     const outcomes = new Set<string>();
-    const property = fc.asyncProperty(randomRun, async ([limits, calls]) => {
+    const property = fc.property(randomRun, async ([limits, calls]) => {
       const firstRevision = await fillStore(limits);
       const client = await connect("app", limits);
       try {

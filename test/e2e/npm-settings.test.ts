@@ -31,10 +31,7 @@ function listInstallation(npmrc = "", variables: Record<string, string> = {}): s
   return (output.match(/^add .*/gm) ?? []).toSorted();
 }
 
-const listsPackages = parseInt(execFileSync("npm", ["--version"], { encoding: "utf8" })) >= 10;
-if (!listsPackages) console.warn("skipped: the dry runs of npm ci (they need npm 10 or later)");
-
-describe.skipIf(!listsPackages)("npm ci", () => {
+describe("npm ci", () => {
   const OMITTING_SETTINGS: [name: string, value: string][] = [
     ["legacy-peer-deps", "true"],
     ["omit", "dev"],

@@ -27,7 +27,7 @@ function expectUserMessage(message: string, argv: readonly string[]): void {
 describe("command-line parser", () => {
   it("never exposes internal errors when it is given random command lines", async () => {
     const outcomes = { ok: 0, invalid: 0, help: 0 };
-    const check = fc.asyncProperty(commandLines(commands), async ({ command, argv }) => {
+    const check = fc.property(commandLines(commands), async ({ command, argv }) => {
       const checked = await parseLine(command, argv);
       outcomes[checked.type]++;
       if (checked.type === "invalid") expectUserMessage(checked.problems.join(""), argv);

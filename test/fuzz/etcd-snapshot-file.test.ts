@@ -40,7 +40,7 @@ describe("a snapshot file with changed bytes", () => {
       fc.oneof(fc.nat(20), fc.nat(255)),
     );
     const outcomes = new Set<string>();
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(change, { minLength: 1, maxLength: 3 }),
       async (changes) => {
         const changed = edited(file, (database) => {

@@ -31,7 +31,7 @@ describe.each([
   ["GrpcReader", () => new GrpcReader(true), GRPC_TXN],
   ["JsonReader", () => new JsonReader(), Buffer.from(JSON_TXN)],
 ])("%s", (_, createReader, request) => {
-  it("gives the same messages or EtcdError, however corrupt input is split", () => {
+  it("gives the same messages or EtcdError, however corrupt input is split", async () => {
     const readAll = (bytes: Buffer, chunkBytes: number): unknown[] => {
       const reader = createReader();
       const results: unknown[] = [];
@@ -48,7 +48,7 @@ describe.each([
       return results;
     };
     const input = mutationsOf(Buffer.concat([request, request]));
-    fc.assert(
+    await fc.assert(
       fc.property(input, fc.integer({ min: 1, max: 40 }), (bytes, chunkBytes) => {
         expect(readAll(bytes, chunkBytes)).toEqual(readAll(bytes, bytes.length));
       }),
@@ -69,7 +69,7 @@ describe("the etcd listener", () => {
     const input = fc.oneof(mutationsOf(GRPC_CONNECTION), mutationsOf(JSON_CONNECTION));
     const ending = fc.constantFrom("end", "destroy", "resetAndDestroy");
     await fc.assert(
-      fc.asyncProperty(input, fc.nat(6), ending, async (bytes, iterations, close) => {
+      fc.property(input, fc.nat(6), ending, async (bytes, iterations, close) => {
         const { socket } = await fixture.connect(bytes);
         for (let count = 0; count < iterations; count++) await new Promise(setImmediate);
         if (!socket.destroyed) socket[close]();

@@ -73,17 +73,17 @@ describe("a snapshot of the store", () => {
     expect(load([whole, Uint8Array.of(0)])).toThrow(/it continues after its end/);
   });
 
-  it("is rejected if any bytes change", () => {
+  it("is rejected if any bytes change", async () => {
     const property = fc.property(changesOf(whole.length), (changes) => {
       const changed = whole.slice();
       for (const [position, byte] of changes) changed[position] = byte;
       fc.pre(Buffer.compare(changed, whole) !== 0);
       expect(load([changed])).toThrow(InvalidSnapshotError);
     });
-    fc.assert(property, { numRuns: RUNS });
+    await fc.assert(property, { numRuns: RUNS });
   });
 
-  it("is rejected by name, or gives a store that works, if its checksum fits the changes", () => {
+  it("is rejected by name, or gives a store that works, if its checksum fits the changes", async () => {
     const outcomes = new Set<string>();
     const targets = fc.integer({ min: 1, max: blocks.length - 2 });
     const property = fc.property(targets, changesOf(1_000), (target, changes) => {
@@ -106,7 +106,7 @@ describe("a snapshot of the store", () => {
       fixture.apply({ type: "compact", revision: fixture.store.revision });
       expect([fixture.store.dataBytes, fixture.store.historyBytes]).toEqual([0, 0]);
     });
-    fc.assert(property, { numRuns: RUNS });
+    await fc.assert(property, { numRuns: RUNS });
     expect(outcomes.size).toBe(2);
   });
 });

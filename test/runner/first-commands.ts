@@ -4,16 +4,14 @@
  *
  *     bun test/runner/first-commands.ts [--json FILE]
  *
- * The machine has Node.js 18, a proxy, forced colors, a locale that is not installed,
- * NODE_ENV=production, and its own npm settings. With root, its temporary directory is also mounted
- * with noexec.
+ * The machine has a proxy, forced colors, a locale that is not installed, NODE_ENV=production, and
+ * its own npm settings. With root, its temporary directory is also mounted with noexec.
  *
- * RAFT_TEST_OLD_NODE must name the directory into which conda-forge's `nodejs=18` is installed.
  * `npm ci` needs the registry, so this script runs outside Vitest, with the user's variables.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { basename, delimiter, join, resolve } from "node:path";
+import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { basename, delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/base/text.ts";
 import { runScript } from "../support/command-line.ts";
@@ -23,8 +21,6 @@ import { until } from "../support/e2e/wait.ts";
 import { root } from "../support/guides.ts";
 import { testEnvironment } from "./environment.ts";
 import { formatClosingLines, type Outcome } from "./results.ts";
-
-const OLD_NODE_BIN = resolve(process.env["RAFT_TEST_OLD_NODE"] ?? "/nonexistent", "bin");
 
 /** The time that a command may take. It only ends a run that hangs. */
 const TIMEOUT_MS = 30 * 60_000;
@@ -42,9 +38,6 @@ const CONDITIONS = {
  * The npm settings of the machine. They go into npm's global file, because a variable would outrank
  * the project's .npmrc, and because the user's own .npmrc may hold the credentials for the
  * registry.
- *
- * Only npm 11 omits packages with `legacy-peer-deps`, and Node.js 18 comes with npm 10.
- * test/e2e/npm-settings.test.ts therefore also tries that setting, with the developer's npm.
  */
 const NPM_SETTINGS = "legacy-peer-deps=true\nengine-strict=true\n";
 
@@ -79,7 +72,7 @@ class FreshCopy {
     writeFileSync(npmSettingsFile, NPM_SETTINGS);
     // `npm run` adds our own node_modules to the path, which would hide a missing tool.
     const folders = (process.env["PATH"] ?? "").split(delimiter);
-    const PATH = [OLD_NODE_BIN, ...folders.filter((folder) => !folder.includes("node_modules"))];
+    const PATH = folders.filter((folder) => !folder.includes("node_modules"));
     const { XDG_STATE_HOME, XDG_CONFIG_HOME, RAFT_MULTICAST_PORT } = this.fixture.env;
     this.#env = {
       ...Object.fromEntries(Object.entries(process.env).filter(([n]) => !OUR_VARIABLE.test(n))),
@@ -133,12 +126,7 @@ const COMMANDS: Record<string, Check> = {
 
 async function tryCommand(line: string, check: Check): Promise<Outcome> {
   const name = `first-commands > ${line}`;
-  if (!existsSync(join(OLD_NODE_BIN, "node"))) {
-    console.log(`skipped: ${line} (RAFT_TEST_OLD_NODE names no directory with bin/node)`);
-    return { name, state: "skipped" };
-  }
-  const version = spawnSync(join(OLD_NODE_BIN, "node"), ["--version"], { encoding: "utf8" }).stdout;
-  console.log(`$ ${line}    # with Node.js ${version.trim()}`);
+  console.log(`$ ${line}`);
   const copy = new FreshCopy();
   onProcessExit(() => copy.remove());
   try {

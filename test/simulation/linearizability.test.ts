@@ -95,8 +95,8 @@ describe("checkHistory (the linearizability checker), given a valid history", ()
     expect(violationsAfter(4, 5)).toHaveLength(1);
   });
 
-  it("accepts every randomly generated history of a correct log", () => {
-    fc.assert(
+  it("accepts every randomly generated history of a correct log", async () => {
+    await fc.assert(
       fc.property(validHistories(60), (history) => {
         expect(checkHistory(history.operations, history.finalLog)).toEqual([]);
       }),
@@ -106,9 +106,9 @@ describe("checkHistory (the linearizability checker), given a valid history", ()
 });
 
 describe("checkHistory (the linearizability checker), compared with other checkers", () => {
-  it("agrees with a brute-force linearizability check on small valid and mutated histories", () => {
+  it("agrees with a brute-force linearizability check on small valid and mutated histories", async () => {
     const verdicts = { valid: 0, invalid: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         validHistories(5),
         fc.array(historyMutations, { maxLength: 2 }),
@@ -125,9 +125,9 @@ describe("checkHistory (the linearizability checker), compared with other checke
     expect(Math.min(verdicts.valid, verdicts.invalid)).toBeGreaterThan(250);
   });
 
-  it("agrees with the independent checker of the chaos tests on longer histories", () => {
+  it("agrees with the independent checker of the chaos tests on longer histories", async () => {
     let invalidCount = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         validHistories(40),
         fc.array(historyMutations, { maxLength: 1 }),

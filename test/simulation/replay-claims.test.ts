@@ -26,7 +26,7 @@ describe("the replay of a run with random faults", () => {
     expect(findFalseSentences(recordingOf(runs.get(seed)!))).toEqual([]);
   });
 
-  it("is built even if a faulty node reports events that contradict themselves", () => {
+  it("is built even if a faulty node reports events that contradict themselves", async () => {
     const events = [...runs.values()].flat();
     const anyOf = (list: readonly NodeTraceEvent[]) =>
       fc.nat(list.length - 1).map((at) => list[at]!);
@@ -41,6 +41,6 @@ describe("the replay of a run with random faults", () => {
       }));
     const anyEvents = fc.array(fc.oneof(anyEvent, anyMixture), { maxLength: 60, size: "max" });
     const property = fc.property(anyEvents, (mixed) => void buildReplay(recordingOf(mixed)));
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 });

@@ -105,17 +105,17 @@ function expectWellFormed(recording: Recording): void {
 }
 
 describe("the replay of a faulty run", () => {
-  it("shows every receipt after its send, however far the clocks are off", () => {
+  it("shows every receipt after its send, however far the clocks are off", async () => {
     const property = fc.property(anyRun, anySkews, (run, skewsMs) => {
       const events = skew(recordings[run]!.events, skewsMs);
       const order = shownOrder(events);
       expectSameLanes(order, events);
       expect(earlyReceipts(order)).toEqual([]);
     });
-    fc.assert(property, { numRuns: 25 });
+    await fc.assert(property, { numRuns: 25 });
   });
 
-  it("keeps every remaining event and stays well formed if events are missing", () => {
+  it("keeps every remaining event and stays well formed if events are missing", async () => {
     const property = fc.property(anyRun, anySkews, anyGaps, (run, skewsMs, gaps) => {
       const events = skew(withGaps(recordings[run]!.events, gaps), skewsMs);
       const order = shownOrder(events);
@@ -126,10 +126,10 @@ describe("the replay of a faulty run", () => {
       ).toEqual([]);
       expectWellFormed(recordingOf(events));
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 
-  it("shows no follower of a leader before that leader has won, if no send is recorded", () => {
+  it("shows no follower of a leader before that leader has won, if no send is recorded", async () => {
     const property = fc.property(anyRun, anySkews, (run, skewsMs) => {
       const events = recordings[run]!.events.filter(({ type }) => type !== "send");
       const winners = new Set<string>();
@@ -140,7 +140,7 @@ describe("the replay of a faulty run", () => {
         else if (!winners.has(leadership)) expect.fail(`${leadership} has not won yet`);
       }
     });
-    fc.assert(property, { numRuns: 15 });
+    await fc.assert(property, { numRuns: 15 });
   });
 
   it("leaves the times of the simulator's exact clock unchanged", () => {

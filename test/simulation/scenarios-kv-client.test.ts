@@ -321,7 +321,7 @@ describe("client.kv with a string in place of a prefix", () => {
 describe("client.kv with the arguments of the command line", () => {
   it("says where a prefix, a TTL and other options belong", async () => {
     const { sim, kv } = await SimulatedKvFixture.withoutStore();
-    const asPrefix = { prefix: true } as never;
+    const asPrefix: object = { prefix: true };
     for (const [call, message] of [
       [() => kv.get("a/", asPrefix), "as the first argument"],
       [() => kv.delete("a", asPrefix), "as the first argument"],

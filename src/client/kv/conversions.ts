@@ -183,7 +183,9 @@ function checkSelector(keys: KvSelector, rule: Rule): void {
 
 /** Returns the query for a whole list. The caller has checked the options. */
 export function toListQuery(keys: KvPrefix, options: KvListOptions): StoreQuery<"range"> {
-  if (typeof keys === "string") throw barePrefixError(keys);
+  // A JavaScript program can pass anything.
+  const argument: unknown = keys;
+  if (typeof argument === "string") throw barePrefixError(argument);
   checkSelector(keys, PREFIX);
   const { limit = Number.MAX_SAFE_INTEGER, revision = 0, keysOnly } = options;
   return toRangeQuery(narrowRange(toPrefixRange(keys.prefix), options), revision, limit, keysOnly);

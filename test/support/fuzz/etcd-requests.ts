@@ -16,7 +16,7 @@ const TXN = {
   compare: [{ key, target: 4, lease: -(2n ** 62n) }],
   success: [{ requestTxn: { failure: [{ requestRange: { key, limit: 300, keysOnly: true } }] } }],
   failure: [{ requestPut: { key, value: key } }],
-} as never;
+};
 
 /** A nested transaction as a gRPC message. */
 export const GRPC_TXN = encodeGrpcMessage(TxnRequestSchema, TXN);

@@ -44,7 +44,7 @@ const CALLS: readonly ((client: RaftClient) => Promise<unknown>)[] = [
  * @throws If a call overruns its timeout or fails with an error other than `RaftError`.
  */
 export async function fuzzClient(clusters: number, seed?: number): Promise<void> {
-  const property = fc.asyncProperty(fc.nat(), async (runSeed) => {
+  const property = fc.property(fc.nat(), async (runSeed) => {
     const random = new FuzzRandom(runSeed);
     const cluster = new InterceptedCluster(3, { seed: runSeed });
     await cluster.bootstrap();

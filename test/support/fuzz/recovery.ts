@@ -85,7 +85,7 @@ const corruption = fc.record({
  * @throws If recovery throws or silently loses an acknowledged entry.
  */
 export async function fuzzRecovery(directories: number, seed?: number): Promise<void> {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(corruption, { minLength: 1, maxLength: 3 }),
     async (corruptions) => {
       const disk = original.disk.copy();

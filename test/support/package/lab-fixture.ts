@@ -281,23 +281,21 @@ function highestTerm(lines: readonly string[]): number {
 
 /** Removes the alignment, and the values that depend on the machine or on the timing. */
 function withoutVaryingParts(line: string): string {
-  return (
-    line
-      .trim()
-      .replaceAll(/ +/g, " ")
-      .replace(/^\d\d:\d\d:\d\d /, "CLOCK ")
-      // The table omits columns that do not fit, and has only the measurements taken so far.
-      .replace(/^(ID ROLE .* LAG)( CONTACT| RTT| FSYNC)*/, "$1")
-      .replaceAll(/\b\d+(\.\d+)? ?(ms|s)\b/g, "TIME")
-      .replaceAll(/\b\d+(\.\d+){3}:\d+/g, "ADDRESS")
-      .replace(new RegExp(` (lab-07|${RegExp.escape(hostname())})$`), " HOST")
-      .replace(/ ADDRESS HOST$/, " HOST")
-      .replace(/^(\d [a-z]+( [\d-]+){4})( TIME| -)*/, "$1")
-      // The row of an unreachable node shows what it last reported, which may be out of date.
-      .replace(/^(\d unreachable) .*/, "$1")
-      // Both followers may respond before the leader has synced its own copy.
-      .replace(/stored on nodes 1, 2 and 3$/, "stored on nodes 1 and 2")
-  );
+  return line
+    .trim()
+    .replaceAll(/ +/g, " ")
+    .replace(/^\d\d:\d\d:\d\d /, "CLOCK ")
+    // The table omits columns that do not fit, and has only the measurements taken so far.
+    .replace(/^(ID ROLE .* LAG)( CONTACT| RTT| FSYNC)*/, "$1")
+    .replaceAll(/\b\d+(\.\d+)? ?(ms|s)\b/g, "TIME")
+    .replaceAll(/\b\d+(\.\d+){3}:\d+/g, "ADDRESS")
+    .replace(new RegExp(` (lab-07|${RegExp.escape(hostname())})$`), " HOST")
+    .replace(/ ADDRESS HOST$/, " HOST")
+    .replace(/^(\d [a-z]+( [\d-]+){4})( TIME| -)*/, "$1")
+    // The row of an unreachable node shows what it last reported, which may be out of date.
+    .replace(/^(\d unreachable) .*/, "$1")
+    // Both followers may respond before the leader has synced its own copy.
+    .replace(/stored on nodes 1, 2 and 3$/, "stored on nodes 1 and 2");
 }
 
 /** Replaces the node IDs with N, and sorts the rows of a status table. */

@@ -1,6 +1,6 @@
 /** Rules against overlong lines and against leftovers that should never be committed. */
 
-import { findUndeclaredPeers, withoutOptionalEngines } from "../../../build/lockfile.ts";
+import { findUndeclaredPeers } from "../../../build/lockfile.ts";
 import { type Files, forEachFile, type Rule } from "./rule.ts";
 import { findAll, stripCommentsAndStrings } from "./source-text.ts";
 
@@ -50,13 +50,11 @@ export const HYGIENE_RULES: readonly Rule[] = [
     title: "package.json pins every dependency to an exact version",
     check: forEachFile(/^package\.json$/, (text) => {
       const manifest = JSON.parse(text) as Record<string, Record<string, string>>;
-      return (
-        Object.entries({ ...manifest["dependencies"], ...manifest["devDependencies"] })
-          .filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))
-          // A user may install the tarballs of `npm run packages` in the checkout itself.
-          .filter(([, version]) => !version.startsWith("file:"))
-          .map(([name, version]) => `${name} has version ${version}`)
-      );
+      return Object.entries({ ...manifest["dependencies"], ...manifest["devDependencies"] })
+        .filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))
+        // A user may install the tarballs of `npm run packages` in the checkout itself.
+        .filter(([, version]) => !version.startsWith("file:"))
+        .map(([name, version]) => `${name} has version ${version}`);
     }),
     invalid: [
       { "package.json": '{ "dependencies": { "a": "^1.0.0" } }' },
@@ -71,25 +69,6 @@ export const HYGIENE_RULES: readonly Rule[] = [
     ),
     invalid: [{ "package-lock.json": '{ "resolved": "https://example.com/a.tgz" }' }],
     valid: [{ "package-lock.json": '{ "version": "1.0.0", "resolved": "file:b.tgz" }' }],
-  },
-  {
-    title: "the lockfile lets every version of Node.js install the optional packages",
-    check: forEachFile(/^package-lock\.json$/, (text) => {
-      const { changed } = withoutOptionalEngines(text);
-      if (changed.length === 0) return [];
-      return [
-        `npm would silently omit optional packages on some versions of Node.js, because they have "engines": ${changed.join(", ")}\nTo delete those fields:\n    npm run fix`,
-      ];
-    }),
-    invalid: [
-      { "package-lock.json": '{ "packages": { "a": { "optional": true, "engines": {} } } }' },
-    ],
-    valid: [
-      {
-        "package-lock.json":
-          '{ "packages": { "a": { "optional": true }, "b": { "engines": {} } } }',
-      },
-    ],
   },
   {
     title: "no required package is only a peer dependency",

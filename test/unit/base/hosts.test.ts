@@ -16,8 +16,8 @@ import {
 } from "../../../src/base/hosts.ts";
 
 describe("isIpv4", () => {
-  it("accepts only four dot-separated numbers from 0 to 255", () => {
-    fc.assert(fc.property(fc.ipV4(), (address) => isIpv4(address)));
+  it("accepts only four dot-separated numbers from 0 to 255", async () => {
+    await fc.assert(fc.property(fc.ipV4(), (address) => isIpv4(address)));
     for (const text of [
       "",
       "1.2.3",
@@ -55,9 +55,9 @@ describe("parseIp", () => {
     expect(["::ffff:127.0.0.1", "::FFFF:7f00:1"].map(parseIp)).toEqual([null, null]);
   });
 
-  it("keeps the bytes of an IPv6 address, wherever its zeros are", () => {
+  it("keeps the bytes of an IPv6 address, wherever its zeros are", async () => {
     const bytes = fc.array(fc.constantFrom(0, 0, 0, 1, 0xab), { minLength: 15, maxLength: 15 });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (rest) => {
         const all = Uint8Array.of(0x20, ...rest);
         const address = Buffer.from(all).toString("hex").match(/.{4}/g)!.join(":");
@@ -105,8 +105,8 @@ describe("parseAddress", () => {
     expect(parseAddress("2001:db8::1:7401")).toBeNull();
   });
 
-  it("parses the output of formatAddress, and rejects malformed addresses", () => {
-    fc.assert(
+  it("parses the output of formatAddress, and rejects malformed addresses", async () => {
+    await fc.assert(
       fc.property(fc.ipV4(), fc.integer({ min: 1, max: 65_535 }), (host, port) => {
         expect(parseAddress(formatAddress({ host, port }))).toEqual({ host, port });
       }),

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { readId } from "../../../src/base/ids.ts";
 
 describe("readId", () => {
-  it("returns the 16-byte ID at any offset of a buffer as a hex string", () => {
+  it("returns the 16-byte ID at any offset of a buffer as a hex string", async () => {
     // With only four possible values per byte, many IDs repeat or collide in the cache of `readId`.
     const byte = fc.constantFrom(0, 1, 0x80, 0xff);
     const bytes = fc.uint8Array({ minLength: 16, maxLength: 60 });
@@ -14,7 +14,7 @@ describe("readId", () => {
       bytes,
       narrow.map((list) => Uint8Array.from(list)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(buffers, fc.nat(44)), { maxLength: 60 }), (reads) => {
         for (const [list, requestedOffset] of reads) {
           const offset = Math.min(requestedOffset, list.length - 16);

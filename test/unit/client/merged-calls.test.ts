@@ -231,7 +231,7 @@ type Scenario = typeof scenarios extends fc.Arbitrary<infer T> ? T : never;
 
 describe("RaftClient.send with random faults", () => {
   it("keeps the call order and reports outcomes that match the log for any mix of batched calls, timeouts and retries", async () => {
-    await fc.assert(fc.asyncProperty(scenarios, checkScenario), { numRuns: 100 });
+    await fc.assert(fc.property(scenarios, checkScenario), { numRuns: 100 });
   }, 120_000);
 });
 

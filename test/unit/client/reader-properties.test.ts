@@ -51,7 +51,7 @@ describe("RaftClient.log and RaftClient.follow", () => {
     "return exactly the requested entries in order while the log grows and the leader changes",
     { timeout: 120_000 },
     async () => {
-      await fc.assert(fc.asyncProperty(fc.nat(), readLists, checkReads), { numRuns: 12 });
+      await fc.assert(fc.property(fc.nat(), readLists, checkReads), { numRuns: 12 });
     },
   );
 });

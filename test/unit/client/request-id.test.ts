@@ -11,12 +11,12 @@ import { systemEntropy } from "../../../src/base/os/entropy.ts";
 import { SIMILAR_NAMES } from "../../support/similar-names.ts";
 
 describe("parseRequestId", () => {
-  it("is the inverse of formatRequestId for every request ID", () => {
+  it("is the inverse of formatRequestId for every request ID", async () => {
     const position = fc.oneof(
       fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
       fc.constantFrom(1, 35, 36, 2 ** 32, 36 ** 10 - 1, 36 ** 10, Number.MAX_SAFE_INTEGER),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(position, position, (firstSequence, sessionStartIndex) => {
         const id = { clientId: generateClientId(systemEntropy), firstSequence, sessionStartIndex };
         expect(parseRequestId(formatRequestId(id))).toEqual(id);

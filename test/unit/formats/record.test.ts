@@ -1,6 +1,6 @@
 /** Tests the encoding and verification of log records. */
 
-import { array, assert as check, constantFrom, nat, oneof, property, uint8Array } from "fast-check";
+import * as fc from "fast-check";
 import { unpack } from "msgpackr/unpack";
 import { describe, expect, it } from "vitest";
 import { MAX_ENTRY_BYTES } from "../../../src/base/limits.ts";
@@ -46,13 +46,13 @@ describe("the encoding of log records", () => {
     ]);
   });
 
-  it("round-trips every header field and payloads of any size", () => {
-    const sizes = array(oneof(nat(300), constantFrom(0, 255, 256, 65_535, 65_536)), {
+  it("round-trips every header field and payloads of any size", async () => {
+    const sizes = fc.array(fc.oneof(fc.nat(300), fc.constantFrom(0, 255, 256, 65_535, 65_536)), {
       minLength: 1,
       maxLength: 6,
     });
-    check(
-      property(sizes, (lengths) => {
+    await fc.assert(
+      fc.property(sizes, (lengths) => {
         const payloads = lengths.map((length, i) => new Uint8Array(length).fill(i + 1));
         const array = encodePayloads(payloads);
         expect(checkPayloads(array, MAX_ENTRY_BYTES)).toBe(lengths.length);
@@ -85,10 +85,10 @@ describe("the encoding of log records", () => {
     });
   });
 
-  it("rejects an all-zero header, and never throws when it decodes random bytes", () => {
+  it("rejects an all-zero header, and never throws when it decodes random bytes", async () => {
     expect(typeof readRecordHeader(new Uint8Array(4_096), 0)).toBe("string");
-    check(
-      property(uint8Array({ maxLength: 200 }), (bytes) => {
+    await fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         readRecordHeader(bytes, 0);
         verifyRecords(bytes, 0, 1);
         checkPayloads(bytes, 100);

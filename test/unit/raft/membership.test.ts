@@ -68,7 +68,7 @@ describe("changeMembers", () => {
     expect(changeMembers(before, { type: "demote", id: 4 })).toEqual({ members });
   });
 
-  it("changes at most one voter per step, for any sequence of changes", () => {
+  it("changes at most one voter per step, for any sequence of changes", async () => {
     const id = fc.oneof(
       fc.integer({ min: 1, max: 6 }),
       fc.integer({ min: MAX_MEMBERS - 1, max: MAX_MEMBERS + 2 }),
@@ -86,7 +86,7 @@ describe("changeMembers", () => {
         id,
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(voters, fc.array(change, { maxLength: 40, size: "max" }), (count, changes) => {
         let members: readonly Member[] = membersOf(
           Array.from({ length: count }, (_, at) => at + 1),

@@ -104,7 +104,7 @@ describe("formatCommandLabel", () => {
     expect(formatCommandLabel(Uint8Array.of(1))).toBe("unreadable command");
   });
 
-  it("returns one short and printable line for a corrupted command", () => {
+  it("returns one short and printable line for a corrupted command", async () => {
     const commands = STORE_COMMANDS.map(([, each]) => each);
     const edits = fc.array(fc.tuple(fc.nat(36), fc.nat(255)));
     const property = fc.property(fc.constantFrom(...commands), edits, (command, changes) => {
@@ -113,6 +113,6 @@ describe("formatCommandLabel", () => {
       const text = formatCommandLabel(payload);
       return text.length <= MAX_LABEL_BYTES && text === printable(text) && text.isWellFormed();
     });
-    fc.assert(property, { numRuns: 2_000 });
+    await fc.assert(property, { numRuns: 2_000 });
   });
 });

@@ -14,13 +14,13 @@ const putsOf = (...sizes: number[]) =>
   sizes.map((size, n) => ({ put: Buffer.from(`k${n}`), value: Buffer.alloc(size) }));
 
 describe("parseKeyList", () => {
-  it("returns the bytes of any key and value that `kv list --json` prints", () => {
+  it("returns the bytes of any key and value that `kv list --json` prints", async () => {
     const text = fc.string({ unit: "binary" }).map((each) => Buffer.from(each));
     const bytes = fc.oneof(
       text,
       fc.uint8Array().map((each) => Buffer.from(each)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, (put, value) => {
         fc.pre(put.length > 0);
         const keys = [{ ...fieldJson("key", put), ...fieldJson("value", value), lease: null }];

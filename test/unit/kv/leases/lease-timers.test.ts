@@ -26,13 +26,13 @@ function catchUp(timers: LeaseTimers, nowMs: number): number {
 }
 
 describe("LeaseTimers", () => {
-  it("behaves as if each grace period changed all timers at once", () => {
+  it("behaves as if each grace period changed all timers at once", async () => {
     const step = fc.record({
       action: fc.constantFrom("set", "set without grace", "cancel", "grant", "advance"),
       id: fc.bigInt(1n, 4n),
       ms: fc.integer({ min: 0, max: 30 }).map((count) => count * 100),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
         const timers = new LeaseTimers();
         const model = new Map<bigint, { ttlEndMs: number; graceMs: number | null }>();

@@ -13,7 +13,7 @@ function search(index: IntervalIndex<KeyInterval>, key: string): KeyInterval[] {
 }
 
 describe("IntervalIndex", () => {
-  it("finds exactly the intervals that contain a key, also after deletions", () => {
+  it("finds exactly the intervals that contain a key, also after deletions", async () => {
     const key = fc.string({ unit: fc.constantFrom("\0", "\x01", "a", "b", "\xff"), maxLength: 3 });
     const interval = fc
       .tuple(key, key)
@@ -31,7 +31,7 @@ describe("IntervalIndex", () => {
         );
       }
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
   it("does not examine the intervals of other keys and prefixes", () => {

@@ -175,7 +175,7 @@ describe("a watch of past events", () => {
     );
     const steps = fc.array(step, { maxLength: 25, size: "max" });
     const watches = fc.array(randomWatch, { minLength: 12, maxLength: 12 });
-    const property = fc.asyncProperty(steps, watches, async (allSteps, allWatches) => {
+    const property = fc.property(steps, watches, async (allSteps, allWatches) => {
       const history = new History();
       for (const each of allSteps)
         if (each === "restart") history.fixture.reload();
@@ -201,7 +201,7 @@ describe("a watch of past events", () => {
   it("finds the only put of its key, wherever the leaves of the index have split", async () => {
     const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
     const randomOrder = fc.shuffledSubarray(keys, { minLength: keys.length });
-    const property = fc.asyncProperty(randomOrder, async (order) => {
+    const property = fc.property(randomOrder, async (order) => {
       const fixture = new StoreFixture({}, TINY_LAYOUT);
       for (const key of order) fixture.put(key);
       for (const key of keys) {
@@ -214,7 +214,7 @@ describe("a watch of past events", () => {
 });
 
 describe("the watches of etcd's protocol", () => {
-  it("report what a plain scan finds, or end as compacted, whenever their clients read", () => {
+  it("report what a plain scan finds, or end as compacted, whenever their clients read", async () => {
     const step = fc.oneof(
       { arbitrary: randomWrites, weight: 4 },
       {
@@ -284,7 +284,7 @@ describe("the watches of etcd's protocol", () => {
         expect(isCanceled && request.startRevision >= store.compactRevision).toBe(false);
       }
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it.each(["new", "past"])(

@@ -35,9 +35,9 @@ function createStore(keys: number): StoreFixture {
 }
 
 describe("a deferred result", () => {
-  it("equals the model's after any later commands, unless they compact its revisions", () => {
+  it("equals the model's after any later commands, unless they compact its revisions", async () => {
     let evaluatedCount = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(randomCommand, { maxLength: 40, size: "max" }), (commands) => {
         const fixture = new StoreFixture();
         const model = new StoreModel(SIZE_LIMITS);

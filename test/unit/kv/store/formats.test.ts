@@ -154,10 +154,10 @@ const GOLDEN_SNAPSHOT: SnapshotBlock[] = [
 ];
 
 describe("the binary encoding", () => {
-  it("preserves every safe integer, lease ID and byte array", () => {
+  it("preserves every safe integer, lease ID and byte array", async () => {
     const leaseId = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const array = fc.uint8Array({ maxLength: 600, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), array, leaseId, (integer, content, id) => {
         const writer = new BinaryWriter();
         writer.integer(integer);

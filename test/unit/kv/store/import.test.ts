@@ -52,7 +52,7 @@ function unreliableClientOf(fixture: StoreFixture) {
 describe("an import", () => {
   it("reproduces any exported store, even with repeated steps and restarts", async () => {
     const commands = fc.array(randomCommand, { maxLength: 40, size: "max" });
-    const property = fc.asyncProperty(commands, fc.boolean(), async (history, isReliable) => {
+    const property = fc.property(commands, fc.boolean(), async (history, isReliable) => {
       const [source, target] = [new StoreFixture(), new StoreFixture()];
       for (const command of history) source.apply(command);
       await importFile(

@@ -15,7 +15,7 @@ const rangeOf = (from: number, to: number) => deleteRequest(nameOf(from), nameOf
 const namesOf = (kvs: Iterable<KeyValue>) => Array.from(kvs, ({ key }) => toKeyString(key));
 
 describe("a key space with many keys", () => {
-  it("counts and lists like an array while runs of keys are added, deleted and compacted", () => {
+  it("counts and lists like an array while runs of keys are added, deleted and compacted", async () => {
     const position = fc.noBias(fc.nat(KEY_COUNT));
     const step = fc.tuple(
       fc.boolean(),
@@ -26,7 +26,7 @@ describe("a key space with many keys", () => {
       position,
     );
     const names = Array.from({ length: KEY_COUNT }, (_, number) => nameOf(number));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 20 }), (steps) => {
         const keys = new KeySpace();
         const present = new Set<string>();

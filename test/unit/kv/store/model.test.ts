@@ -18,8 +18,8 @@ const randomLimits = fc.constantFrom(SMALL_LIMITS, SIZE_LIMITS);
 const randomSteps = fc.array(fc.tuple(randomCommand, randomRange), { maxLength: 60, size: "max" });
 
 describe("the store", () => {
-  it("has the same results, events, leases and sizes as the model", () => {
-    fc.assert(
+  it("has the same results, events, leases and sizes as the model", async () => {
+    await fc.assert(
       fc.property(randomLimits, randomSteps, (limits, steps) => {
         const fixture = new StoreFixture(limits, TINY_LAYOUT);
         const { store } = fixture;
@@ -57,8 +57,8 @@ describe("the store", () => {
     );
   });
 
-  it("behaves identically if it is restored from a snapshot after every command", () => {
-    fc.assert(
+  it("behaves identically if it is restored from a snapshot after every command", async () => {
+    await fc.assert(
       fc.property(randomLimits, randomSteps, (limits, steps) => {
         const [original, restored] = [false, true].map((reloads) => {
           const fixture = new StoreFixture(limits);

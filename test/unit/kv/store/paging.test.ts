@@ -48,7 +48,7 @@ function countVisits(method: "read" | "modRevision", read: () => void): number {
 }
 
 describe("readPage", () => {
-  it("returns the keys and counts of a plain list while pagers, writes and compactions alternate", () => {
+  it("returns the keys and counts of a plain list while pagers, writes and compactions alternate", async () => {
     const position = fc.noBias(fc.nat(60));
     const write = fc.record({
       type: fc.constantFrom("put", "put", "delete"),
@@ -69,7 +69,7 @@ describe("readPage", () => {
       { arbitrary: write, weight: 8 },
       fc.record({ type: fc.constant("compact"), age: fc.nat(5) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 150, maxLength: 150 }), (steps) => {
         const keys = new KeySpace({ ...DEFAULT_LAYOUT, leafEntries: 2 });
         const states = new Map<number, readonly string[]>([[1, []]]);

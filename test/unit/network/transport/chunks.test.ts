@@ -81,7 +81,7 @@ function createChunkFixture(initialWindowBytes?: number, shared = createFlowCont
 }
 
 describe("sending a large message in chunks", () => {
-  it("delivers each message intact and exactly once despite loss, duplication and reordering", () => {
+  it("delivers each message intact and exactly once despite loss, duplication and reordering", async () => {
     const offset = fc.integer({ min: -1, max: 1 });
     const anySize = fc.record({
       chunkCount: fc.constant(0),
@@ -103,7 +103,7 @@ describe("sending a large message in chunks", () => {
       loss: fc.constantFrom(0, 0.1, 0.3, 0.6),
       copies: fc.constantFrom(1, 2),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(faults, ({ seed, sizes, chunkBytes, loss, copies }) => {
         const random = seededRandom(seed);
         const frames = sizes.map(({ chunkCount, bytes }, i) =>

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/network/transport/replay-window.ts";
 
 describe("ReplayWindow", () => {
-  it("rejects a datagram that is a duplicate or is older than the window", () => {
+  it("rejects a datagram that is a duplicate or is older than the window", async () => {
     // Generate each counter at a distance from the highest counter so far. Many distances are near
     // the boundary of a 32-bit word of the bitmap, or near the end of the window.
     const edge = fc.constantFrom(
@@ -30,7 +30,7 @@ describe("ReplayWindow", () => {
       size: "max",
     });
     const starts = fc.constantFrom(0, 2 ** 31 - 9_000, 2 ** 32 - 9_000, 2 ** 48);
-    fc.assert(
+    await fc.assert(
       fc.property(starts, steps, (start, moves) => {
         const window = new ReplayWindow();
         const seen = new Set<number>();

@@ -8,8 +8,8 @@ import { EvictionOrder } from "../../../../src/service/tls/eviction-order.ts";
 const STEPS = fc.array(fc.oneof(fc.constantFrom("a", "b", "c"), fc.nat()), { size: "medium" });
 
 describe("EvictionOrder", () => {
-  it("chooses the newest handshake of the host that has had the most for the longest time", () => {
-    fc.assert(
+  it("chooses the newest handshake of the host that has had the most for the longest time", async () => {
+    await fc.assert(
       fc.property(STEPS, (steps) => {
         const order = new EvictionOrder<object>();
         const open: { host: string }[] = [];

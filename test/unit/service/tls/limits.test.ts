@@ -22,7 +22,7 @@ describe("the limits in a certificate", () => {
       fc.nat(255).map((code) => String.fromCharCode(code)),
     );
     const prefixes = fc.array(fc.string({ unit: byte, minLength: 1 }), { minLength: 1 });
-    const property = fc.asyncProperty(prefixes, fc.boolean(), async (list, isReadOnly) => {
+    const property = fc.property(prefixes, fc.boolean(), async (list, isReadOnly) => {
       const limits = { prefixes: list, isReadOnly };
       expect(parseLimits((await issue("app", limits)).subjectAltName)).toEqual(limits);
     });

@@ -70,13 +70,14 @@ describe("a backup of a trimmed log", () => {
     expect(loadKeys(log)).toEqual(["a=2", "b=3"]);
   });
 
-  it("restores the cluster's store or reports it as incomplete, wherever it starts and ends", () => {
+  it("restores the cluster's store or reports it as incomplete, wherever it starts and ends", async () => {
     const seen = { unused: 0, complete: 0, incomplete: 0, clearedMeanwhile: 0 };
     const steps = fc.array(fc.constantFrom(...STEPS), { maxLength: 40, size: "max" });
-    const choices = fc.infiniteStream(fc.noBias(fc.nat()));
-    fc.assert(
+    const choices = fc.iterator(fc.noBias(fc.nat()), { minLength: Infinity });
+    await fc.assert(
       fc.property(steps, choices, (script, stream) => {
-        const between = (min: number, max: number) => min + (stream.next().value % (max - min + 1));
+        const between = (min: number, max: number) =>
+          min + (stream.next().value! % (max - min + 1));
         const history = createHistory(script);
         const disk = new FakeDisk();
         // The log is trimmed at most as far as the leader allows. The state is read after that.

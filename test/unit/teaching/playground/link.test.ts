@@ -26,9 +26,9 @@ function linkWith(...texts: string[]): Link {
 }
 
 describe("parseLink", () => {
-  it("restores any entry from a URL, and from a command that needs no quotes", () => {
+  it("restores any entry from a URL, and from a command that needs no quotes", async () => {
     const texts = fc.oneof(fc.string(), fc.string({ unit: "grapheme" }));
-    fc.assert(
+    await fc.assert(
       fc.property(
         texts.filter((text) => findTextProblem(text) === null),
         (text) => {
@@ -43,8 +43,8 @@ describe("parseLink", () => {
     );
   });
 
-  it("restores any set of switches, which only a link can repeat", () => {
-    fc.assert(
+  it("restores any set of switches, which only a link can repeat", async () => {
+    await fc.assert(
       fc.property(fc.subarray([...RULE_NAMES], { minLength: 1 }), (rulesOff) => {
         const run = { ...linkWith().run, rulesOff };
         const argument = formatCommand(run, "0123abcd").split("--replay ")[1]!;
@@ -53,8 +53,8 @@ describe("parseLink", () => {
     );
   });
 
-  it("restores the run before a flip, whatever its switches and actions", () => {
-    fc.assert(
+  it("restores the run before a flip, whatever its switches and actions", async () => {
+    await fc.assert(
       fc.property(fc.subarray([...RULE_NAMES]), fc.subarray(["a&b", "c/d"]), (rulesOff, texts) => {
         const link = { ...linkWith("e"), before: { ...linkWith(...texts).run, rulesOff } };
         expect(parseLink(formatFragment(link))).toEqual({ ok: true, value: link });

@@ -380,7 +380,7 @@ describe("a client that does not read", () => {
     expect(client.isPaused).toBe(false);
   });
 
-  it("receives every event once and in order, whenever it reads", () => {
+  it("receives every event once and in order, whenever it reads", async () => {
     const key = fc.constantFrom("a", "b", "c");
     const step = fc.oneof(
       fc.record({ keys: fc.uniqueArray(key, { minLength: 1 }) }),
@@ -413,7 +413,7 @@ describe("a client that does not read", () => {
         expect(own.flatMap(({ events }) => events.map(({ kv }) => kv))).toEqual(expected);
       }
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });
 

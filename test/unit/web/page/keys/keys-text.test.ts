@@ -31,7 +31,7 @@ describe("the text of keys and values", () => {
     },
   );
 
-  it("converts any bytes to visible text and back", () => {
+  it("converts any bytes to visible text and back", async () => {
     const unit = fc.constantFrom(
       "\\",
       "x41",
@@ -58,7 +58,7 @@ describe("the text of keys and values", () => {
         if (text !== null) expect(parseText({ text, isEscaped: true })).toBe(data);
       }
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
   it.each(["a\\", "\\x4", "\\q", "\\\n"])("rejects the invalid escape in %j", (text) => {

@@ -50,8 +50,8 @@ function startOpening(key: Key, nonce: Uint8Array, sealed: Buffer, headerBytes: 
 }
 
 describe("the browser adapter", () => {
-  it("computes the CRC-32 of node:zlib", () => {
-    fc.assert(
+  it("computes the CRC-32 of node:zlib", async () => {
+    await fc.assert(
       fc.property(data, fc.nat(0xffff_ffff), (input, previous) => {
         expect(crc32(input)).toBe(zlib.crc32(input));
         expect(crc32(input, previous)).toBe(zlib.crc32(input, previous));
@@ -59,8 +59,8 @@ describe("the browser adapter", () => {
     );
   });
 
-  it("computes the SHA-256 of node:crypto", () => {
-    fc.assert(
+  it("computes the SHA-256 of node:crypto", async () => {
+    await fc.assert(
       fc.property(data, (input) => {
         const expected = native.createHash("sha256").update(input).digest();
         expect(adapter.createHash("sha256").update(input).digest()).toEqual(expected);
@@ -69,8 +69,8 @@ describe("the browser adapter", () => {
     );
   });
 
-  it("derives the keys of node:crypto, even if the caller has overwritten an earlier result", () => {
-    fc.assert(
+  it("derives the keys of node:crypto, even if the caller has overwritten an earlier result", async () => {
+    await fc.assert(
       fc.property(bytes(32, 96), data, data, (secret, salt, info) => {
         for (const length of [16, 64, 16]) {
           const expected = new Uint8Array(native.hkdfSync("sha256", secret, salt, info, length));
@@ -82,8 +82,8 @@ describe("the browser adapter", () => {
     );
   });
 
-  it("computes the X25519 public keys and secrets of node:crypto", () => {
-    fc.assert(
+  it("computes the X25519 public keys and secrets of node:crypto", async () => {
+    await fc.assert(
       fc.property(bytes(32), bytes(32), bytes(32), (own, first, second) => {
         const pair = keyPairFrom(own);
         const key = pair.privateKey.export({ format: "der", type: "pkcs8" });
@@ -110,8 +110,8 @@ describe("the browser adapter", () => {
     expect(() => adapter.diffieHellman({ privateKey, publicKey })).toThrow(/invalid/);
   });
 
-  it("encrypts and decrypts like node:crypto, with several messages per key", () => {
-    fc.assert(
+  it("encrypts and decrypts like node:crypto, with several messages per key", async () => {
+    await fc.assert(
       fc.property(
         bytes(32),
         fc.boolean(),
@@ -131,8 +131,8 @@ describe("the browser adapter", () => {
     );
   });
 
-  it("rejects a message with any flipped bit, but only in final()", () => {
-    fc.assert(
+  it("rejects a message with any flipped bit, but only in final()", async () => {
+    await fc.assert(
       fc.property(bytes(32), messages, fc.nat(), (raw, { nonce, header, body }, bit) => {
         const key = adapter.createSecretKey(raw);
         const sealed = seal(adapter.createCipheriv(CIPHER, key, nonce), header, body);
