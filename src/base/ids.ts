@@ -15,7 +15,6 @@ export const ID_BYTES = 16;
 
 const cachedWords = new Int32Array(CACHE_SLOTS * WORDS_PER_ID);
 const cachedTexts: (string | undefined)[] = Array.from({ length: CACHE_SLOTS }, () => undefined);
-const HEX_BY_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
 /** Returns the 16 bytes at `offset` as 32 lowercase hex digits. The caller checks the bounds. */
 export function readId(bytes: Uint8Array, offset: number): string {
@@ -34,7 +33,7 @@ export function readId(bytes: Uint8Array, offset: number): string {
     const cached = cachedTexts[slot];
     if (isSame && cached !== undefined) return cached;
   }
-  const text = toHex(bytes, offset);
+  const text = bytes.subarray(offset, offset + ID_BYTES).toHex();
   const wordIndex = newerSlot * WORDS_PER_ID;
   cachedWords.copyWithin(wordIndex + WORDS_PER_ID, wordIndex, wordIndex + WORDS_PER_ID);
   cachedTexts[newerSlot + 1] = cachedTexts[newerSlot];
@@ -62,12 +61,6 @@ export function writeId(bytes: Uint8Array, offset: number, text: string): void {
 function hexDigitAt(text: string, offset: number): number {
   const code = text.charCodeAt(offset);
   return code <= 57 ? code - 48 : (code | 32) - 87;
-}
-
-function toHex(bytes: Uint8Array, offset: number): string {
-  let text = "";
-  for (let byte = offset; byte < offset + ID_BYTES; byte++) text += HEX_BY_BYTE[bytes[byte]!]!;
-  return text;
 }
 
 function wordAt(bytes: Uint8Array, offset: number): number {

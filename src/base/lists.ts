@@ -1,4 +1,4 @@
-/** Functions that format, group and search lists. */
+/** Functions that format and search lists. */
 
 import type { NodeId } from "./types.ts";
 
@@ -14,18 +14,6 @@ export function formatList(
 /** Formats node IDs for a message: "node 3" or "nodes 2 and 3". */
 export function formatNodes(ids: readonly NodeId[], conjunction: "and" | "or" = "and"): string {
   return ids.length === 1 ? `node ${ids[0] ?? ""}` : `nodes ${formatList(ids, conjunction)}`;
-}
-
-/** Groups items by key, preserving their order. Replaces `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
-  const groups = new Map<K, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
 }
 
 /**

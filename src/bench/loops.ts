@@ -48,9 +48,7 @@ export abstract class Loop {
   readonly #sendOptions: { readonly timeoutMs: number };
   readonly #pauses = new PauseTracker();
   #failure: Error | null = null;
-  // The benchmark also runs this class in Node.js 20, which lacks `Promise.withResolvers`.
-  #finish!: () => void;
-  readonly #finished = new Promise<void>((resolve) => (this.#finish = resolve));
+  readonly #finished = Promise.withResolvers<void>();
 
   constructor(options: LoadOptions, tracker: EntryTracker) {
     this.options = options;
@@ -76,7 +74,7 @@ export abstract class Loop {
     this.fromMs = startMs + warmUpMs;
     this.untilMs = this.fromMs + measureMs;
     this.startSending(startMs);
-    await this.#finished;
+    await this.#finished.promise;
     return this.#stats();
   }
 
@@ -90,7 +88,7 @@ export abstract class Loop {
   }
 
   protected maybeFinish(): void {
-    if (this.inFlight === 0 && this.isDoneSending) this.#finish();
+    if (this.inFlight === 0 && this.isDoneSending) this.#finished.resolve();
   }
 
   protected createSlot(target: LoadTarget): Slot {

@@ -1,6 +1,5 @@
 /** Groups discovered nodes into clusters, for `raft clusters` and for error messages. */
 
-import { groupBy } from "../base/lists.ts";
 import { type Beacon, relativeVersion } from "../network/discovery/beacon.ts";
 import type { DiscoveredNode } from "../network/discovery/discovered-nodes.ts";
 import { hasKeyTag, type ClusterKey } from "../network/transport/key.ts";
@@ -34,7 +33,7 @@ export function groupByCluster(
 function splitByClusterId(
   discovered: readonly DiscoveredNode[],
 ): readonly (readonly DiscoveredNode[])[] {
-  const groups = groupBy(discovered, ({ beacon }) => beacon.clusterId);
+  const groups = Map.groupBy(discovered, ({ beacon }) => beacon.clusterId);
   return groups.size - Number(groups.has(null)) > 1 ? [...groups.values()] : [discovered];
 }
 

@@ -13,7 +13,6 @@
 import { createHash } from "node:crypto";
 import type { LogIndex } from "../base/types.ts";
 import type { Entropy } from "../base/os/entropy.ts";
-import { toHex } from "../network/transport/bytes.ts";
 
 /** The identity of an append: its session, and its position in that session. */
 export interface SessionPosition {
@@ -39,7 +38,9 @@ const GENERATED_ID_PATTERN = new RegExp(
 
 /** Returns a random client ID for a new session. */
 export function generateClientId(entropy: Entropy): string {
-  return toHex(entropy(CLIENT_ID_HEX_DIGITS / 2)).padEnd(32, "0");
+  return entropy(CLIENT_ID_HEX_DIGITS / 2)
+    .toHex()
+    .padEnd(32, "0");
 }
 
 /**

@@ -1,6 +1,5 @@
 /** Merges the diagnostics of several nodes that have the same problem. Performs no I/O. */
 
-import { groupBy } from "../base/lists.ts";
 import type { Diagnostic } from "./diagnostics.ts";
 
 /** The fields in which two diagnostics of the same problem can differ. */
@@ -15,7 +14,7 @@ const PER_NODE_FIELDS: ReadonlySet<string> = new Set([
 
 /** Replaces diagnostics that differ only in their nodes with one that names all of those nodes. */
 export function mergeDiagnostics(diagnostics: readonly Diagnostic[]): readonly Diagnostic[] {
-  const groups = groupBy(diagnostics, (diagnostic) =>
+  const groups = Map.groupBy(diagnostics, (diagnostic) =>
     JSON.stringify(diagnostic, (name, value: unknown) =>
       PER_NODE_FIELDS.has(name) ? undefined : value,
     ),

@@ -90,7 +90,7 @@ export class CommandRunner {
       this.#watchdog = new WatchdogProcess(this.#launch, this.#dependencies);
     const added = Object.entries(environment).map(([name, value]) => `${name}=${value}`);
     // The name is unique, so that a nested lock adds its marker instead of replacing this one.
-    const marker = `LOCK_WATCHDOG_${Buffer.from(systemEntropy(16)).toString("hex")}=1`;
+    const marker = `LOCK_WATCHDOG_${systemEntropy(16).toHex()}=1`;
     if (!IS_LINUX) added.push(marker);
     const inherited = this.#launch.environment.filter(
       (entry) => !Object.hasOwn(environment, entry.split("=", 1)[0] ?? ""),

@@ -132,13 +132,13 @@ export class NodeProcess implements RunningNode {
     { onEvent, beforeStop }: ProgramCallbacks,
   ) {
     this.#child = child;
-    let resolveStarted: (value: null) => void;
-    this.#started = new Promise((resolve) => (resolveStarted = resolve));
+    const started = Promise.withResolvers<null>();
+    this.#started = started.promise;
     const methods: ProgramMethods = {
       settings: () => settings,
       started: (address) => {
         this.#address = address;
-        resolveStarted(null);
+        started.resolve(null);
       },
       failed: (code, summary) => void (this.#startError = new StartError(code, summary)),
       // In a task of its own, an error of the listener is an uncaught exception of the program.

@@ -81,15 +81,15 @@ export class Collector {
   #leaderFirstIndex: LogIndex = 1;
   #statusPause = new AbortController();
   #locks: readonly LockRow[] | null = null;
-  #rejectFailed: (error: unknown) => void = () => undefined;
+  readonly #failed = Promise.withResolvers<never>();
   /** A promise that rejects if a loop ends because of a bug. It never resolves. */
-  readonly failed = new Promise<never>((_, reject) => (this.#rejectFailed = reject));
-  #resolveReplaced: () => void = () => undefined;
+  readonly failed: Promise<never> = this.#failed.promise;
+  readonly #replaced = Promise.withResolvers<void>();
   /**
    * A promise that resolves if the cluster no longer responds, and other nodes respond under its
    * name. They may not have bootstrapped yet. The collector never shows such nodes.
    */
-  readonly replaced = new Promise<void>((resolve) => (this.#resolveReplaced = resolve));
+  readonly replaced: Promise<void> = this.#replaced.promise;
 
   constructor(
     cluster: string,
@@ -115,7 +115,7 @@ export class Collector {
     this.#health = this.#fetchStatus();
     this.#health
       .then(() => Promise.all([this.#pollStatus(), this.#pollLocks(), this.#pollLabels()]))
-      .catch(this.#rejectFailed);
+      .catch(this.#failed.reject);
     return this.#health;
   }
 
@@ -225,7 +225,7 @@ export class Collector {
     }
     // A wiped node may only have been quicker to respond than the members.
     const isGone = [...this.#nodes.values()].every(({ tracker }) => tracker.view(nowMs).down);
-    if (isClusterReplaced(result) || (isForeign && isGone)) this.#resolveReplaced();
+    if (isClusterReplaced(result) || (isForeign && isGone)) this.#replaced.resolve();
     return this.#formatHealth(result);
   }
 
@@ -254,7 +254,7 @@ export class Collector {
       const pause = new AbortController();
       const node = { tracker, isListed: true, draining: null, stoppingUntilMs: 0, pause };
       this.#nodes.set(id, node);
-      this.#pollTrace(node).catch(this.#rejectFailed);
+      this.#pollTrace(node).catch(this.#failed.reject);
     }
   }
 

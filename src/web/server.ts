@@ -104,8 +104,7 @@ export function openPageServer(
 ): PageServer {
   const port = address.port ?? 0;
   const token = randomId(systemEntropy);
-  let markVisited = (): void => undefined;
-  const visited = new Promise<void>((resolve) => (markVisited = resolve));
+  const { promise: visited, resolve: markVisited } = Promise.withResolvers<void>();
   const router = createRouter(content, (presented) => {
     const isValid = presented !== undefined && isSameSecret(presented, token);
     if (isValid) markVisited();

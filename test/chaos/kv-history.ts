@@ -11,7 +11,6 @@
  * acknowledged renewal was sent.
  */
 import { isDeepStrictEqual } from "node:util";
-import { groupBy } from "../../src/base/lists.ts";
 import { checkRealTime, type OrderedEvent } from "../support/simulator/linearizability.ts";
 
 /** One version of a key. For a deletion, only `key` and `modRevision` are not empty or 0. */
@@ -99,7 +98,7 @@ type Revisions = ReadonlyMap<number, Revision>;
 /** Returns a description of each violation. The list is empty if the history is valid. */
 export function checkKvHistory(history: KvHistory): readonly string[] {
   const revisions = new Map<number, Revision>([[EMPTY_REVISION, { keys: new Map(), changes: [] }]]);
-  for (const [number, changes] of groupBy(history.changes, (each) => each.modRevision)) {
+  for (const [number, changes] of Map.groupBy(history.changes, (each) => each.modRevision)) {
     const previous = revisions.get(number - 1);
     if (previous === undefined) return [`the list of all changes lacks revision ${number - 1}`];
     const keys = new Map(previous.keys);

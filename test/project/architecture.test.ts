@@ -70,7 +70,6 @@ const INVALID: readonly Files[] = [
   { "src/raft/a.ts": "const r = Math.random();" },
   { "src/kv/store/a.ts": "const now = Date.now();" },
   { "src/teaching/trace/a.ts": "const now = performance.now();" },
-  { "src/client/a.ts": "const groups = Map.groupBy(items, keyOf);" },
 
   {
     "src/node/a.ts": 'import { b } from "./b.ts";',
@@ -98,7 +97,6 @@ const VALID: readonly Files[] = [
   { "src/web/page/live/a.tsx": 'import { b } from "../../../teaching/trace/b.ts";' },
   { "src/raft/a.ts": "// A comment may mention Date.now().\nconst process1 = 1;" },
   { "src/node/a.ts": "const b = Buffer.alloc(1);" },
-  { "src/cli/a.ts": "const groups = Map.groupBy(items, keyOf);" },
 
   {
     "src/node/a.ts": 'import { b } from "./b.ts";\nimport { c } from "./c.ts";',

@@ -2,7 +2,6 @@
 
 import * as fc from "fast-check";
 import { beforeAll, describe, expect, it } from "vitest";
-import { groupBy } from "../../src/base/lists.ts";
 import type { NodeTraceEvent, Recording, TraceEvent } from "../../src/formats/trace/events.ts";
 import { groupEvents } from "../../src/teaching/trace/groups.ts";
 import { orderEvents } from "../../src/teaching/trace/order/causal-order.ts";
@@ -30,7 +29,7 @@ function skew(events: readonly TraceEvent[], skewsMs: readonly number[]): TraceE
   const shifted = events.map((event) =>
     "state" in event ? { ...event, timeMs: event.timeMs + skewsMs[event.node]! } : event,
   );
-  return [...groupBy(shifted, (event) => ("node" in event ? event.node : 0)).values()].flat();
+  return [...Map.groupBy(shifted, (event) => ("node" in event ? event.node : 0)).values()].flat();
 }
 
 function withGaps(events: readonly TraceEvent[], gaps: readonly [number, number][]): TraceEvent[] {

@@ -13,7 +13,7 @@ export const systemEntropy: Entropy = (count) => new Uint8Array(randomBytes(coun
 
 /** Returns a random 16-byte ID as 32 hex digits, such as a boot ID or a client ID. */
 export function randomId(entropy: Entropy): string {
-  return Array.from(entropy(16), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return entropy(16).toHex();
 }
 
 /**

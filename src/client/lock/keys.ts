@@ -8,7 +8,6 @@
  * The value names the contender. It is empty for an etcd client.
  */
 
-import { groupBy } from "../../base/lists.ts";
 import { hasControlCharacter, printable } from "../../base/text.ts";
 import type { KvEntry } from "../kv/entry.ts";
 
@@ -71,7 +70,7 @@ export function describeLock(name: string, oldest: KvEntry, keyCount: number): L
 /** Describes all locks, given the keys with `LOCKS_PREFIX`. */
 export function describeLocks(entries: readonly KvEntry[]): readonly LockInfo[] {
   const contenders = entries.filter(({ key }) => key.includes("/", LOCKS_PREFIX.length));
-  const byName = groupBy(contenders, ({ key }) => key.split("/")[1]!);
+  const byName = Map.groupBy(contenders, ({ key }) => key.split("/")[1]!);
   return Array.from(byName, ([name, keys]) => {
     const oldest = keys.reduce((a, b) => (b.createRevision < a.createRevision ? b : a));
     return describeLock(isLockName(name) ? name : printable(name), oldest, keys.length);

@@ -1,6 +1,5 @@
 /** Decides which voters a cluster can rely on for its quorum. Performs no I/O. */
 
-import { groupBy } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
@@ -69,7 +68,7 @@ export function countConnected(
 ): number {
   let count = voters.length;
   for (let links = brokenLinks(voters, reports); links.length > 0; count -= 1) {
-    const linksByNode = [...groupBy(links.flat(), (id) => id).values()];
+    const linksByNode = [...Map.groupBy(links.flat(), (id) => id).values()];
     const worst = linksByNode.toSorted((a, b) => b.length - a.length)[0]?.[0];
     links = links.filter(([follower, other]) => follower !== worst && other !== worst);
   }

@@ -1,6 +1,6 @@
 /** Diagnostics for key rotations and for key files that a node does not use. */
 
-import { formatList, formatNodes, groupBy } from "../../base/lists.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
@@ -145,7 +145,7 @@ function formatRotationState({ step, nodes, source }: KeyRotationDiagnostic): st
 function formatKeysOfNodes({ nodes, unknown }: KeyRotationDiagnostic): string {
   const format = (fingerprint: string): string =>
     fingerprint === NO_KEY_FINGERPRINT ? "clients without a key" : `key ${fingerprint}`;
-  const groups = groupBy(nodes, ({ current, previous }) =>
+  const groups = Map.groupBy(nodes, ({ current, previous }) =>
     previous === null
       ? `only ${format(current)}`
       : `the new ${format(current)} and ${previous === NO_KEY_FINGERPRINT ? "" : "the previous "}${format(previous)}`,
@@ -173,7 +173,7 @@ function formatNextStep(
     );
   if (step === "wait")
     return `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If you cannot, see ${guide(suggestions, "rotate-the-cluster-key", "operations")}.`;
-  const targets = [...groupBy(nodesBehind(nodes, source), ({ file }) => file)].map(
+  const targets = [...Map.groupBy(nodesBehind(nodes, source), ({ file }) => file)].map(
     ([file, group]) => {
       const names = formatNodes(group.map(({ id }) => id));
       return file === null

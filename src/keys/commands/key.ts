@@ -1,6 +1,6 @@
 /** `raft key`: manages the cluster key, and the client keys and certificates derived from it. */
 
-import { groupBy, formatList, formatNodes } from "../../base/lists.ts";
+import { formatList, formatNodes } from "../../base/lists.ts";
 import {
   type CommandSuggestions,
   formatMissingKeyAdvice,
@@ -178,7 +178,7 @@ export const keyCommand = defineRaftCommand({
     const becomesActive = specifiedPath === null && findActiveKey() === null;
     if (becomesActive && running.length > 0 && !args.isEnabled("yes")) {
       const nodes = formatList(
-        [...groupBy(running, (node) => node.cluster)].map(
+        [...Map.groupBy(running, (node) => node.cluster)].map(
           ([name, group]) => `${formatNodes(group.map(({ id }) => id))} of cluster "${name}"`,
         ),
       );

@@ -76,6 +76,5 @@ export function freeMemory(bytes: Uint8Array): void {
   if (bytes.length < MIN_FREED_BYTES && !buggify("free small buffer")) return;
   const { buffer } = bytes;
   const ownsBuffer = buffer.byteLength <= bytes.length + MAX_ALLOCATION_SLACK_BYTES;
-  // Node.js 20, which also runs the simulator, does not have `ArrayBuffer.transfer`.
-  if (ownsBuffer && buffer instanceof ArrayBuffer && "transfer" in buffer) buffer.transfer(0);
+  if (ownsBuffer && buffer instanceof ArrayBuffer) buffer.transfer(0);
 }

@@ -2,7 +2,6 @@
 
 import { assert } from "../../base/assert.ts";
 import { type Address, isSameAddress } from "../../base/hosts.ts";
-import { groupBy } from "../../base/lists.ts";
 import type { BootId, MonotonicMs, NodeId, NodeIdentity } from "../../base/types.ts";
 import type { NodeHello } from "../../formats/hello.ts";
 import type { Peer } from "./peer.ts";
@@ -100,7 +99,7 @@ export class ConnectionTable {
     if (this.peers.size < limit) return null;
     const sameKind = [...this.peers.values()].filter((peer) => peer.remote.kind === kind);
     if (sameKind.length < limit) return null;
-    const byHost = groupBy(sameKind, ({ remote }) => remote.address.host);
+    const byHost = Map.groupBy(sameKind, ({ remote }) => remote.address.host);
     const busiestHost = [...byHost.values()].reduce((a, b) => (a.length >= b.length ? a : b));
     return busiestHost.reduce((a, b) => (a.lastContactMs <= b.lastContactMs ? a : b));
   }

@@ -18,7 +18,6 @@ import type { MonotonicMs } from "../../base/types.ts";
 import type { Entropy } from "../../base/os/entropy.ts";
 import { readU32 } from "../../formats/bytes.ts";
 import { peerInfoSchema, type PeerInfo } from "../../formats/hello.ts";
-import { toHex } from "./bytes.ts";
 import {
   deriveSessionKeys,
   type SessionKeys,
@@ -446,7 +445,7 @@ export class Handshake {
     if (found === undefined) return countDrop("wrong cluster or key");
     const { node, role: roleKey } = found;
     if (epoch.usedIndexes.has(header.sessionIndex)) return countDrop("replayed");
-    const macHex = toHex(readInitiationMac(datagram));
+    const macHex = readInitiationMac(datagram).toHex();
     let keys = epoch.sessionKeys.get(macHex);
     if (keys === undefined) {
       const initiatorPublicKey = cleartext.subarray(-KEY_BYTES);

@@ -1,6 +1,5 @@
 /** Formats and parses the text of key files (WIRE.md, "Key files"). */
 
-import { fromHex, toHex } from "./bytes.ts";
 import {
   type ClusterKey,
   fingerprintOf,
@@ -20,7 +19,7 @@ export function formatKeyFile(key: ClusterKey): string {
   const { cluster, client, staticPublicKey, node, previous } = key;
   const lines =
     node === null
-      ? [`client ${toHex(client)}`, `nodes ${toHex(staticPublicKey)}`]
+      ? [`client ${client.toHex()}`, `nodes ${staticPublicKey.toHex()}`]
       : [`secret ${formatSecret(key)}`];
   if (previous !== null)
     lines.unshift(`previous ${previous.auth === "none" ? "none" : formatSecret(previous)}`);
@@ -30,7 +29,7 @@ export function formatKeyFile(key: ClusterKey): string {
 /** Formats a secret together with its fingerprint, which serves as a checksum. */
 function formatSecret(key: ClusterKey): string {
   const fingerprint = fingerprintOf({ ...key, auth: "key" });
-  return `${toHex(key.node?.secret ?? new Uint8Array(0))} ${fingerprint}`;
+  return `${(key.node?.secret ?? new Uint8Array(0)).toHex()} ${fingerprint}`;
 }
 
 /**
@@ -66,7 +65,10 @@ export function parseKeyFile(
   if (problem !== null) return failure(problem);
   const clientMatch = /^client ([0-9a-f]{64})\nnodes ([0-9a-f]{64})$/i.exec(rest.join("\n"));
   if (clientMatch !== null) {
-    const [client, staticPublicKey] = [fromHex(clientMatch[1]!), fromHex(clientMatch[2]!)];
+    const [client, staticPublicKey] = [
+      Uint8Array.fromHex(clientMatch[1]!),
+      Uint8Array.fromHex(clientMatch[2]!),
+    ];
     return {
       ok: true,
       key: { cluster, auth: "key", client, staticPublicKey, node: null, previous: null },
@@ -90,7 +92,7 @@ function parseSecret(name: string, line: string, cluster: string): ClusterKey | 
   if (match === null)
     return `the line "${name}" is missing or incomplete, so the file may be copied only in part`;
   const [, secret = "", fingerprint] = match;
-  const key = keyFromSecret(cluster, "key", fromHex(secret));
+  const key = keyFromSecret(cluster, "key", Uint8Array.fromHex(secret));
   if (fingerprint === undefined || fingerprint === fingerprintOf(key)) return key;
   return `the line "${name}" does not match the fingerprint at its end, so the file is damaged`;
 }

@@ -4,7 +4,7 @@
  */
 
 import { isSameAddress } from "../../base/hosts.ts";
-import { formatNodes, groupBy } from "../../base/lists.ts";
+import { formatNodes } from "../../base/lists.ts";
 import type { ClusterId, BootstrapRecord, NodeId } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import {
@@ -227,7 +227,7 @@ export function diagnoseTimings(
   hellos: readonly Pick<NodeHello, "id" | "timings">[],
 ): readonly Diagnostic[] {
   const nodes = [self, ...hellos].toSorted((a, b) => a.id - b.id);
-  const groups = groupBy(nodes, ({ timings }) => formatTimings(timings));
+  const groups = Map.groupBy(nodes, ({ timings }) => formatTimings(timings));
   if (groups.size === 1) return [];
   const [flags, usual] = [...groups].toSorted(([, a], [, b]) => b.length - a.length)[0]!;
   const ids = nodes.filter((node) => !usual.includes(node)).map(({ id }) => id);

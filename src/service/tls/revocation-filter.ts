@@ -2,7 +2,6 @@
 
 import type { Socket } from "node:net";
 import type { X509Certificate } from "node:crypto";
-import { groupBy } from "../../base/lists.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import {
@@ -171,7 +170,7 @@ export class RevocationFilter {
   #closeRevoked(list: RevocationList): void {
     const keyOf = ({ chain }: Connection) =>
       chain.map(({ issuer, serial }) => `${issuer} ${serial}`).join();
-    for (const connections of groupBy(this.#admitted, keyOf).values()) {
+    for (const connections of Map.groupBy(this.#admitted, keyOf).values()) {
       const { client, chain } = connections.at(-1)!;
       const certificate = findRevoked(list, chain);
       if (certificate === undefined) continue;

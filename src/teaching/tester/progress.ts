@@ -8,7 +8,6 @@
  * unlucky.
  */
 
-import { groupBy } from "../../base/lists.ts";
 import type { NodeId, Term } from "../../base/types.ts";
 import { commonIndexOf } from "./logs.ts";
 import type { CalmPeriod, TestRun } from "./run.ts";
@@ -140,7 +139,7 @@ class Timers {
       if (run.inFlight.length > MAX_IN_FLIGHT) run.failure ??= explainFlood(run.steps);
       const keyOf = ({ sentIn, message }: Envelope) => JSON.stringify([sentIn.node, message]);
       if (!this.#isThorough && run.inFlight.length > 2 * run.nodes.length)
-        run.inFlight = [...groupBy(run.inFlight, keyOf).values()].map(([first]) => first!);
+        run.inFlight = [...Map.groupBy(run.inFlight, keyOf).values()].map(([first]) => first!);
       for (const envelope of run.inFlight.slice()) this.#observe(await run.deliver(envelope));
     }
   }

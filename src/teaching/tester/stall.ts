@@ -1,6 +1,6 @@
 /** Explains why a connected majority makes no progress, from the steps that it keeps repeating. */
 
-import { formatNodes, groupBy } from "../../base/lists.ts";
+import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { ViolatedProperty } from "./figure-3.ts";
@@ -248,7 +248,7 @@ function formatRepeatedMessages(recent: readonly RunStep[], guilty: RunStep): st
     .filter(({ sentIn, message }) => ends.every((end) => end === sentIn.node || end === message.to))
     // Requests come before their replies.
     .toSorted((a, b) => a.message.type.length - b.message.type.length);
-  const kinds = groupBy(
+  const kinds = Map.groupBy(
     envelopes,
     ({ sentIn, message }) => `${sentIn.node} ${message.to} ${message.type}`,
   );

@@ -3,9 +3,6 @@
  * twice on Bun and once on Node.js. A reported seed is then enough to reproduce a failure.
  */
 import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import type { Budget, CampaignResult, Campaign } from "../campaign.ts";
@@ -34,43 +31,34 @@ export const determinismCampaign: Campaign = {
 
 async function run({ target, seconds, seed, progress }: Budget): Promise<CampaignResult> {
   const deadlineMs = performance.now() + seconds * 1_000;
-  const directory = mkdtempSync(join(tmpdir(), "raft-determinism-"));
   const failures: string[] = [];
   let [completed, batchSize] = [0, 1];
-  try {
-    const bundle = await bundleForNode(directory);
-    while (completed < target && (completed === 0 || performance.now() < deadlineMs)) {
-      const startedMs = performance.now();
-      const [from, count] = [seed + completed, Math.min(batchSize, target - completed)];
-      const linesOf = async (command: string, script: string): Promise<readonly string[]> => {
-        const args = [script, String(from), String(from + count - 1)];
-        return (await promisify(execFile)(command, args)).stdout.split("\n");
-      };
-      const [onBun, onNode] = await Promise.all([
-        linesOf(process.execPath, SCRIPT),
-        linesOf("node", bundle),
-      ]);
-      const onBunAgain = await linesOf(process.execPath, bundle);
-      for (let offset = 0; offset < count; offset++) {
-        if (
-          onBun[offset] !== "" &&
-          onBun[offset] === onNode[offset] &&
-          onBun[offset] === onBunAgain[offset]
-        )
-          continue;
-        failures.push(
-          `seed ${from + offset}: "${onBun[offset]}" and "${onBunAgain[offset]}" on Bun, "${onNode[offset]}" on Node ` +
-            `(npx bun test/chaos/fingerprints.ts ${from + offset} ${from + offset})`,
-        );
-      }
-      completed += count;
-      progress(() => `${completed} seeds, ${failures.length} with different hashes`);
-      const msPerSeed = (performance.now() - startedMs) / count;
-      const availableMs = Math.min(MAX_BATCH_MS, deadlineMs - performance.now());
-      batchSize = Math.max(1, Math.min(MAX_BATCH_SEEDS, Math.floor(availableMs / msPerSeed)));
+  while (completed < target && (completed === 0 || performance.now() < deadlineMs)) {
+    const startedMs = performance.now();
+    const [from, count] = [seed + completed, Math.min(batchSize, target - completed)];
+    const linesOf = async (command: string): Promise<readonly string[]> => {
+      const args = [SCRIPT, String(from), String(from + count - 1)];
+      return (await promisify(execFile)(command, args)).stdout.split("\n");
+    };
+    const [onBun, onNode] = await Promise.all([linesOf(process.execPath), linesOf("node")]);
+    const onBunAgain = await linesOf(process.execPath);
+    for (let offset = 0; offset < count; offset++) {
+      if (
+        onBun[offset] !== "" &&
+        onBun[offset] === onNode[offset] &&
+        onBun[offset] === onBunAgain[offset]
+      )
+        continue;
+      failures.push(
+        `seed ${from + offset}: "${onBun[offset]}" and "${onBunAgain[offset]}" on Bun, "${onNode[offset]}" on Node ` +
+          `(npx bun test/chaos/fingerprints.ts ${from + offset} ${from + offset})`,
+      );
     }
-  } finally {
-    rmSync(directory, { recursive: true, force: true });
+    completed += count;
+    progress(() => `${completed} seeds, ${failures.length} with different hashes`);
+    const msPerSeed = (performance.now() - startedMs) / count;
+    const availableMs = Math.min(MAX_BATCH_MS, deadlineMs - performance.now());
+    batchSize = Math.max(1, Math.min(MAX_BATCH_SEEDS, Math.floor(availableMs / msPerSeed)));
   }
   const failed = failures.length;
   return {
@@ -79,34 +67,4 @@ async function run({ target, seconds, seed, progress }: Budget): Promise<Campaig
     summary: `${failed} of ${completed} seeds gave different hashes.`,
     failures,
   };
-}
-
-/**
- * Bundles fingerprints.ts for Node.js 20, which can load neither TypeScript nor Bun's built-in
- * modules. Stubs replace those modules, because the simulator imports them but never calls them.
- *
- * @returns The path of the bundle.
- */
-async function bundleForNode(directory: string): Promise<string> {
-  const result = await Bun.build({
-    entrypoints: [SCRIPT],
-    outdir: directory,
-    naming: "fingerprints.mjs",
-    target: "node",
-    format: "esm",
-    plugins: [
-      {
-        name: "no modules of Bun",
-        setup(build) {
-          build.onResolve({ filter: /^bun:/ }, ({ path }) => ({ path, namespace: "absent" }));
-          build.onLoad({ filter: /.*/, namespace: "absent" }, () => ({
-            contents: "export const dlopen = undefined, Database = undefined;",
-            loader: "js",
-          }));
-        },
-      },
-    ],
-  });
-  if (!result.success) throw new Error(result.logs.map(String).join("\n"));
-  return join(directory, "fingerprints.mjs");
 }

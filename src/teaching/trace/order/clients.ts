@@ -1,6 +1,6 @@
 /** Links the requests and responses of clients to the events of the leader that handled them. */
 
-import { groupBy, partitionPoint } from "../../../base/lists.ts";
+import { partitionPoint } from "../../../base/lists.ts";
 import type { LogIndex } from "../../../base/types.ts";
 import { MAX_LABEL_BYTES, type ObserverEvent } from "../../../formats/trace/events.ts";
 import { isNodeEvent, type Lanes, type LinkedEvent, type LinkedNodeEvent } from "./lanes.ts";
@@ -63,7 +63,7 @@ function indexAppends(
   const appends = leading.flatMap((linked) =>
     linked.event.type === "append" ? linked.event.entries.map((label) => ({ label, linked })) : [],
   );
-  const byText = groupBy(appends, ({ label }) => keyOf(label.text));
+  const byText = Map.groupBy(appends, ({ label }) => keyOf(label.text));
   return (text, requestMs, response) =>
     byText.get(keyOf(text))?.find(({ label, linked }) => {
       if (response === undefined || response.index === null)

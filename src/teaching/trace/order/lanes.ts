@@ -3,7 +3,6 @@
  * each node, and one for the network, the clients and the notes.
  */
 
-import { groupBy } from "../../../base/lists.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { NodeState, NodeTraceEvent, TraceEvent } from "../../../formats/trace/events.ts";
 
@@ -57,7 +56,7 @@ export function laneOf({ event }: LinkedEvent): NodeId | null {
 
 /** Splits `events` into lanes, and links each node's events to their neighbors. */
 export function splitIntoLanes(events: readonly TraceEvent[]): Lanes {
-  const lanes = groupBy(events.map(createLinkedEvent), laneOf);
+  const lanes = Map.groupBy(events.map(createLinkedEvent), laneOf);
   for (const [node, lane] of lanes) {
     if (node === null) lane.sort((a, b) => a.timeMs - b.timeMs);
     else placeOutages(lane);

@@ -1,7 +1,7 @@
 /** Lists the locks and the services of the cluster. */
 
 import type { ComponentChildren } from "preact";
-import { formatNodes, groupBy } from "../../../base/lists.ts";
+import { formatNodes } from "../../../base/lists.ts";
 import { printable } from "../../../base/text.ts";
 import type { LiveUpdate, LockRow } from "../../portable/api.ts";
 
@@ -25,7 +25,7 @@ export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" |
   const sorted = services.toSorted(
     (a, b) => Number(a.state === "serving") - Number(b.state === "serving"),
   );
-  const rows = [...groupBy(sorted, ({ kind, state }) => `${kind} ${state}`)].map(
+  const rows = [...Map.groupBy(sorted, ({ kind, state }) => `${kind} ${state}`)].map(
     ([name, group]): [string, string] => [
       name,
       formatNodes([...new Set(group.map(({ node }) => node))]),

@@ -12,7 +12,6 @@ import { encodeQueries, encodeReplies } from "../../../../src/formats/kv/query-c
 import { encodePayloads, encodeRecord, RECORD_KIND } from "../../../../src/formats/record.ts";
 import { encodeRequest, encodeResponse } from "../../../../src/formats/request-codec.ts";
 import { encodeQuery } from "../../../../src/network/discovery/beacon.ts";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,
   keyPairFrom,
@@ -118,7 +117,7 @@ describe("test vectors in the protocol documents", () => {
       ),
     ],
   ])("match the bytes that the code computes (WIRE.md: '%s')", (name, bytes) => {
-    expect(toHex(bytes)).toBe(documented(name));
+    expect(bytes.toHex()).toBe(documented(name));
   });
 
   it("include every type of datagram", () => {
@@ -204,7 +203,7 @@ describe("test vectors in the protocol documents", () => {
       }),
     ],
   ])("match the messages that the code encodes (CLIENT.md: '%s')", (name, bytes) => {
-    expect(toHex(bytes)).toBe(documented(name, "CLIENT.md"));
+    expect(bytes.toHex()).toBe(documented(name, "CLIENT.md"));
   });
 });
 

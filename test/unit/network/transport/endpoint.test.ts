@@ -6,7 +6,6 @@ import { describe, expect, it } from "vitest";
 import { MESSAGE_TYPE } from "../../../../src/network/transport/datagram.ts";
 import { IDLE_TIMEOUT_MS } from "../../../../src/network/transport/endpoint.ts";
 import { MAX_CLIENT_CONNECTIONS } from "../../../../src/network/transport/connection-table.ts";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
 import { pack, type MsgpackValue } from "../../../../src/base/msgpack.ts";
 import type { Connection } from "../../../../src/network/transport/types.ts";
 import type { Frame } from "../../../../src/formats/frames.ts";
@@ -30,7 +29,7 @@ function pattern(length: number, seed: number): Uint8Array {
  */
 function summarize(frame: Frame): unknown {
   if (frame.type !== "raft" || frame.bytes === undefined) return frame;
-  return { ...frame, bytes: toHex(createHash("sha256").update(frame.bytes).digest()) };
+  return { ...frame, bytes: createHash("sha256").update(frame.bytes).digest().toHex() };
 }
 
 describe("Endpoint with frames that fit into a datagram", () => {

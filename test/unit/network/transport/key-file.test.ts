@@ -1,7 +1,6 @@
 /** Tests the formatting and parsing of key files. */
 
 import { describe, expect, it } from "vitest";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
 import { parseKeyFile, formatKeyFile } from "../../../../src/network/transport/key-file.ts";
 import {
   toClientKey,
@@ -29,7 +28,7 @@ describe("key file", () => {
     );
     expect(parseKeyFile(clientFile)).toEqual({ ok: true, key: toClientKey(key) });
     for (const secret of [key.node!.secret, key.node!.key])
-      expect(clientFile).not.toContain(toHex(secret));
+      expect(clientFile).not.toContain(secret.toHex());
   });
 
   it("also stores the previous key during a key rotation", () => {

@@ -1,7 +1,6 @@
 /** Tests the derivation of cluster keys and session keys, and the validation of cluster names. */
 
 import { describe, expect, it } from "vitest";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,
   keyPairFrom,
@@ -17,8 +16,8 @@ describe("key derivation", () => {
     );
     expect(unauthenticatedKey("raft").auth).toBe("none");
     for (const other of ["g4", "Raft", "raft."])
-      expect(toHex(unauthenticatedKey("raft").client)).not.toBe(
-        toHex(unauthenticatedKey(other).client),
+      expect(unauthenticatedKey("raft").client.toHex()).not.toBe(
+        unauthenticatedKey(other).client.toHex(),
       );
   });
 
@@ -27,7 +26,7 @@ describe("key derivation", () => {
     const keysOf = ([role, ee, es, responderKey, cleartext]: readonly Uint8Array[]) =>
       deriveSessionKeys(role!, [ee!, es!], [responderKey!, cleartext!]);
     const changed = inputs.map((_, i) => inputs.with(i, new Uint8Array(32).fill(9)));
-    const all = [inputs, ...changed].flatMap(keysOf).map((key) => toHex(key.export()));
+    const all = [inputs, ...changed].flatMap(keysOf).map((key) => key.export().toHex());
     expect(new Set(all).size).toBe(12);
   });
 

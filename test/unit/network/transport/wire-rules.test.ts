@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import type { Address } from "../../../../src/base/hosts.ts";
 import { pack } from "../../../../src/base/msgpack.ts";
 import type { Frame } from "../../../../src/formats/frames.ts";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
 import {
   deriveSessionKeys,
   KEY_BYTES,
@@ -245,7 +244,7 @@ describe("handshake retransmission (WIRE.md rule 5)", () => {
     const address = { host: "10.0.0.1", port: 7_403 };
     const ephemeralKeys = (to: Address) =>
       sentTo(network, to, MESSAGE_TYPE.initiation).map((initiation) =>
-        toHex(readInitiationCleartext(initiation).subarray(4)),
+        readInitiationCleartext(initiation).subarray(4).toHex(),
       );
     a.endpoint.dial(b.address, network.nowMs);
     network.repeat(20, 2_000, () => a.endpoint.dial(address, network.nowMs));
@@ -648,7 +647,7 @@ describe("forward secrecy", () => {
       b.endpoint.receive(cookieRequest, OTHER_ADDRESS, network.nowMs),
     );
     const keys = sentTo(network, OTHER_ADDRESS, MESSAGE_TYPE.cookieReply).map((reply) =>
-      toHex(readCookieReply(reply)[0]),
+      readCookieReply(reply)[0].toHex(),
     );
     expect(keys).toHaveLength(30);
     expect(keys.filter((key, second) => key === keys[second + 5])).toEqual([]);
@@ -674,7 +673,7 @@ describe("forward secrecy", () => {
     const ephemeral = drawn
       .filter(({ length }) => length === KEY_BYTES)
       .map(keyPairFrom)
-      .find(({ publicKey }) => toHex(publicKey) === toHex(cleartext.subarray(4)));
+      .find(({ publicKey }) => publicKey.toHex() === cleartext.subarray(4).toHex());
     expect(ephemeral, "an ephemeral key that consists of random bytes").toBeDefined();
     const { node, staticPublicKey } = unauthenticatedKey("test");
     const keys = deriveSessionKeys(

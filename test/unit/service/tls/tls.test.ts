@@ -21,7 +21,6 @@ import { issuedCredentials } from "../../../../src/service/tls/issued.ts";
 import { REPORT_INTERVAL_MS } from "../../../../src/service/report-limiter.ts";
 import { FINDING_MEMORY_MS } from "../../../../src/service/service.ts";
 import { type TlsEvent, TlsTerminator } from "../../../../src/service/tls/terminator.ts";
-import { toHex } from "../../../../src/network/transport/bytes.ts";
 import { formatKeyFile, parseKeyFile } from "../../../../src/network/transport/key-file.ts";
 import {
   toClientKey,
@@ -161,14 +160,14 @@ describe("the certificate authority", () => {
     expect([toClientKey(KEY_A), OPEN_KEY].flatMap(authoritySecrets)).toEqual([]);
   });
 
-  it.each(["none", "NONE", toHex(OPEN_KEY.node!.secret)])(
+  it.each(["none", "NONE", OPEN_KEY.node!.secret.toHex()])(
     "is not derived from a previous secret that anyone can compute (previous %s)",
     (previous) => {
       const parsed = parseKeyFile(
         formatKeyFile(KEY_A).replace("secret", `previous ${previous}\n$&`),
       );
-      expect(parsed.ok && authoritySecrets(parsed.key).map(toHex)).toEqual([
-        toHex(KEY_A.node!.secret),
+      expect(parsed.ok && authoritySecrets(parsed.key).map((bytes) => bytes.toHex())).toEqual([
+        KEY_A.node!.secret.toHex(),
       ]);
     },
   );
