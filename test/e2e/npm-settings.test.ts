@@ -1,10 +1,10 @@
 /** Tests that the project installs and builds with the settings that users commonly give npm. */
 
-import { execFileSync } from "node:child_process";
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { devDependencies } from "../../package.json";
+import { devDependencies, engines } from "../../package.json";
 import { root } from "../support/guides.ts";
 import { runTool } from "../support/package/project-fixture.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
@@ -50,7 +50,6 @@ describe("npm ci", () => {
 
   it.each<[string, string]>([
     ...OMITTING_SETTINGS,
-    ["engine-strict", "true"],
     ["install-strategy", "linked"],
   ])("installs the same packages if the user's .npmrc has %s=%s", (name, value) =>
     expectDefault(listInstallation(`${name}=${value}\n`)),
@@ -67,6 +66,19 @@ describe("the project's .npmrc", () => {
   it("lets npm omit no kind of dependency, even if the user's .npmrc omits all", () => {
     const npmrc = "omit[]=dev\nomit[]=optional\nomit[]=peer\n";
     expect(runNpm(["config", "get", "omit"], npmrc).trim()).toBe("");
+  });
+
+  it("stops npm ci and names the required version if Node.js is older", () => {
+    const cwd = copyOf([".npmrc"]);
+    // This Node.js cannot pose as an older one, so the copy requires a later one.
+    for (const file of ["package.json", "package-lock.json"]) {
+      const text = readFileSync(join(root, file), "utf8");
+      writeFileSync(join(cwd, file), text.replace(`"node": "${engines.node}"`, '"node": ">=999"'));
+    }
+    const args = ["ci", "--dry-run", "--offline", "--ignore-scripts"];
+    const { status, stderr } = spawnSync("npm", args, { cwd, encoding: "utf8" });
+    expect(stderr).toContain('Required: {"node":">=999"}');
+    expect(status).toBe(1);
   });
 });
 
