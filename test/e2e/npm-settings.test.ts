@@ -48,11 +48,9 @@ describe("npm ci", () => {
     expect(packages).toEqual(defaultPackages);
   }
 
-  it.each<[string, string]>([
-    ...OMITTING_SETTINGS,
-    ["install-strategy", "linked"],
-  ])("installs the same packages if the user's .npmrc has %s=%s", (name, value) =>
-    expectDefault(listInstallation(`${name}=${value}\n`)),
+  it.each<[string, string]>([...OMITTING_SETTINGS, ["install-strategy", "linked"]])(
+    "installs the same packages if the user's .npmrc has %s=%s",
+    (name, value) => expectDefault(listInstallation(`${name}=${value}\n`)),
   );
 
   it.each(OMITTING_SETTINGS)("installs the same packages if a variable sets %s=%s", (name, value) =>
