@@ -6,10 +6,11 @@
  * would also install its native addon, which we never load. The server imports `RaftError` from the
  * client, and repeats whatever else it needs, because keys and options are plain data.
  *
- * The client exists twice. `require` gets CommonJS, because Jest and Node.js before 20.19 cannot
- * require an ES module. `import` gets ES modules, and so do bundlers, which apply the export
- * condition "module" to both `import` and `require`. If esbuild put the CommonJS code into an ES
- * module, that module would fail at its first `require("node:...")`.
+ * The client exists twice. `require` gets CommonJS, because Jest has its own module loader, which
+ * in version 30 can require an ES module only if Node.js runs with `--experimental-vm-modules`.
+ * `import` gets ES modules, and so do bundlers, which apply the export condition "module" to both
+ * `import` and `require`. If esbuild put the CommonJS code into an ES module, that module would
+ * fail at its first `require("node:...")`.
  *
  * "module" and "import" must name the same file, because Nuxt ships the former, and Node.js then
  * loads the latter. A program can load both copies, so `RaftError` recognizes the errors of either.
@@ -43,7 +44,7 @@ const OUTPUT = {
 };
 
 /** The oldest runtime that `engines` in package.json allows. Newer syntax is compiled down. */
-const TARGET = "node20.15";
+const TARGET = "node26";
 const RUNTIME_MODULES = /^(node|bun):/;
 
 const INPUT: InputOptions = {

@@ -1,7 +1,9 @@
 /**
- * The `raft` command of the npm package. Node.js 20 cannot replace itself with another program, so
- * this launcher runs the executable as a child with the same terminal, forwards signals to it, and
- * ends in the same way as it does.
+ * The `raft` command of the npm package. This launcher runs the executable as a child with the same
+ * terminal, forwards signals to it, and ends in the same way as it does.
+ *
+ * It does not replace itself with `process.execve`, because that function is experimental, Windows
+ * lacks it, and it leaves SIGPIPE and SIGXFSZ ignored in the new program.
  */
 
 import { spawn } from "node:child_process";
