@@ -65,12 +65,12 @@ describe.skipIf(process.platform !== "linux")("an installation from Git", () => 
     project.copy("test/support/package/programs/inferred-types.ts", "typed/inferred-types.ts");
     project.compile("typed");
 
-    project.write(".", { "counter.mjs": samplesInDocument(readDocument("README.md"))[0]! });
+    project.write(".", { "counter.ts": samplesInDocument(readDocument("README.md"))[0]! });
     const env = { ...createFixture().env, RAFT_CLUSTER: "" };
     const cluster = start(project, env, "npx raft up --local 3");
     await cluster.ready();
-    expect(await outputOf(start(project, env, "node counter.mjs"))).toBe("blue\n5");
-    expect(await outputOf(start(project, env, "node counter.mjs"))).toBe("blue\n10");
+    expect(await outputOf(start(project, env, "node counter.ts"))).toBe("blue\n5");
+    expect(await outputOf(start(project, env, "node counter.ts"))).toBe("blue\n10");
 
     // npx would download the package of the server, which this project does not have.
     const [, suggestion] = /(\S+ status)\b/.exec(cluster.lines.join("\n"))!;

@@ -36,6 +36,7 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 const TUTORIAL = "src/docs/state-machines.md";
 /** The documents whose TypeScript code blocks must compile. */
 const DOCUMENTS = [
+  "README.md",
   TUTORIAL,
   "src/docs/kv.md",
   "src/docs/library.md",
@@ -145,7 +146,7 @@ describe("the npm package", () => {
     const blocks = DOCUMENTS.map(readDocument).flatMap(samplesInDocument);
     project.write("samples", sampleModules([...examples, ...blocks], compiled, server));
     // One block imports the example service under the name that its guide gives it.
-    project.write("samples", { "service.mts": readDocument("src/docs/examples/service.ts") });
+    project.write("samples", { "service.ts": readDocument("src/docs/examples/service.ts") });
     project.compile("samples", { noEmit: true });
   });
 });
@@ -294,11 +295,11 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     const fixture = createFixture();
     await fixture.bootstrap(3);
     const [example = ""] = samplesInDocument(readDocument("src/docs/library.md"));
-    project.write("guide", { "hello.js": example });
+    project.write("guide", { "hello.ts": example });
     // On another discovery port, the program can only use the addresses that the nodes have saved.
     const RAFT_MULTICAST_PORT = String(createFixture().multicastPort);
     const env = { ...fixture.env, RAFT_CLUSTER: "", RAFT_MULTICAST_PORT };
-    expect(await outputOf(project.start(runtime, ["guide/hello.js"], env))).toMatch(/^\d+ hello$/);
+    expect(await outputOf(project.start(runtime, ["guide/hello.ts"], env))).toMatch(/^\d+ hello$/);
   });
 
   it("replicates a counter whose types are all inferred", async () => {
@@ -521,8 +522,8 @@ describe("the key-value store", () => {
     await fixture.bootstrap(1);
     const [example = ""] = samplesInDocument(readDocument("src/docs/kv.md"));
     const patient = example.replace("connect()", "connect({ timeoutMs: 30_000 })");
-    project.write("guide", { "store.mjs": patient });
-    const program = project.start("node", ["guide/store.mjs"], fixture.env);
+    project.write("guide", { "store.ts": patient });
+    const program = project.start("node", ["guide/store.ts"], fixture.env);
     expect(await outputOf(program)).toBe("red\nworkers/ana ready");
   });
 

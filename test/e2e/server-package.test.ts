@@ -237,12 +237,15 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
 
   it("runs the program of the project's README on Node.js, with the README's commands", async () => {
     const readme = readDocument("README.md");
-    const sentences = /`(npx [^`]*)`\. Save this program as `(.*?)`, and run `(node .*?)`/;
+    const sentences = /`(npm pkg .*?)`.*`(npx .*?)`\. Save .* as `(.*?)`, and run `(node .*?)`/;
     const steps = sentences.exec(readme.replaceAll("\n", " "));
     expect(steps).not.toBeNull();
-    const [, up = "", file = "", command = ""] = steps ?? [];
+    const [, setType = "", up = "", file = "", command = ""] = steps ?? [];
     project.write(".", { [file]: samplesInDocument(readme)[0] ?? "" });
     const { start, run } = createMachine();
+    // `npm init` creates a project of this type, in which the program would not run.
+    expect(await run("npm pkg set type=commonjs")).toMatchObject({ code: 0 });
+    expect(await run(setType)).toMatchObject({ code: 0 });
     const cluster = start(up);
     await cluster.ready();
     expect(await run(command)).toMatchObject({ code: 0, output: "blue\n5" });
@@ -256,8 +259,8 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
     const [example = ""] = samplesInDocument(readDocument("build/npm/server.md"));
     const options = `multicastPort: ${env["RAFT_MULTICAST_PORT"]}, loopbackOnly`;
     const patient = example.replace("connect(local)", "connect({ ...local, timeoutMs: 60_000 })");
-    project.write("readme", { "main.js": patient.replace("loopbackOnly", options) });
-    expect(await outputOf(project.start("node", ["readme/main.js"], env))).toBe("");
+    project.write("readme", { "main.ts": patient.replace("loopbackOnly", options) });
+    expect(await outputOf(project.start("node", ["readme/main.ts"], env))).toBe("");
   });
 
   it.each(["threads", "forks"])("leaves no process behind a Vitest worker (%s)", (pool) => {

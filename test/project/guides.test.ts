@@ -147,7 +147,7 @@ describe("the pointers to guides in messages and help texts", () => {
 describe("the guides' listings", () => {
   it("contain each program of src/docs/examples unchanged, after the name to save it under", () => {
     const guides = ["state-machines", "locks"].map((name) => readDocument(`src/docs/${name}.md`));
-    const pattern = / as\s`([\w-]+)\.(?:ts|mjs)`:\n\n```[jt]s\n(.*?)^```/gms;
+    const pattern = / as\s`([\w-]+)\.ts`:\n\n```ts\n(.*?)^```/gms;
     const listings = [...guides.join("").matchAll(pattern)];
     const files = readdirSync(join(root, "src/docs/examples")).filter((name) =>
       name.endsWith(".ts"),

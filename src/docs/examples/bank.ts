@@ -53,7 +53,7 @@ function formatBalances(state: Bank): string {
   return [...state.balances].map(([account, balance]) => `${account} ${balance}`).join(", ");
 }
 
-const client = await RaftClient.connect();
+await using client = await RaftClient.connect();
 const bank = await client.replicate("bank", definition);
 
 async function execute(line: string): Promise<string> {
@@ -86,4 +86,3 @@ for await (const line of input) {
   process.stdout.write(prompt);
 }
 input.close();
-await client.close();

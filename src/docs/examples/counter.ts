@@ -2,10 +2,9 @@
 
 import { RaftClient } from "raft-lan";
 
-const client = await RaftClient.connect();
+await using client = await RaftClient.connect();
 const counter = await client.replicate("counter", {
   initial: () => ({ value: 0 }),
   apply: (state, amount: number) => (state.value += amount),
 });
 console.log(await counter.propose(5));
-await client.close();

@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline";
 import { isRaftError, RaftClient } from "raft-lan";
 
-const client = await RaftClient.connect();
+await using client = await RaftClient.connect();
 const counter = await client.replicate("counter", {
   initial: () => ({ value: 0 }),
   apply: (state, amount: number) => (state.value += amount),
@@ -33,4 +33,3 @@ try {
   console.log(`Outcome unknown: the counter is ${known} or ${known + 1}.`);
 }
 input.close();
-await client.close();

@@ -20,7 +20,7 @@ const right: StateMachine<Lottery, number, number> = {
   apply: (state, ticket) => (state.winner = ticket),
 };
 
-const client = await RaftClient.connect();
+await using client = await RaftClient.connect();
 
 /** Starts two replicas, proposes one command, and prints the winner according to each replica. */
 async function compare<C>(name: string, definition: StateMachine<Lottery, C, number>, command: C) {
@@ -33,4 +33,3 @@ async function compare<C>(name: string, definition: StateMachine<Lottery, C, num
 
 await compare("wrong-lottery", wrong, "draw");
 await compare("right-lottery", right, drawTicket());
-await client.close();

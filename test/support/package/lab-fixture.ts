@@ -269,7 +269,7 @@ function parseSteps(markdown: string): Step[] {
 /** Returns the programs of an exercise by file name, with the teacher's solution filled in. */
 function solvedPrograms(exercise: string): Record<string, string> {
   const solution = partsOf(sectionOf(LAB_GUIDE, "Solutions")).codeBlocks.at(-1)!;
-  const listings = [...exercise.matchAll(/\sas\s`([\w.]+)`:\n\n```js\n(.*?)^```/gms)];
+  const listings = [...exercise.matchAll(/\sas\s`([\w.-]+)`:\n\n```ts\n(.*?)^```/gms)];
   const solve = (code: string) => code.replace(/\/\/ Handle .*/, () => solution.lines.join("\n"));
   return Object.fromEntries(listings.map(([, name = "", code = ""]) => [name, solve(code)]));
 }

@@ -1,11 +1,9 @@
 /** Performs the steps of the state machine tutorial, and compares their output with the guide. */
 
-import { rmSync, symlinkSync } from "node:fs";
-import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { createFixture } from "../e2e/cluster-fixture.ts";
 import type { RunningProcess } from "../e2e/running-process.ts";
-import { partsOf, root } from "../guides.ts";
+import { partsOf } from "../guides.ts";
 import { outputOf, type ProjectFixture, type Runtime } from "./project-fixture.ts";
 
 /** One line that the reader types, with the output that the guide shows for it. */
@@ -32,21 +30,14 @@ export class TutorialFixture {
   /** The real value of each variable number of the guide that has occurred so far. */
   readonly #values = new Map<string, string>();
 
-  /** Saves the guide's programs and compiler settings in a folder of `project`. */
+  /** Saves the guide's programs in a folder of `project`. */
   constructor(project: ProjectFixture, guide: string) {
     const { codeBlocks } = partsOf(guide);
-    const settings = codeBlocks.find(({ language }) => language === "json")!;
     this.#project = project;
     this.#steps = codeBlocks
       .filter(({ language }) => language === "console")
       .flatMap(({ lines }) => parseSteps(lines));
     project.copy("src/docs/examples", FOLDER);
-    project.write(FOLDER, { "tsconfig.json": settings.lines.join("\n") });
-    // This link takes the place of `npm install @types/node`, which would need the network.
-    project.write(`${FOLDER}/node_modules`, {});
-    const link = join(project.directory, FOLDER, "node_modules", "@types");
-    rmSync(link, { force: true });
-    symlinkSync(join(root, "node_modules", "@types"), link);
   }
 
   /** Performs all steps, and checks that every program has exited by itself. */
@@ -61,15 +52,11 @@ export class TutorialFixture {
     if (prompt !== "$") return this.#type(prompt, words.join(" "));
     const [command, ...args] = words.map((word) => this.#values.get(word) ?? word);
     if (command === "raft") return args[0] === "up" ? this.#up(args) : this.#raft(args);
-    if (command === "npx") {
-      this.#project.runDevelopmentTool(args[0]!, "--project", FOLDER);
-      return "";
-    }
     const [file, ...rest] = args;
     const { env } = this.#machine;
     const program = this.#project.start(command as Runtime, [`${FOLDER}/${file}`, ...rest], env);
-    if (file === "failover.js") await this.#interrupt(program);
-    if (file !== "bank.js") return outputOf(program);
+    if (file === "failover.ts") await this.#interrupt(program);
+    if (file !== "bank.ts") return outputOf(program);
     this.#banks.set(`${rest[0]}>`, program);
     return "";
   }
