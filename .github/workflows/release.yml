@@ -80,12 +80,12 @@ jobs:
       - name: Run the command and a node from the npm tarballs
         shell: bash
         run: |
-          mkdir project && cd project && npm init --yes
+          mkdir project && cd project && npm init --yes && npm pkg set type=module
           npm install --offline ../dist/raft-lan-{,server-,${{ matrix.target }}-}[0-9]*.tgz
           npm ci --offline
           npx --offline raft-lan-server version
-          sed -n '/^import /,/^await node.stop/p' node_modules/raft-lan-server/README.md >main.mjs
-          node main.mjs
+          sed -n '/^import /,/^await node.stop/p' node_modules/raft-lan-server/README.md >main.ts
+          node main.ts
 
   # This job is separate, so that no npm package runs with the permission to publish.
   draft:
