@@ -37,21 +37,31 @@ const ENTRY_NAMES = Object.values(manifest.exports).flatMap((target) =>
   typeof target === "string" ? [] : basename(target.import, ".mjs"),
 );
 
+/** The oldest version of Node.js that `engines` in package.json allows. */
+const MIN_NODE_VERSION = Number(/\d+/.exec(manifest.engines.node)![0]);
+
+/**
+ * The first statement of the client. npm only warns of an older Node.js, on which a program would
+ * later fail at some missing function.
+ */
+const VERSION_CHECK = `
+  if (!process.versions.bun && parseInt(process.versions.node) < ${MIN_NODE_VERSION})
+    throw new Error("${manifest.name} needs Node.js ${MIN_NODE_VERSION} or later, but this is " +
+      process.version);`;
+
 const OUTPUT = {
   entryFileNames: "[name].cjs",
   chunkFileNames: "chunk-[hash].cjs",
   minifyInternalExports: false,
 };
 
-/** The oldest runtime that `engines` in package.json allows. Newer syntax is compiled down. */
-const TARGET = "node26";
 const RUNTIME_MODULES = /^(node|bun):/;
 
 const INPUT: InputOptions = {
   cwd: root,
   external: RUNTIME_MODULES,
   platform: "node",
-  transform: { target: TARGET },
+  transform: { target: `node${MIN_NODE_VERSION}` },
 };
 
 /** Makes the server throw the `RaftError` of the client's CommonJS copy. */
@@ -68,7 +78,7 @@ export async function bundleClient(dir: string): Promise<void> {
   const input = { ...INPUT, input: entryFiles(ENTRY_NAMES, ".ts") };
   const esModuleNames = { entryFileNames: "[name].mjs", chunkFileNames: "chunk-[hash].mjs" };
   // The polyfill uses `import.meta`, which would fail in a user's CommonJS bundle.
-  const output = { ...OUTPUT, ...esModuleNames, dir, polyfillRequire: false };
+  const output = { ...OUTPUT, ...esModuleNames, dir, polyfillRequire: false, intro: VERSION_CHECK };
   await build({ ...input, output });
   await bundleCommonJs(input, dir);
 }
@@ -90,7 +100,8 @@ async function bundleServer(): Promise<void> {
 
 /** Writes the CommonJS bundle and the licenses of the libraries in it. Returns its entry points. */
 async function bundleCommonJs(input: InputOptions, dir: string): Promise<OutputChunk[]> {
-  const built = await build({ ...input, output: { ...OUTPUT, dir, format: "cjs", strict: true } });
+  const output = { ...OUTPUT, dir, format: "cjs", strict: true, intro: VERSION_CHECK } as const;
+  const built = await build({ ...input, output });
   const chunks = built.output.filter((file) => file.type === "chunk");
   const licenses = readLicenses(chunks.flatMap(({ moduleIds }) => moduleIds));
   writeFileSync(join(dir, "THIRD-PARTY-LICENSES.txt"), formatLicenses(licenses));

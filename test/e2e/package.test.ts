@@ -219,6 +219,19 @@ describe("a CommonJS project", () => {
   });
 });
 
+describe("the npm package on an older Node.js", () => {
+  it("names the required version as soon as it is imported or required", async () => {
+    project.write("older", {
+      "main.cjs": `
+        Object.defineProperty(process.versions, "node", { value: "24.0.0" });
+        import("raft-lan").catch((error) => console.log(error.message));
+        try { require("raft-lan"); } catch (error) { console.log(error.message); }`,
+    });
+    const output = await outputOf(project.start("node", ["older/main.cjs"], {}));
+    expect(output.match(/^raft-lan needs Node\.js 26 or later, but this is v/gm)).toHaveLength(2);
+  });
+});
+
 describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) => {
   it("gets the same exports from import and require", async () => {
     project.write("both", {
