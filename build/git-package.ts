@@ -13,7 +13,7 @@ import { executableNameOf, hostTarget } from "../src/base/os/npm.ts";
 
 const root = resolve(import.meta.dir, "..");
 
-/** npm 7 and later set this variable while they install the dependencies of such a clone. */
+/** npm sets this variable while it installs the dependencies of such a clone. */
 const CLONE_VARIABLE = "_PACOTE_NO_PREPARE_";
 
 function runScript(...args: string[]): void {

@@ -12,7 +12,7 @@
 import { spawn, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, delimiter, join } from "node:path";
-import { parseArgs } from "node:util";
+import { parseArgs, stripVTControlCharacters } from "node:util";
 import { messageOf } from "../../src/base/text.ts";
 import { runScript } from "../support/command-line.ts";
 import { onProcessExit, ProcessFixture } from "../support/e2e/process-fixture.ts";
@@ -39,7 +39,7 @@ const CONDITIONS = {
  * the project's .npmrc, and because the user's own .npmrc may hold the credentials for the
  * registry.
  */
-const NPM_SETTINGS = "legacy-peer-deps=true\nengine-strict=true\n";
+const NPM_SETTINGS = "legacy-peer-deps=true\n";
 
 /**
  * Matches the variables of this run that a user would not have. Of npm's settings, only those for
@@ -112,6 +112,10 @@ type Check = (command: RunningProcess, copy: FreshCopy) => Promise<void>;
 const COMMANDS: Record<string, Check> = {
   "npm ci && npm run demo": async (demo, copy) => {
     await demo.waitForLine(/ send .*"hello"/, TIMEOUT_MS);
+    const warning = demo.lines.find((line) =>
+      stripVTControlCharacters(line).startsWith("npm warn"),
+    );
+    if (warning !== undefined) throw new Error(`the installation has printed: ${warning}`);
     const options = { program: join(copy.directory, "build/out/raft"), env: CONDITIONS };
     await copy.fixture.mustRun(["send", "hello"], options);
     copy.signal("SIGINT");
