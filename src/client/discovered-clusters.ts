@@ -15,13 +15,10 @@ export function groupByCluster(
   discovered: readonly DiscoveredNode[],
   ownKey: ClusterKey,
 ): readonly DiscoveredCluster[] {
-  const groups = new Map<string, DiscoveredNode[]>();
-  for (const node of discovered) {
-    if (node.beacon.isShuttingDown) continue;
-    const { cluster, keyTag, wireVersion } = node.beacon;
-    const groupKey = `${cluster} ${keyTag} ${wireVersion}`;
-    groups.set(groupKey, [...(groups.get(groupKey) ?? []), node]);
-  }
+  const groups = Map.groupBy(
+    discovered.filter(({ beacon }) => !beacon.isShuttingDown),
+    ({ beacon }) => `${beacon.cluster} ${beacon.keyTag} ${beacon.wireVersion}`,
+  );
   return [...groups.values()]
     .flatMap(splitByClusterId)
     .map((group) => summarizeCluster(group, ownKey))

@@ -77,16 +77,12 @@ function abbreviate(
 export function groupByInitialVoters(
   nodes: readonly { readonly id: NodeId; readonly initialVoters: readonly NodeId[] }[],
 ): readonly InitialVotersGroup[] {
-  const groups = new Map<
-    string,
-    { readonly initialVoters: readonly NodeId[]; readonly nodeIds: NodeId[] }
-  >();
-  for (const { id, initialVoters } of nodes.toSorted((a, b) => a.id - b.id)) {
-    const group = groups.get(initialVoters.join()) ?? { initialVoters, nodeIds: [] };
-    groups.set(initialVoters.join(), group);
-    group.nodeIds.push(id);
-  }
-  return [...groups.values()].sort((a, b) => b.nodeIds.length - a.nodeIds.length);
+  const sorted = nodes.toSorted((a, b) => a.id - b.id);
+  const groups = Map.groupBy(sorted, ({ initialVoters }) => initialVoters.join());
+  return Array.from(groups.values(), (group) => ({
+    initialVoters: group[0]!.initialVoters,
+    nodeIds: group.map(({ id }) => id),
+  })).sort((a, b) => b.nodeIds.length - a.nodeIds.length);
 }
 
 /**

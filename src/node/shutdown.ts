@@ -68,13 +68,11 @@ export class Shutdown {
   /** Whether the node has stopped handling input and has begun to release its resources. */
   isClosed = false;
   readonly #deps: ShutdownDependencies;
-  #resolveEnded: (end: NodeEnd) => void = () => {};
+  readonly #end = Promise.withResolvers<NodeEnd>();
 
   constructor(deps: ShutdownDependencies) {
     this.#deps = deps;
-    this.ended = new Promise((resolve) => {
-      this.#resolveEnded = resolve;
-    });
+    this.ended = this.#end.promise;
   }
 
   /**
@@ -221,9 +219,9 @@ export class Shutdown {
       // Preserve the identity file even after an ID conflict, because other nodes may have just
       // accepted a bootstrap record that lists this node.
       if (end.type === "stopped" || end.type === "id in use") directory.close();
-      this.#resolveEnded(end);
+      this.#end.resolve(end);
     } catch (error) {
-      this.#resolveEnded(end.type === "stopped" ? errorToNodeEnd(error, options.dataDir) : end);
+      this.#end.resolve(end.type === "stopped" ? errorToNodeEnd(error, options.dataDir) : end);
     } finally {
       directory.abandon();
     }

@@ -28,9 +28,7 @@ export class IntervalIndex<Item extends KeyInterval> {
     this.#items.add(item);
     if (isSingleKey(item)) return addTo(this.#byKey, item.start, item);
     const prefix = sharedPrefixOf(item);
-    const groups = this.#byPrefix.get(prefix.length) ?? new Map<KeyString, Set<Item>>();
-    this.#byPrefix.set(prefix.length, groups);
-    addTo(groups, prefix, item);
+    addTo(this.#byPrefix.getOrInsert(prefix.length, new Map()), prefix, item);
   }
 
   /** Removes an item that has been added. */
@@ -103,7 +101,7 @@ function sharedPrefixOf({ start, end }: KeyInterval): KeyString {
 }
 
 function addTo<Item>(groups: Map<KeyString, Set<Item>>, name: KeyString, item: Item): void {
-  groups.set(name, (groups.get(name) ?? new Set<Item>()).add(item));
+  groups.getOrInsert(name, new Set()).add(item);
 }
 
 function deleteFrom<Item>(groups: Map<KeyString, Set<Item>>, name: KeyString, item: Item): void {

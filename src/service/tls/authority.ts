@@ -55,7 +55,7 @@ export class Authority {
 
   /** Derives the CA of a secret, which must come from `authoritySecrets`. */
   static async derive(secret: Uint8Array): Promise<Authority> {
-    const seed = BigInt(`0x${Buffer.from(hkdf(secret, KEY_LABEL)).toString("hex")}`);
+    const seed = BigInt(`0x${hkdf(secret, KEY_LABEL).toHex()}`);
     const scalar = (seed % (CURVE_ORDER - 1n)) + 1n;
     const privateBytes = Buffer.from(scalar.toString(16).padStart(64, "0"), "hex");
     const curve = createECDH("prime256v1");

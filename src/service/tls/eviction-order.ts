@@ -24,8 +24,7 @@ export class EvictionOrder<Handshake> {
 
   /** Adds a new handshake with a client at `host`. */
   add(host: string, handshake: Handshake): void {
-    const handshakes = this.#byHost.get(host) ?? [];
-    this.#byHost.set(host, handshakes);
+    const handshakes = this.#byHost.getOrInsert(host, []);
     handshakes.push(handshake);
     this.#moveHost(host, handshakes.length - 1, handshakes.length);
   }

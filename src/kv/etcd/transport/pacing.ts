@@ -105,8 +105,7 @@ export class AdmissionQueue {
     const { promise, resolve } = Promise.withResolvers<void>();
     const maxBytes = Math.min(this.#memory.capacity * MAX_SHARE, this.#memory.limitOf(user));
     const call = { user, bytes: Math.ceil(Math.min(estimatedBytes, maxBytes)), admit: resolve };
-    const calls = this.#waiting.get(connection) ?? new Set();
-    this.#waiting.set(connection, calls.add(call));
+    const calls = this.#waiting.getOrInsert(connection, new Set()).add(call);
     this.#admitWaiting();
     // Log the largest user once for each call that has to wait.
     if (calls.has(call)) this.#memory.hasRoom(user, call.bytes);
