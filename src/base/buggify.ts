@@ -28,6 +28,8 @@ export type BuggifySite =
   | "fixed timeout"
   /** The leader cleans all of the log that it may, however little that gains. */
   | "early cleaning"
+  /** The leader revokes the lease of a put as soon as its key is gone. */
+  | "early revocation"
   /** A queue discards its finished items immediately. */
   | "early discard"
   /** The transport releases even a small buffer as soon as its lifetime ends. */

@@ -41,7 +41,7 @@ export class KvRequests {
   }
 
   /** Returns a step that writes a value that no other step writes. */
-  put(key: string): KvStep {
+  put(key: string): Extract<KvStep, { type: "put" }> {
     return { type: "put", key, value: String(this.#nextValue++) };
   }
 

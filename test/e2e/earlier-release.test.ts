@@ -10,7 +10,7 @@ import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
 
 /** The release with which this build must form a cluster, and the commit to build it from. */
-const BASELINE = { version: "2.3.3", commit: "9ee56d4e" };
+const BASELINE = { version: "3.0.0", commit: "057c5b60" };
 
 const earlierExecutable = process.env["RAFT_TEST_EARLIER_RELEASE"] ?? "";
 if (earlierExecutable === "")
@@ -93,5 +93,23 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
     expect(waiter.isRunning).toBe(true);
     holder.write("done\n");
     expect([(await holder.exited).code, (await waiter.exited).code]).toEqual([0, 0]);
+  });
+
+  it("lets its followers apply a new leader's revocation of the leases of puts", async () => {
+    const earlier = createFixture({ executable: resolve(earlierExecutable) });
+    const current = createFixture({ cluster: earlier.cluster, env: earlier.env });
+    await earlier.bootstrap(IDS.length);
+    expect(await earlier.node(1).stop()).toBe(0);
+    await current.up(1).ready();
+    await current.waitUntilHealthy();
+    const client = await current.client({ timeoutMs: 30_000 });
+    await client.transferLeadership(1);
+    const refresh = async () => (await client.kv.put("key", "up", { ttlMs: 3_600_000 })).lease!;
+    const [first, second] = [await refresh(), await refresh()];
+    await until("the revocation", async () => (await client.kv.getLease(first)) === null, 60_000);
+    await client.transferLeadership(2);
+    expect(await client.kv.getLease(first)).toBeNull();
+    expect(await client.kv.getLease(second)).not.toBeNull();
+    expect(await earlier.mustRun(["kv", "get", "key"])).toBe("up\n");
   });
 });

@@ -193,6 +193,16 @@ describe("raft kv", () => {
     });
   });
 
+  it("frees the lease of a put with a time to live once the key is put again", async () => {
+    const refresh = async () => {
+      await mustKv("put", "refreshed", "up", "--ttl", "1d");
+      return (await store.get("refreshed"))!.lease!;
+    };
+    const [first, second] = [await refresh(), await refresh()];
+    await until("the revocation", async () => (await store.getLease(first)) === null, 60_000);
+    expect(await store.get("refreshed")).toMatchObject({ value: "up", lease: second });
+  });
+
   it("reads keys as they were at an earlier revision", async () => {
     const revision = await put("past/a", "old");
     await Promise.all([put("past/a", "new"), put("past/b", "new")]);

@@ -7,6 +7,8 @@ const SIMULATOR_WITH_STORE = "simulator with the store";
 const FEED_TEST = "test/simulation/scenarios-kv-feed.test.ts";
 const BACKLOG_TEST = "test/simulation/scenarios-kv-backlog.test.ts";
 
+const ORPHAN_SCENARIOS = "test/simulation/scenarios-put-leases.test.ts";
+
 /** The part of `BUGS` that concerns the store. */
 export const STORE_BUGS: readonly Bug[] = [
   {
@@ -183,8 +185,8 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "inherited-lease-renewed-in-memory",
     description: "A renewal leaves the recorded age, so the next leader expires the lease early.",
     file: "src/kv/leases/lessor.ts",
-    find: "(this.#isInherited(lease) || this.#expiring.has(id))",
-    replace: "this.#expiring.has(id)",
+    find: "this.#isInherited(lease) || this.#expiring.has(lease.id)",
+    replace: "this.#expiring.has(lease.id)",
     detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
   },
   {
@@ -199,9 +201,41 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "lease-renewed-before-command-commits",
     description: "A renewal is confirmed while its command may still be lost.",
     file: "src/kv/leases/leases.ts",
-    find: 'type === "renew" && lessor.needsCommand(id)',
-    replace: "isDiskFull && lessor.needsCommand(id)",
+    find: 'type === "renew" && lessor.mustWait(id)',
+    replace: "isDiskFull && lessor.mustWait(id)",
     detectedBy: ["test/simulation/scenarios-etcd-lease-outages.test.ts"],
+  },
+  {
+    name: "orphan-renewed-during-revocation",
+    description: "A renewal is confirmed although the leader has proposed to revoke the lease.",
+    file: "src/kv/leases/lessor.ts",
+    find: " || this.#orphans.isRevoking(id)",
+    replace: "",
+    detectedBy: [ORPHAN_SCENARIOS, SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "orphan-revoked-with-new-key",
+    description: "The revocation of a put's lease deletes a key that was attached meanwhile.",
+    file: "src/kv/leases/orphans.ts",
+    find: '({ type: "revoke", id, caller })',
+    replace: '({ type: "revoke", id })',
+    detectedBy: [ORPHAN_SCENARIOS, SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "renewed-orphan-revoked",
+    description: "The leader revokes the lease of a put although a program keeps it alive.",
+    file: "src/kv/leases/orphans.ts",
+    find: " && this.#renewed.get(id) === undefined",
+    replace: "",
+    detectedBy: [ORPHAN_SCENARIOS, SIMULATOR_WITH_STORE],
+  },
+  {
+    name: "inherited-orphan-revoked",
+    description: "A new leader revokes the lease of a put that the previous leader has renewed.",
+    file: "src/kv/leases/orphans.ts",
+    find: "!this.#isInherited(lease) && ",
+    replace: "",
+    detectedBy: [ORPHAN_SCENARIOS],
   },
   {
     name: "lease-age-forgotten-at-election",

@@ -4,8 +4,8 @@ import { describe, expect, it } from "vitest";
 import { STORE_EVENTS } from "../support/simulator/store-servers.ts";
 import { runSeed, SwarmStats } from "../support/simulator/swarm.ts";
 
-/** The earlier seeds have slow timings, and take several times as long. */
-const FIRST_SEED = 10;
+/** These seeds are fast, and include one of the few in which a trim overtakes a server. */
+const FIRST_SEED = 47;
 const MIN_SEEDS = Number(process.env["RAFT_SEEDS"] ?? 3);
 /** The number of further seeds that may run until each event has occurred. */
 const MAX_EXTRA_SEEDS = 20;

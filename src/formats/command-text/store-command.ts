@@ -37,11 +37,16 @@ export function formatStoreCommand(encoded: Uint8Array, maxIntegers: number): st
   try {
     const command = readCommand(reader);
     const { caller } = command;
-    const suffix = caller === undefined ? "" : ` as ${formatData(Buffer.from(caller.name))}`;
-    return reader.isAtEnd ? formatDecoded(command) + suffix : null;
+    return reader.isAtEnd ? formatDecoded(command) + formatCaller(caller) : null;
   } catch {
     return reader.hasTooManyIntegers ? `transaction of ${encoded.length} bytes` : null;
   }
+}
+
+function formatCaller(caller: StoreCommand["caller"]): string {
+  if (caller === undefined) return "";
+  // Only the leader's revocation of a put's lease has a caller without a name.
+  return caller.name === "" ? " if it has no keys" : ` as ${formatData(Buffer.from(caller.name))}`;
 }
 
 function formatDecoded(command: StoreCommand): string {

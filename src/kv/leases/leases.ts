@@ -105,7 +105,7 @@ export class StoreLeases {
       if (lessor !== this.#lessor) return null;
       // While the commands were pending, another client may have granted a lease with the same ID.
       if (denied.has(query) || isDenied(query)) return "permissionDenied";
-      if (type === "renew" && lessor.needsCommand(id)) return isDiskFull ? "renewalDiskFull" : null;
+      if (type === "renew" && lessor.mustWait(id)) return isDiskFull ? "renewalDiskFull" : null;
       const lease = store.lease(id);
       const remainingMs = lease === null ? 0 : Math.floor(lessor.remainingMs(lease));
       return { type: "lease", id, ttl: lease?.ttl ?? 0, remainingMs, revision: store.revision };

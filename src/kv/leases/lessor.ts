@@ -19,6 +19,7 @@ import type { Store, StoreChange } from "../store/store.ts";
 import { nextCheckpointMs } from "./checkpoints.ts";
 import { LeaseClock } from "./lease-clock.ts";
 import { LeaseTimers, STEP_TIMERS, TICK_MS } from "./lease-timers.ts";
+import { OrphanLeases } from "./orphans.ts";
 
 /** The timeout of a command. It must allow for several syncs of a slow disk. */
 const WRITE_TIMEOUT_MS = 30_000;
@@ -72,6 +73,7 @@ export class Lessor {
   readonly #startedAtMs: WallMs;
   readonly #leaseClock: LeaseClock;
   readonly #timers = new LeaseTimers();
+  readonly #orphans: OrphanLeases;
   /** The remaining steps that start the timers of the leases that existed at the takeover. */
   readonly #startSteps: Steps<void>;
   /** The leases whose expiry has been proposed, and has been neither applied nor voided. */
@@ -100,6 +102,7 @@ export class Lessor {
     this.#store = store;
     this.#takeover = takeover;
     this.#leaseClock = new LeaseClock(clock);
+    this.#orphans = new OrphanLeases(store, (lease) => this.#isInherited(lease));
     this.#startedAtMs = clock.wallMs();
     this.#startSteps = this.#startTimers();
     this.#startSteps.next();
@@ -117,7 +120,7 @@ export class Lessor {
 
   /**
    * Restarts the timers of leases. A quorum must have confirmed this leader after the requests were
-   * sent. A renewal may be acknowledged only once `needsCommand` is false for its lease.
+   * sent. A renewal may be acknowledged only once `mustWait` is false for its lease.
    *
    * @returns The writes that this requires, usually none. Each resolves with its error or null.
    */
@@ -125,8 +128,10 @@ export class Lessor {
     const unproposed = new Set<LeaseId>();
     for (const id of ids) {
       const lease = this.#store.lease(id);
-      if (lease !== null) this.#restart(lease);
-      if (this.needsCommand(id) && !this.#pendingRenewals.has(id)) unproposed.add(id);
+      if (lease === null) continue;
+      this.#restart(lease);
+      this.#orphans.handleRenewal(id);
+      if (this.#needsCommand(lease) && !this.#pendingRenewals.has(id)) unproposed.add(id);
     }
     if (unproposed.size > 0) {
       const commands = Array.from(unproposed, (id) => ({ type: "renew", id }) as const);
@@ -138,10 +143,10 @@ export class Lessor {
     return [...new Set(ids.flatMap((id) => this.#pendingRenewals.get(id) ?? []))];
   }
 
-  /** Reports whether the log may have a checkpoint or an expiry that only a command can void. */
-  needsCommand(id: LeaseId): boolean {
+  /** Reports whether a command in the log, or on its way there, could undo a renewal. */
+  mustWait(id: LeaseId): boolean {
     const lease = this.#store.lease(id);
-    return lease !== null && (this.#isInherited(lease) || this.#expiring.has(id));
+    return lease !== null && (this.#needsCommand(lease) || this.#orphans.isRevoking(id));
   }
 
   /** Returns the time until a lease expires, from 0 to its TTL. */
@@ -158,18 +163,23 @@ export class Lessor {
     if (renewedLease !== null) {
       this.#restart(renewedLease);
       this.#expiring.delete(renewedLease.id);
+      // The `renew` command may come from an earlier service of this node.
+      if (!change.isGrant) this.#orphans.handleRenewal(renewedLease.id);
     }
     if (removedLeaseId !== null) {
       this.#timers.cancel(removedLeaseId);
       this.#expiring.delete(removedLeaseId);
+      this.#orphans.handleRemoval(removedLeaseId);
     }
+    if (change.orphanedLeaseIds.length > 0)
+      this.#orphans.add(change.orphanedLeaseIds, this.#leaseClock.nowMs());
     if (revisionBeforeImport !== null)
       for (const lease of this.#store.leases()) this.#restart(lease);
   }
 
   /**
-   * Takes one step of the work on the timers, and proposes the checkpoint and the expiries that are
-   * due.
+   * Takes one step of the work on the timers, and proposes the checkpoint, the expiries and the
+   * revocations that are due.
    *
    * @returns The delay after which the caller must call this method again, in milliseconds.
    */
@@ -188,6 +198,11 @@ export class Lessor {
   /** Stops proposing commands. */
   close(): void {
     this.#isClosed = true;
+  }
+
+  /** Reports whether the log may have a checkpoint or an expiry that only a command can void. */
+  #needsCommand(lease: StoreLease): boolean {
+    return this.#isInherited(lease) || this.#expiring.has(lease.id);
   }
 
   #isInherited({ renewalIndex }: StoreLease): boolean {
@@ -266,6 +281,7 @@ export class Lessor {
     // The same holds for a confirmation.
     if (this.#hasConfirmationFailed) await this.#confirmAvailability();
     await this.#expire();
+    await this.#revokeOrphans();
   }
 
   #hasInherited(): boolean {
@@ -299,6 +315,16 @@ export class Lessor {
         if (batch.push({ type: "expire", id, renewalIndex }) === MAX_EXPIRY_BATCH) break;
       }
       if ((await this.#write(batch)) !== null) return;
+    }
+  }
+
+  /** Revokes the orphans that are due, one batch at a time, until an expiry is more urgent. */
+  async #revokeOrphans(): Promise<void> {
+    while (!this.#isClosed) {
+      const batch = this.#orphans.nextBatch(this.#leaseClock.nowMs());
+      if (batch.length === 0 || (await this.#write(batch)) !== null) return;
+      this.#orphans.handleApplied();
+      if (this.#hasExpiries()) return;
     }
   }
 

@@ -25,12 +25,14 @@ export class LeaseKeys {
     this.#join(lease, NO_ADDRESS, address);
   }
 
-  /** Detaches a version that was current from its lease, if it has one. */
-  detach(address: RecordAddress): void {
+  /** Detaches a version that was current from its lease. Returns that lease, or 0 if it has
+   *  none. */
+  detach(address: RecordAddress): LeaseId {
     const records = this.#records;
     const lease = records.lease(address);
-    if (lease === 0n) return;
-    this.#join(lease, records.link(address, LINK.previous), records.link(address, LINK.next));
+    if (lease !== 0n)
+      this.#join(lease, records.link(address, LINK.previous), records.link(address, LINK.next));
+    return lease;
   }
 
   /** Detaches all versions of a lease, without visiting them. None of them may stay current. */

@@ -155,6 +155,8 @@ export function swarmPlan(
   // No run writes enough to reach the default size limit, so some clean their logs regardless.
   const cleansEarly = withProbability(createRandomStream(seed, "cleanings?"), 0.4);
   const buggifySites = [...plan.buggifySites, ...(cleansEarly ? ["early cleaning" as const] : [])];
+  // Few leaders last as long as the lease of a put normally outlives its key.
+  buggifySites.push("early revocation");
   // Adapted timeouts prevent most elections, and elections are where most bugs are. Only a third of
   // the runs therefore adapt during the fault phase, and those runs also get a slow cluster.
   return withProbability(createRandomStream(seed, "adaptive timeouts?"), 1 / 3)

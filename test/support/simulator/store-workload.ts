@@ -16,6 +16,7 @@ import {
   type RequestOp,
 } from "../../../src/formats/kv/messages.ts";
 import { MIN_LEASE_TTL_SECONDS, SIZE_LIMITS } from "../../../src/formats/kv/limits.ts";
+import { TICK_MS } from "../../../src/kv/leases/lease-timers.ts";
 import type { SimClient } from "../../../src/teaching/simulator/client.ts";
 import { between, pick } from "../../../src/teaching/simulator/random-streams.ts";
 import {
@@ -114,6 +115,7 @@ export class StoreWorkload {
       ...Array.from({ length: CALLERS }, () => this.#repeat(() => this.#callAtRandom())),
       ...Array.from({ length: LEASE_HOLDERS }, () => this.#repeat(() => this.#holdLease())),
       this.#repeat(() => this.#holdLeaseSteadily()),
+      ...Array.from({ length: LEASE_HOLDERS }, () => this.#repeat(() => this.#reuseOrphan())),
     );
     for (const task of this.#tasks) this.#observer.spawn(task);
     for (const watcher of this.#watchers) {
@@ -305,6 +307,44 @@ export class StoreWorkload {
 
   #leaseTtl(): number {
     return Math.max(MIN_LEASE_TTL_SECONDS, Math.ceil(this.#cluster.electionTimeoutMs / 250));
+  }
+
+  /**
+   * Puts a key with a TTL and deletes it. Then races with the leader's revocation of that lease, by
+   * renewing it or by attaching another key. If either succeeds, the lease must last for its TTL.
+   */
+  async #reuseOrphan(): Promise<void> {
+    const random = this.#random;
+    const { log, nowNs, count } = this.#observer;
+    const ttl = this.#leaseTtl();
+    let validUntilNs = nowNs() + ttl * 1e9;
+    const step = this.#requests.put(`${LEASE_PREFIX}put/${this.#leases.length}`);
+    const first = { key: step.key, validUntilNs, missingNs: null };
+    this.#leases.push(first);
+    // This put does not return the previous version, so the checker gets no response.
+    this.#operations.add({ conditions: [], steps: [step], callNs: nowNs(), response: null });
+    const put = await this.#native.call((kv) => kv.put(step.key, step.value, { ttlMs: ttl * 1e3 }));
+    if (typeof put === "string") return;
+    const id = BigInt(put.lease!);
+    first.validUntilNs = Math.min(validUntilNs, nowNs());
+    if (!(await this.#send({ conditions: [], steps: [{ type: "delete", key: step.key }] }))) return;
+    await this.#timer.sleep(random() * TICK_MS);
+
+    let isRenewed = false;
+    if (random() < 0.5) {
+      const sentNs = nowNs();
+      const renewal = await this.#native.renew(id);
+      isRenewed = typeof renewal !== "string" && renewal.ttl > 0;
+      if (isRenewed) validUntilNs = sentNs + ttl * 1e9;
+      await this.#timer.sleep(2 * TICK_MS);
+    }
+    const lease = { key: `${LEASE_PREFIX}${id}`, validUntilNs, missingNs: null as number | null };
+    this.#leases.push(lease);
+    const attach = { conditions: [], steps: [this.#requests.put(lease.key)] };
+    const outcome = await this.#send(attach, id).catch(expecting("leaseNotFound"));
+    if (outcome === true) count(isRenewed ? "orphan renewed" : "orphan given a key");
+    if (outcome === "leaseNotFound" && isRenewed) lease.missingNs = nowNs();
+    if (log().store.lease(id) === null && nowNs() < validUntilNs) count("orphan revoked");
   }
 
   /** Attaches a key to a new lease, renews the lease a few times, and revokes or abandons it. */

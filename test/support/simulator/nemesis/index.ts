@@ -66,6 +66,7 @@ const BUGGIFY_PROBABILITY: Readonly<Record<BuggifySite, number>> = {
   "needless transfer": 0.000_5,
   "early discard": 0.2,
   "early cleaning": 0.7,
+  "early revocation": 1,
   "fixed timeout": 1,
   "free small buffer": 1,
 };

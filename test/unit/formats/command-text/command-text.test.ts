@@ -39,6 +39,10 @@ const GET = { requestRange: range("a") as Partial<RangeRequest> as RangeRequest 
 
 const STORE_COMMANDS: [string, StoreCommand][] = [
   ["put color = blue", put("color", "blue")],
+  [
+    "revoke lease 7 if it has no keys",
+    { type: "revoke", id: 7n, caller: { name: "", prefixes: [] } },
+  ],
   ["put a = 1", txn({ success: [PUT] })],
   ['put "a = b" = ""', put("a = b", "")],
   ["put é = \\x1b[2J\\n\\u202e", put("é", "\x1b[2J\n\u202e")],

@@ -94,7 +94,7 @@ describe("a Lessor that inherits many leases", () => {
     const { lessor, proposed, apply, runUntilExpiry } = takeOver();
     apply({ type: "revoke", id: LAST - 1n });
     await Promise.all(lessor.renew([LAST]));
-    expect([proposed, lessor.needsCommand(LAST)]).toEqual([[{ type: "renew", id: LAST }], false]);
+    expect([proposed, lessor.mustWait(LAST)]).toEqual([[{ type: "renew", id: LAST }], false]);
     expect(await runUntilExpiry(LAST)).toBe(10_000);
     expect(await runUntilExpiry(LAST - 2n)).toBeLessThan(14_000);
   });
