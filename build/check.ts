@@ -30,6 +30,7 @@ const checks: [name: string, command: string[]][] = [
       ...folders,
       "!**/*.md",
       "!**/figures/*.json",
+      "!**/key-lists/*.json",
       "!**/*_pb.ts",
     ],
   ],

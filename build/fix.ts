@@ -16,7 +16,15 @@ function run(tool: string, ...args: string[]): void {
 }
 
 run("oxlint", "-c", "build/oxlint.json", "--type-aware", "--fix");
-run("oxfmt", "-c", "build/oxfmt.json", "!**/*.md", "!**/figures/*.json", "!**/*_pb.ts");
+run(
+  "oxfmt",
+  "-c",
+  "build/oxfmt.json",
+  "!**/*.md",
+  "!**/figures/*.json",
+  "!**/key-lists/*.json",
+  "!**/*_pb.ts",
+);
 
 for (const folder of folders) {
   for (const name of readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })) {

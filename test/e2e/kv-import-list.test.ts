@@ -1,6 +1,7 @@
-/** Gives `raft kv import` the output of `raft kv list --json`, as printed and as people edit it. */
+/** Gives `raft kv import` the lists of raft, Consul and etcd, as printed and as people edit
+ *  them. */
 
-import { truncateSync, writeFileSync } from "node:fs";
+import { readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
@@ -19,6 +20,18 @@ function write(fixture: ProcessFixture, contents: string | Uint8Array): string {
   const path = join(fixture.directory, "keys.json");
   writeFileSync(path, contents);
   return path;
+}
+
+/** Returns the path of a list that another program has printed. */
+function sample(name: string): string {
+  return join(import.meta.dirname, "key-lists", name);
+}
+
+/** Returns all keys and values, with one character per byte. */
+async function readStore(fixture: ProcessFixture): Promise<Record<string, string>> {
+  const { entries } = await (await fixture.client()).kv.list();
+  const show = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
+  return Object.fromEntries(entries.map((each) => [show(each.keyBytes), show(each.valueBytes)]));
 }
 
 function listOf(count: number, value = "v"): string {
@@ -52,10 +65,58 @@ describe("raft kv import of a list", () => {
     const json = await target.mustRun(["kv", "import", write(target, stdin), "--json"]);
     expect(JSON.parse(json)).toEqual({
       keys: 3,
-      skipped: { leased: 1, snapshots: 1 },
+      skipped: { leased: 1, locks: 0, snapshots: 1 },
+      droppedFlags: 0,
       transactions: 1,
       revision: 5,
     });
+  });
+
+  it("decodes Consul's export, and counts the flags that it drops", async () => {
+    const fixture = await startStore(1);
+    const path = sample("consul-export.json");
+    const text = readFileSync(path, "utf8");
+    const stdin = JSON.stringify(JSON.parse(text), ["key", "value"]);
+    await expectFailure(fixture, IMPORT, 8, /consul kv export[^]*unchanged/, { stdin });
+    expect(await fixture.mustRun(["kv", "import", path])).toMatch(
+      /^Imported 6 keys.*\nDropped Consul's nonzero flags of 3 keys/,
+    );
+    expect(await readStore(fixture)).toEqual({
+      "app/": "",
+      "app/color": "blue",
+      "app/empty": "",
+      "app/gr\xc3\xbcn": "8080",
+      "app/job/.lock": "",
+      "app/logo": "\xff\x00\xfe",
+    });
+  });
+
+  it("decodes etcd's JSON, unless it has no values", async () => {
+    const fixture = await startStore(1);
+    const importOf = (name: string) => ["kv", "import", sample(name)];
+    const { stdout, stderr } = await fixture.run(importOf("etcd-get.json"));
+    expect(stdout).toMatch(/^Imported 4 keys.*\nSkipped 1 key with a lease/);
+    expect(stderr).toBe("");
+    await expectFailure(fixture, importOf("etcd-keys-only.json"), 8, "--keys-only");
+    expect(await readStore(fixture)).toEqual({
+      "app/color": "blue",
+      "app/empty": "",
+      "app/gr\xc3\xbcn": "8080",
+      "app/\xff": "\xff\x00\xfe",
+    });
+    const page = await fixture.run(importOf("etcd-limit.json"));
+    expect(page.stderr).toMatch(/^warning: the list is only one page/);
+  });
+
+  it("imports no lock from a list that jq has cut down to keys and values", async () => {
+    const fixture = await startStore(1);
+    await fixture.mustRun(["kv", "put", "color", "blue"]);
+    const list = await fixture.mustRun(["lock", "job", "--", executable, "kv", "list", "--json"]);
+    const { keys } = JSON.parse(list) as { keys: { key: string; value: string }[] };
+    const items = keys.map(({ key, value }) => ({ key, value, valueBase64: null }));
+    const output = await fixture.mustRun(IMPORT, { stdin: JSON.stringify({ keys: items }) });
+    expect(output).toMatch(/^Imported 1 key.*\nSkipped 1 key below locks\//);
+    expect(await readStore(fixture)).toEqual({ color: "blue" });
   });
 
   it("reads a file as Windows saves it, and writes nothing after a mistake", async () => {

@@ -1,9 +1,10 @@
-/** Imports the output of `raft kv list --json`, with ordinary transactions. */
+/** Imports a list of keys from raft, Consul or etcd, with ordinary transactions. */
 
 import { decodeTextFileStrictly } from "../../base/os/text-file.ts";
 import { printableJson } from "../../base/text.ts";
 import { isRaftError, type RaftError } from "../../client/errors.ts";
 import type { KvClient, KvWriteOptions } from "../../client/kv/types.ts";
+import { LOCKS_PREFIX } from "../../client/lock/keys.ts";
 import { advice, formatCount, formatSize, labeled, lines } from "../../diagnostics/format.ts";
 import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
 import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
@@ -11,14 +12,9 @@ import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { ImportProgress } from "./import-progress.ts";
-import {
-  type CheckedList,
-  KeyListError,
-  MAX_LIST_BYTES,
-  parseKeyList,
-  type Put,
-  toTransactions,
-} from "./key-list.ts";
+import { type CheckedList, MAX_LIST_BYTES, parseKeyList } from "./key-list.ts";
+import { KeyListError } from "./list-errors.ts";
+import { toTransactions, type Transactions } from "./list-transactions.ts";
 import type { KvRequest } from "./request.ts";
 
 /** The number of transactions in flight. Together they have at most 12 MiB. */
@@ -48,10 +44,10 @@ export async function importList(
   const { terminal, signal, machine } = context;
   const lock = inheritedFence(commandClient.cluster, machine.environment);
   let list: CheckedList;
-  let transactions: Put[][];
+  let transactions: Transactions;
   try {
     list = parseKeyList(decodeList(bytes));
-    transactions = toTransactions(list.puts, lock);
+    transactions = toTransactions(list.values, lock);
   } catch (error) {
     if (!(error instanceof KeyListError)) throw error;
     const source = request.key === "-" ? "standard input" : request.key;
@@ -60,21 +56,22 @@ export async function importList(
   }
   if (list.isCut)
     terminal.printMessage(
-      labeled("warning", 'the list is only one page, and lacks the keys from its field "next" on'),
+      labeled("warning", "the list is only one page, because a limit has cut off its other keys"),
     );
-  const total = list.puts.length;
-  if (transactions.length > 1)
+  const total = list.values.size;
+  if (transactions.count > 1)
     terminal.printMessage(
-      `The ${formatCount(total, "key")} need ${transactions.length} transactions, so the import is not atomic. If it stops early, run it again.`,
+      `The ${formatCount(total, "key")} need ${transactions.count} transactions, so the import is not atomic. If it stops early, run it again.`,
     );
   const progress = new ImportProgress(context);
   const outcome = await write(commandClient.client.kv, transactions, { lock, signal }, (keys) =>
     progress.show("Importing", keys / total),
   ).finally(() => progress.clear());
   if (outcome.errors.length > 0)
-    throw explainFailure(outcome, total, transactions.length === 1, commandClient, signal);
+    throw explainFailure(outcome, total, transactions.count === 1, commandClient, signal);
   const { keys, revision } = outcome;
-  const json = { keys, skipped: list.skipped, transactions: transactions.length, revision };
+  const { skipped, droppedFlags } = list;
+  const json = { keys, skipped, droppedFlags, transactions: transactions.count, revision };
   const text = formatResult(outcome, list);
   await terminal.writeOutput(`${request.format === "json" ? printableJson(json) : text}\n`);
   return EXIT.success;
@@ -95,15 +92,15 @@ function decodeList(bytes: Uint8Array | null): string {
 /** Runs the transactions, several at a time, and returns when none is in flight any more. */
 async function write(
   kv: KvClient,
-  transactions: readonly (readonly Put[])[],
+  { remaining }: Transactions,
   options: KvWriteOptions,
   onProgress: (keys: number) => void,
 ): Promise<Outcome> {
   const outcome: Outcome = { keys: 0, revision: null, errors: [] };
-  let next = 0;
   const writeRemaining = async (): Promise<void> => {
-    while (next < transactions.length && outcome.errors.length === 0) {
-      const success = transactions[next++]!;
+    while (outcome.errors.length === 0) {
+      const { done, value: success } = remaining.next();
+      if (done === true) return;
       try {
         const { revision } = await kv.transaction({ success }, options);
         outcome.keys += success.length;
@@ -156,14 +153,18 @@ function explainFailure(
     : new CommandError(message, cause.exitCode, { ...cause.details, code, keys });
 }
 
-function formatResult({ keys, revision }: Outcome, { skipped }: CheckedList): string {
+function formatResult({ keys, revision }: Outcome, { skipped, droppedFlags }: CheckedList): string {
   return lines(
     revision === null
       ? "Imported no keys."
       : `Imported ${formatCount(keys, "key")}. The store is at revision ${revision}.`,
     skipped.leased > 0 &&
       `Skipped ${formatCount(skipped.leased, "key")} with a lease, because an imported key would never expire.`,
+    skipped.locks > 0 &&
+      `Skipped ${formatCount(skipped.locks, "key")} below ${LOCKS_PREFIX}, because an imported lock would be held forever.`,
     skipped.snapshots > 0 &&
       `Skipped ${formatCount(skipped.snapshots, "key")} below ${SNAPSHOTS_PREFIX}, because the snapshot of a state machine fits only its own log.`,
+    droppedFlags > 0 &&
+      `Dropped Consul's nonzero flags of ${formatCount(droppedFlags, "key")}, because the store has no flags.`,
   );
 }

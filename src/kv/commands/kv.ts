@@ -37,7 +37,7 @@ export const kvCommand = defineRaftCommand({
     "Under `raft lock`, put, delete and the import of a list take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
-    "`kv import FILE` writes the keys from the output of `kv list --json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
+    "`kv import FILE` writes the keys from the output of `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
     "FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `\`kv clear\` permanently deletes all keys, leases and history, after confirmation. ${STATE_MACHINES_WARNING} Revisions continue at a higher number. The command needs the cluster key, and works even if the store has stopped or the disks are full.`,
@@ -75,7 +75,7 @@ export const kvCommand = defineRaftCommand({
       ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
       [
         "import",
-        "Prints {keys, skipped: {leased, snapshots}, transactions, revision} for a list, and {keys, leases, dataBytes, revision, oldestRevision} for a snapshot",
+        "Prints {keys, skipped: {leased, locks, snapshots}, droppedFlags, transactions, revision} for a list, and {keys, leases, dataBytes, revision, oldestRevision} for a snapshot",
       ],
       ["defrag", "Prints {snapshot}, which is false if the store has never been used"],
       ["clear", "Prints {revision} of the empty store, which is null if it has never been used"],

@@ -1,8 +1,9 @@
 /** Tests how `raft kv import` checks a list of keys, and divides it into transactions. */
 
 import * as fc from "fast-check";
-import { describe, expect, it } from "vitest";
-import { parseKeyList, toTransactions } from "../../../../src/kv/commands/key-list.ts";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
+import { toTransactions } from "../../../../src/kv/commands/list-transactions.ts";
 import { fieldJson } from "../../../../src/client/json.ts";
 import { printableJson } from "../../../../src/base/text.ts";
 import { toCommand, toTxn } from "../../../../src/client/kv/conversions.ts";
@@ -10,8 +11,17 @@ import { fence } from "../../../../src/client/kv/fencing.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/formats/kv/limits.ts";
 
 const listOf = (...keys: unknown[]) => JSON.stringify({ keys });
-const putsOf = (...sizes: number[]) =>
-  sizes.map((size, n) => ({ put: Buffer.from(`k${n}`), value: Buffer.alloc(size) }));
+const valuesOf = (...sizes: number[]) =>
+  new Map(sizes.map((size, n) => [`k${n}`, "v".repeat(size)]));
+const parse = (json: unknown) => Object.fromEntries(parseKeyList(JSON.stringify(json)).values);
+
+/** Returns the operations of all transactions. */
+function takeAll(...args: Parameters<typeof toTransactions>) {
+  const { count, remaining } = toTransactions(...args);
+  const all = Iterator.from(remaining).toArray();
+  expect(all).toHaveLength(count);
+  return all;
+}
 
 describe("parseKeyList", () => {
   it("returns the bytes of any key and value that `kv list --json` prints", async () => {
@@ -24,23 +34,67 @@ describe("parseKeyList", () => {
       fc.property(bytes, bytes, (put, value) => {
         fc.pre(put.length > 0);
         const keys = [{ ...fieldJson("key", put), ...fieldJson("value", value), lease: null }];
-        expect(parseKeyList(printableJson({ revision: 2, keys })).puts).toEqual([{ put, value }]);
+        const { values } = parseKeyList(printableJson({ revision: 2, keys }));
+        expect(takeAll(values, undefined)).toEqual([[{ put, value }]]);
       }),
     );
   });
 
-  it("skips keys with a lease or below snapshots/, and writes a repeated item once", () => {
-    const { puts, skipped } = parseKeyList(
+  it("skips keys with a lease or a reserved prefix, and writes a repeated item once", () => {
+    const { values, skipped } = parseKeyList(
       listOf(
         { key: "locks/a/7", value: "", lease: "7" },
+        { key: "locks/b/8", value: "" },
         { keyBase64: btoa("snapshots/a/\xff"), value: "" },
         { key: "snapshots/a/head", value: "{}" },
         { key: "snapshots", value: "kept" },
         { key: "snapshots", value: "kept" },
       ),
     );
-    expect(puts.map(({ put }) => put.toString())).toEqual(["snapshots"]);
-    expect(skipped).toEqual({ leased: 1, snapshots: 2 });
+    expect([...values.keys()]).toEqual(["snapshots"]);
+    expect(skipped).toEqual({ leased: 1, locks: 1, snapshots: 2 });
+  });
+
+  it("treats a field that is null as absent", () => {
+    const none = { key: null, keyBase64: null, value: null, valueBase64: null, flags: null };
+    const keys = [
+      { ...none, key: "a", value: "blue", ttl: null },
+      { ...none, keyBase64: btoa("b"), valueBase64: btoa("red") },
+    ];
+    expect(parse({ keys, kvs: null })).toEqual({ a: "blue", b: "red" });
+  });
+
+  it.each([
+    ["0", 0],
+    ['"0"', 0],
+    ["9223372036854775807", 1],
+    ["-1", 1],
+    ['"694d7a"', 1],
+  ])("counts the lease %s as %i leases", (id, leased) => {
+    for (const list of ["keys", "kvs"]) {
+      const text = `{"${list}":[{"key":"blue","value":"blue","lease":${id}}]}`;
+      expect(parseKeyList(text).skipped.leased).toBe(leased);
+    }
+  });
+
+  it("decodes values only if the items have Consul's flags", () => {
+    const item = { key: "blue", value: btoa("red") };
+    expect(parse({ keys: [item] })).toEqual({ blue: item.value });
+    const items = [
+      { ...item, flags: 0 },
+      { key: "folder/", flags: 0, value: null },
+    ];
+    for (const json of [items, { keys: items }])
+      expect(parse(json)).toEqual({ blue: "red", "folder/": "" });
+    expect(parse([])).toEqual({});
+  });
+
+  it("recognizes the same key as text and in base64", () => {
+    const keys = [
+      { key: "grün", value: "1" },
+      { keyBase64: Buffer.from("grün").toString("base64"), value: "2" },
+    ];
+    expect(() => parse({ keys })).toThrow('item 2 ("grün") repeats an earlier key');
   });
 
   it.each([
@@ -55,6 +109,8 @@ describe("parseKeyList", () => {
     [{ key: "b", valueBase64: "plain text!" }, "is not valid base64"],
     [{ key: "b", value: "\ud800" }, "is not valid Unicode"],
     [{ keyBase64: btoa("a"), value: "2" }, 'item 2 ("a") repeats an earlier key'],
+    [{ key: "b", value: "", lease: false }, 'the lease of item 2 ("b") is not an ID'],
+    [{ key: "b", value: "", flags: 0 }, 'item 1 ("a") has no number there'],
     ["b", "item 2 is not an object"],
   ])("refuses the item %j, and names it", (item, message) => {
     expect(() => parseKeyList(listOf({ key: "a", value: "1" }, item))).toThrow(message);
@@ -64,7 +120,14 @@ describe("parseKeyList", () => {
     ['{"revision":2,"keys":[{"key":"a","value":""}\n{"error":"failed"}', "not valid JSON"],
     ['{"error":"no node responds\\nStart one."}', 'the error of a command: "no node responds"'],
     ['{"color":"blue"}', 'no list named "keys"'],
-    ["[]", 'no list named "keys"'],
+    ['[{"key":"a","value":"blue"}]', "could be text or base64"],
+    ['[{"key":"a","flags":0}]', "no item of Consul's list has a value"],
+    ['[{"key":"a","flags":0,"value":"red"}]', "is not valid base64"],
+    ['[{"key":"a","flags":0,"value":"","value":"blue"}]', 'item 1 repeats the field "value"'],
+    ['{"kvs":[{"key":"YQ=="},{"key":"Yg==","value":""}]}', "as after --keys-only"],
+    ['{"kvs":[{"key":"app/a","value":"blue"}]}', "the key of item 1 is not valid base64"],
+    ['{"kvs":[],"keys":[]}', 'both "keys" and "kvs"'],
+    ['{"header":{"revision":1}}', "etcd has returned no keys"],
     [
       '{"keys":[{"key":"a","value":"1","value":"2"}]}',
       'item 1 repeats the field "value" in line 1',
@@ -82,7 +145,7 @@ describe("parseKeyList", () => {
   it("accepts a field twice with the same value, and repeated fields inside a value's text", () => {
     const value = '{"a":1,"a":2}';
     const text = `{"keys":[{"key":"a","key":"a","value":${JSON.stringify(value)}}]}`;
-    expect(parseKeyList(text).puts).toEqual([{ put: Buffer.from("a"), value: Buffer.from(value) }]);
+    expect(parseKeyList(text).values).toEqual(new Map([["a", value]]));
   });
 
   it("refuses JSON that is nested too deeply to check", () => {
@@ -92,7 +155,7 @@ describe("parseKeyList", () => {
 
 describe("toTransactions", () => {
   const lengths = (sizes: number[]) =>
-    toTransactions(putsOf(...sizes), undefined).map(({ length }) => length);
+    takeAll(valuesOf(...sizes), undefined).map(({ length }) => length);
 
   it("uses one transaction for up to 128 keys", () => {
     expect(lengths([])).toEqual([]);
@@ -105,10 +168,12 @@ describe("toTransactions", () => {
     (lock) => {
       const counts = new Set<number>();
       for (let spare = 0; spare < 200; spare += 3) {
-        const puts = putsOf(1_000, MAX_REQUEST_BYTES - 1_000 - spare);
+        const values = valuesOf(1_000, MAX_REQUEST_BYTES - 1_000 - spare);
+        const transactions = takeAll(values, lock);
+        const puts = transactions.flat();
         const encode = (success: typeof puts) => () =>
           toCommand({ type: "txn", request: fence(toTxn({ success }), lock) });
-        const { length } = toTransactions(puts, lock);
+        const { length } = transactions;
         if (length === 1) expect(encode(puts)).not.toThrow();
         else expect(encode(puts)).toThrow();
         counts.add(length);
@@ -117,7 +182,18 @@ describe("toTransactions", () => {
     },
   );
 
-  it("refuses a key that exceeds a request by itself", () => {
-    expect(() => lengths([1, MAX_REQUEST_BYTES, 1])).toThrow('the key "k1" and its value');
+  it("makes the bytes of a transaction only when it is taken", () => {
+    const from = vi.spyOn(Buffer, "from");
+    onTestFinished(() => from.mockRestore());
+    const keys = Array.from({ length: 1_000 }, (_, n) => ({ key: `k${n}`, value: "v" }));
+    const { remaining } = toTransactions(parseKeyList(listOf(...keys)).values, undefined);
+    expect(from).not.toHaveBeenCalled();
+    remaining.next();
+    expect(from).toHaveBeenCalledTimes(2 * 128);
+  });
+
+  it("refuses a key that exceeds a request by itself, before any transaction is taken", () => {
+    const values = valuesOf(...Array(200).fill(1), MAX_REQUEST_BYTES, 1);
+    expect(() => toTransactions(values, undefined)).toThrow('the key "k200" and its value');
   });
 });
