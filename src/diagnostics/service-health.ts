@@ -11,7 +11,7 @@ import type { PeerName } from "./format.ts";
 import type { ServiceDiagnostic, StoreMemoryDiagnostic } from "./messages/services.ts";
 
 /** The share of its quota from which the store causes a warning. docs/alerts.yml repeats it. */
-const FILLING_FRACTION = 0.8;
+export const FILLING_FRACTION = 0.8;
 /** The least space that the log needs, as a multiple of the size of the store. */
 const MIN_DISK_FACTOR = 3;
 /** The time that a service gets to find a leader after its node has found one. */
@@ -74,8 +74,9 @@ export function diagnoseStoreSize(
   disks: readonly Pick<DiskUsage, "freeBytes" | "diskBytes" | "logBytes">[],
 ): readonly ServiceDiagnostic[] {
   if (usage === null) return [];
-  const { dataBytes, quotaBytes } = usage;
-  if (usage.isRefusingWrites) return [{ type: "store full", dataBytes, quotaBytes }];
+  const { dataBytes, quotaBytes, leases } = usage;
+  const size = { dataBytes, quotaBytes, leases };
+  if (usage.isRefusingWrites) return [{ type: "store full", ...size }];
   const logSpaceBytes = disks
     .filter(({ diskBytes }) => diskBytes > 0)
     .map(
@@ -85,7 +86,7 @@ export function diagnoseStoreSize(
   // A disk that cannot hold the smallest store is full of other files, which is reported as such.
   const isDiskLower = diskLimitBytes < quotaBytes && diskLimitBytes >= MIN_QUOTA_BYTES;
   if (dataBytes < FILLING_FRACTION * (isDiskLower ? diskLimitBytes : quotaBytes)) return [];
-  return [{ type: "store filling", dataBytes, quotaBytes, ...(isDiskLower && { diskLimitBytes }) }];
+  return [{ type: "store filling", ...size, ...(isDiskLower && { diskLimitBytes }) }];
 }
 
 /** Returns the memory that each machine needs for a full store, in bytes. It is an estimate. */

@@ -193,7 +193,7 @@ groups:
           severity: warning
         annotations:
           summary: The key-value store is {{ $value | humanizePercentage }} full.
-          description: Delete keys with 'raft kv delete', or raise the quota with 'raft kv quota'.
+          description: Run 'raft kv quota' to see what fills the store, and how to make room.
 
       - alert: RaftStoreFull
         expr: max by (job) (raft_store_full) == 1
@@ -201,4 +201,4 @@ groups:
           severity: critical
         annotations:
           summary: The key-value store is full, and refuses writes that do not fit.
-          description: Reads and deletions still work. Use 'raft kv delete' or 'raft kv quota'.
+          description: Reads still work. Run 'raft kv quota' to see how to make room.

@@ -12,6 +12,7 @@ import {
 import { failureJson, keyValueJson } from "../client/json.ts";
 import { parseRequestId } from "../client/request-id.ts";
 import { asParagraph, lines } from "../diagnostics/format.ts";
+import { SEE_QUOTA_ADVICE } from "../diagnostics/store-size.ts";
 import { formatEntityTag } from "./responses.ts";
 
 /** The value of the Retry-After header in 429 and 503 responses, in seconds. */
@@ -150,7 +151,7 @@ export function toStoreProblem(error: unknown): Problem {
     case "FUTURE_REVISION":
       return problem("Read the current keys, and continue from their revision.", error.details);
     case "STORE_FULL":
-      return problem("Nothing was changed. Delete keys or raise the quota, and then retry.");
+      return problem(`Nothing was changed. ${SEE_QUOTA_ADVICE}`);
     case "TOO_LARGE":
       return problem("Nothing was changed. Split the value among several keys.");
     default:

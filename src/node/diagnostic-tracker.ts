@@ -63,6 +63,7 @@ const VOLATILE_FIELDS: ReadonlySet<string> = new Set<FieldOf<Diagnostic>>([
   "remedy",
   "firstIndex",
   "dataBytes",
+  "leases",
   "diskLimitBytes",
   "problem",
   "clockMs",

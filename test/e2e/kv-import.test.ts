@@ -202,6 +202,18 @@ describe("raft kv import", () => {
     expect(await fixture.mustRun(["kv", "list"])).toBe("k0\tv\nk1\tv\nk2\tv\n");
   });
 
+  it("suggests a quota that also has room for the store's own leases", async () => {
+    const { fixture } = await startEtcdCluster(createFixture({ env: PATIENT }), 1);
+    const { kv } = await fixture.client({ timeoutMs: 30_000 });
+    const path = write(fixture, "large.db", fileOf({ versions: manyVersions(70, 100_000) }));
+    await kv.setQuota(8e6);
+    for (let i = 0; i < 20; i++)
+      await Promise.all(Array.from({ length: 1_000 }, () => kv.grantLease(600_000)));
+    const error = await expectFailure(fixture, ["kv", "import", path], 8, "own leases take 2 MB");
+    await fixture.mustRun(["kv", "quota", /kv quota (\w+)/.exec(error)![1]!]);
+    expect(await fixture.mustRun(["kv", "import", path])).toContain("Imported 70 keys");
+  });
+
   it("changes nothing if it is stopped or exceeds the quota, and can then be repeated", async () => {
     const { fixture, server } = await startEtcdCluster(createFixture({ env: PATIENT }), 1);
     const client = await fixture.client({ timeoutMs: 30_000 });

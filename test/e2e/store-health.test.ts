@@ -77,6 +77,7 @@ describe("the health of a node with a store", () => {
     await fill(40, 48);
     await expect(fill(48, 49)).rejects.toMatchObject({ code: "STORE_FULL" });
     await expectCheck(/^6 [^]*degraded: .* store is full[^]*kv delete/);
+    expect(await fixture.mustRun(["kv", "quota"])).toMatch(/It has 0 leases[^]*kv delete/);
     expect(await json()).toMatchObject({ store: { keys: 48, nearlyFull: true, full: true } });
     await expectGet("/readyz", /^200 .*"warnings":.*store is full/);
     await expectGet("/metrics", /^raft_store_full 1$[^]*result="resource_exhausted"\} [1-9]/m);
@@ -84,6 +85,35 @@ describe("the health of a node with a store", () => {
     await server(1).post("kv/range", { key: btoa("large/0") });
     await server(1).post("kv/deleterange", { key: btoa("large/"), range_end: btoa("large0") });
     await expectGet("/readyz", /^200 \{"ready":true\}/);
+  });
+
+  it("names the leases that fill the store, and nowhere advises deleting keys", async () => {
+    const { fixture, httpFlags, expectCheck } = await createMonitors();
+    await startEtcdCluster(fixture, 1, ...httpFlags, "--http-kv");
+    const { kv } = await fixture.client(TIMEOUT);
+    await kv.put("color", "blue");
+    for (let i = 0; i < 72; i++)
+      await Promise.all(Array.from({ length: 1_000 }, () => kv.grantLease(3_600_000)));
+    await expectCheck(/^0 [^]*1 key, 72000 leases \(99% of the data\)/);
+    await kv.setQuota(8e6);
+    await expectCheck(/^6 [^]*store is full[^]*72000 leases[^]*revoke[^]*kv quota .*SIZE/);
+    const quota = await fixture.mustRun(["kv", "quota"]);
+    expect(quota).toMatch(/It has 72000 leases \(99% of the data\)[^]*revoke/);
+    expect(await fixture.mustRun(["kv", "quota", "--json"])).toContain('"leases":72000');
+    await fixture.node(1).waitForLine(/store\.full/);
+
+    const value = "v".repeat(LARGE.length);
+    const list = JSON.stringify({ keys: [{ key: "large", value }] });
+    const url = `http://127.0.0.1:${httpFlags[1]}/kv/large`;
+    const refusals = [
+      (await fixture.run(["kv", "put", "large", "-"], { stdin: value })).stderr,
+      (await fixture.run(["kv", "import", "-"], { stdin: list })).stderr,
+      await kv.put("large", value).then(String, String),
+      await (await fetch(url, { method: "PUT", body: value })).text(),
+    ];
+    for (const text of refusals) expect(text).toContain("kv quota");
+    for (const text of [...refusals, quota, (await fixture.run(["status"])).stdout])
+      expect(text).not.toMatch(/\bdelete\b/i);
   });
 });
 

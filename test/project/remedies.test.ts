@@ -82,8 +82,12 @@ const help = JSON.stringify([commands, EXIT_MEANINGS]);
 const changing = commands
   .filter(({ hasSideEffects, args }) => hasSideEffects === true && "cluster" in args)
   .filter(({ name }) => !SERVERS.includes(name))
-  .map(({ name, readOnlySubcommands = [] }) =>
-    [name, ...readOnlySubcommands.filter(Boolean).map((each) => `(?! ${each}\\b)`)].join(""),
+  .map(({ name, readOnlySubcommands = [], readOnlyWithoutArgument = [] }) =>
+    [
+      name,
+      ...readOnlySubcommands.filter(Boolean).map((each) => `(?! ${each}\\b)`),
+      ...readOnlyWithoutArgument.map((each) => `(?! ${each}')`),
+    ].join(""),
   );
 
 const EXECUTABLE = String.raw`(\braft|\$\{[^}]*[eE]xecutable\})`;

@@ -361,8 +361,10 @@ function diagnosticFields(diagnostic: Diagnostic): LogMessage["fields"] {
     const { memoryBytes, neededBytes, quotaBytes } = diagnostic;
     return { memoryBytes, neededBytes, quotaBytes };
   }
-  if ("quotaBytes" in diagnostic)
-    return { dataBytes: diagnostic.dataBytes, quotaBytes: diagnostic.quotaBytes };
+  if ("quotaBytes" in diagnostic) {
+    const { dataBytes, quotaBytes, leases } = diagnostic;
+    return { dataBytes, quotaBytes, leases };
+  }
   // A node reports each member that does not vote, and each of its own services, separately.
   if (
     diagnostic.type === "voting disabled" ||

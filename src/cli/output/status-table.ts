@@ -24,7 +24,7 @@ import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics
 import { formatDuration, formatLatency, HOUR_MS } from "../../diagnostics/durations.ts";
 import { asParagraph, formatCount, lines, PARTITION_CAVEAT } from "../../diagnostics/format.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
-import { formatStoreSize } from "../../diagnostics/messages/services.ts";
+import { formatLeases, formatStoreSize } from "../../diagnostics/store-size.ts";
 import type { Diagnosis } from "../../diagnostics/ranking.ts";
 import { NO_KEY_FINGERPRINT } from "../../formats/status-report.ts";
 import { DELAY_MEMORY_MS } from "../../raft/adaptive-timeout.ts";
@@ -105,7 +105,7 @@ function formatServices({ reports }: ClusterStatus, terminalColumns?: number): r
   const table = formatTable(SERVICE_COLUMNS, rows, terminalColumns);
   const usage = clusterStoreUsage(reports);
   if (usage === null) return [table];
-  const counts = `${formatCount(usage.keys, "key")}, ${formatCount(usage.leases, "lease")}`;
+  const counts = `${formatCount(usage.keys, "key")}, ${formatLeases(usage)}`;
   return [table, `Key-value store: ${formatStoreSize(usage)}, ${counts}.`];
 }
 

@@ -4,6 +4,7 @@ import { printableJson } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { asParagraph, formatSize } from "../../diagnostics/format.ts";
+import { SEE_QUOTA_ADVICE } from "../../diagnostics/store-size.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.ts";
 import type { StoreReply } from "../../formats/kv/queries.ts";
 import type { TimeLimit } from "../call.ts";
@@ -49,8 +50,7 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
       return transactionTooLargeError();
     case "noSpace":
       return new RaftError("STORE_FULL", "the key-value store is full", {
-        advice:
-          "Nothing was changed. Delete keys or raise the quota, and then retry. Reads and deletions still work.",
+        advice: `Nothing was changed. Reads still work. ${SEE_QUOTA_ADVICE}`,
       });
     case "diskFull":
       return new RaftError(
@@ -59,7 +59,7 @@ export function replyError({ name, revision, oldestRevision }: StoreReply<"error
         {
           details: { status: null },
           advice:
-            "No key was changed. Delete keys or free disk space on the nodes, and then retry.",
+            "No key was changed. Free disk space on the nodes, and then retry. 'raft status' says how.",
         },
       );
     case "renewalDiskFull":
@@ -176,7 +176,8 @@ export function requestTooLargeError(bytes: number): RaftError {
 /** Returns the error for a quota that is below the size of the store. */
 export function quotaTooSmallError(quotaBytes: number): RaftError {
   const summary = `cannot lower the quota to ${formatSize(quotaBytes)}: the store holds more than that`;
-  const advice = "Nothing was changed. Delete keys first, or choose a larger quota.";
+  const advice =
+    "Nothing was changed. Choose a larger quota. 'raft kv quota' shows what fills the store.";
   return new RaftError("STORE_FULL", summary, { advice });
 }
 

@@ -97,7 +97,7 @@ export function restoreFailedError(name: string, cause: unknown): RaftError {
 export function noRoomError(name: string, bytes: number): RaftError {
   const summary = `the key-value store has no room for a new snapshot of state machine "${name}", which has ${formatSize(bytes)}`;
   const advice =
-    "Any previous snapshot is intact. Delete other keys or raise the quota, which needs room for two snapshots, and then retry.";
+    "Any previous snapshot is intact. The quota needs room for two snapshots. Run 'raft kv quota' to see what fills the store, make room or raise the quota, and then retry.";
   return new RaftError("STORE_FULL", summary, { advice });
 }
 

@@ -2,11 +2,11 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import type { ServiceReport, StoreUsage } from "../../formats/status-report.ts";
-import type { CommandSuggestions } from "../command-suggestions.ts";
+import type { ServiceReport } from "../../formats/status-report.ts";
 import { asParagraph, formatSize, lines, type PeerName } from "../format.ts";
 import type { MessageTable } from "../message-context.ts";
 import { guide, onHosts, wordsFor } from "../remedies.ts";
+import { formatRoomAdvice, formatStoreSize, type StoreSize } from "../store-size.ts";
 
 /** Any of the service diagnostics that this file describes. */
 export type ServiceDiagnostic =
@@ -59,7 +59,7 @@ export interface StoreStoppedDiagnostic {
 }
 
 /** Reports a key-value store that is close to its quota, or so close that it refuses writes. */
-export interface StoreSizeDiagnostic<Type> extends Pick<StoreUsage, "dataBytes" | "quotaBytes"> {
+export interface StoreSizeDiagnostic<Type> extends StoreSize {
   readonly type: Type;
   /** The size of the largest store that the smallest disk can hold, if that is below the quota. */
   readonly diskLimitBytes?: number;
@@ -145,23 +145,13 @@ export const SERVICE_MESSAGES: MessageTable<ServiceDiagnostic> = {
       : lines(
           `the key-value store is nearly full: it holds ${formatStoreSize(usage)}`,
           "Once it is full, it refuses writes that add data.",
-          deleteKeysAdvice(suggestions),
+          formatRoomAdvice(usage, suggestions),
         ),
 
   "store full": (usage, { suggestions }) =>
     lines(
       `the key-value store is full: it holds ${formatStoreSize(usage)}`,
       `It refuses writes that add more than ${formatSize(Math.max(0, usage.quotaBytes - usage.dataBytes))}. Reads, deletions and lease renewals still work.`,
-      deleteKeysAdvice(suggestions),
+      formatRoomAdvice(usage, suggestions),
     ),
 };
-
-/** Formats the size of the store, such as "415 MB of 512 MB (81%)". */
-export function formatStoreSize(usage: Pick<StoreUsage, "dataBytes" | "quotaBytes">): string {
-  const percent = Math.floor((100 * usage.dataBytes) / usage.quotaBytes);
-  return `${formatSize(usage.dataBytes)} of ${formatSize(usage.quotaBytes)} (${percent}%)`;
-}
-
-function deleteKeysAdvice(suggestions: CommandSuggestions): string {
-  return `Permanently delete the keys that you no longer need, with '${suggestions.command("kv delete KEY")}'. If you need them all, see ${guide(suggestions, "the-quota", "etcd")}.`;
-}

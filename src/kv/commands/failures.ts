@@ -56,7 +56,7 @@ function formatRemedy(
     return advice("The quota may have been changed. To check:", suggestions.command("kv quota"));
   if (action === "quota" && code === "STORE_FULL")
     return advice(
-      "Nothing was changed. Delete keys, or choose a larger quota. To see the size of the store:",
+      "Nothing was changed. Choose a larger quota. To see what fills the store:",
       suggestions.command("kv quota"),
     );
   if (action === "clear" && code === "OUTCOME_UNKNOWN")
@@ -82,10 +82,8 @@ function formatRemedy(
     return "Nothing was changed. This command was started by 'raft lock', so it can write only while that lock is held.";
   if (code === "STORE_FULL")
     return advice(
-      `Nothing was changed. Reads and deletions still work. To list the keys, delete one, or raise the quota${suggestions.adminPlace}:`,
-      suggestions.command("kv list --keys-only"),
-      `${suggestions.command("kv delete")} KEY`,
-      `${suggestions.command("kv quota")} SIZE`,
+      "Nothing was changed. Reads still work. To see what fills the store, and how to make room:",
+      suggestions.command("kv quota"),
     );
   // The library's advice is about its abort signal, which here stands for Ctrl-C.
   return code === "ABORTED" ? SAFE_TO_RETRY : null;

@@ -138,7 +138,7 @@ function explainFailure(
   const remedy =
     code === "STORE_FULL"
       ? advice(
-          `Delete keys or raise the quota${suggestions.adminPlace}, and then run the import again:`,
+          `Raise the quota${suggestions.adminPlace}, and then run the import again. Without SIZE, this command shows what fills the store:`,
           `${suggestions.command("kv quota")} SIZE`,
         )
       : cause.exitCode !== EXIT.rejected && "It is safe to run the import again.";

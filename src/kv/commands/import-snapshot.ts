@@ -6,7 +6,7 @@ import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
 import { randomSenderId } from "../../base/os/entropy.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
-import type { ImportErrorCode } from "../etcd/snapshot-file/errors.ts";
+import type { ImportError } from "../etcd/snapshot-file/errors.ts";
 import type { ImportPhase } from "../etcd/snapshot-file/importer.ts";
 import type { SnapshotSummary } from "../etcd/snapshot-file/reader.ts";
 import { absolutePath } from "../../client/lookup/paths.ts";
@@ -73,7 +73,7 @@ export async function importSnapshot(
     const remedy =
       (code === "NOT_A_SNAPSHOT"
         ? formatRestoreAdvice(dirname(path), suggestions, context)
-        : null) ?? formatRemedy(code, summary, suggestions);
+        : null) ?? formatRemedy(error, summary, suggestions);
     const exitCode =
       code === "SNAPSHOT_CORRUPT"
         ? EXIT.corrupt
@@ -115,7 +115,7 @@ export function formatRestoreAdvice(
 }
 
 function formatRemedy(
-  code: ImportErrorCode,
+  { code, storeBytes }: ImportError,
   summary: SnapshotSummary | null,
   suggestions: CommandSuggestions,
 ): string {
@@ -137,7 +137,7 @@ function formatRemedy(
     case "REVISION_TOO_HIGH":
       return "To copy the keys without their revisions, use 'etcdctl make-mirror'.";
     case "STORE_FULL":
-      return formatQuotaAdvice(summary!, suggestions);
+      return formatQuotaAdvice(summary!, storeBytes, suggestions);
     case "STORE_NOT_EMPTY":
       return advice(
         `The second command below deletes all keys. ${STATE_MACHINES_WARNING} List the keys first:`,
@@ -149,14 +149,23 @@ function formatRemedy(
   }
 }
 
-function formatQuotaAdvice(summary: SnapshotSummary, suggestions: CommandSuggestions): string {
-  const requiredBytes = requiredQuotaBytes(summary);
-  const sizes = `The file has ${formatSize(summary.dataBytes)} of keys and ${formatSize(summary.historyBytes)} of history.`;
+function formatQuotaAdvice(
+  summary: SnapshotSummary,
+  storeBytes: number,
+  suggestions: CommandSuggestions,
+): string {
+  const fileBytes = requiredQuotaBytes(summary);
+  const sizes = `The file has ${formatSize(summary.dataBytes)} of keys and leases, and ${formatSize(summary.historyBytes)} of history.`;
+  if (fileBytes > MAX_QUOTA_BYTES)
+    return `${sizes} That exceeds the largest quota, 2 GiB. Reduce those sizes in etcd, and save a new snapshot.`;
+  // The store has no keys, or the import would have failed earlier.
+  const leases = storeBytes === 0 ? "" : ` The store's own leases take ${formatSize(storeBytes)}.`;
+  const requiredBytes = fileBytes + storeBytes;
   if (requiredBytes > MAX_QUOTA_BYTES)
-    return `${sizes} That exceeds the largest quota, 2 GiB. In etcd, delete keys or compact the history, and save a new snapshot.`;
+    return `${sizes}${leases} Revoke them or let them expire, and then retry.`;
   const megabytes = Math.ceil((requiredBytes * QUOTA_MARGIN) / 1e6);
   const quota = megabytes * 1e6 > MAX_QUOTA_BYTES ? "2GiB" : `${megabytes}MB`;
-  return advice(`${sizes} To raise the quota:`, suggestions.command(`kv quota ${quota}`));
+  return advice(`${sizes}${leases} To raise the quota:`, suggestions.command(`kv quota ${quota}`));
 }
 
 /** Explains Ctrl-C or a failure of the cluster. Returns other errors unchanged. */

@@ -36,7 +36,7 @@ export const kvCommand = defineRaftCommand({
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "Under `raft lock`, put, delete and the import of a list take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
-    "`kv quota [SIZE]` shows or changes the limit on the current keys and values, from 8MB to 2GiB. A change needs the cluster key. Every node holds the whole store in memory.",
+    "`kv quota [SIZE]` shows or changes the limit on the current keys, values and leases, from 8MB to 2GiB. If the store is nearly full, it says how to make room. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` writes the keys from the output of `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
     "FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
@@ -72,7 +72,10 @@ export const kvCommand = defineRaftCommand({
       ["watch", 'Adds type, which is "put" or "delete"; a delete has only key and revision'],
       ["put", "Prints {key, revision, lease}"],
       ["delete", "Prints {deleted, revision}, where deleted is the number of keys"],
-      ["quota", "Prints {quotaBytes, dataBytes, historyBytes, neededMemoryBytes, lowMemoryNodes}"],
+      [
+        "quota",
+        "Prints {quotaBytes, dataBytes, historyBytes, leases, neededMemoryBytes, lowMemoryNodes}; leases is null if no node has reported it",
+      ],
       [
         "import",
         "Prints {keys, skipped: {leased, locks, snapshots}, droppedFlags, transactions, revision} for a list, and {keys, leases, dataBytes, revision, oldestRevision} for a snapshot",

@@ -94,7 +94,7 @@ export interface ClusterUpdate {
   /** The services of the nodes that respond. */
   readonly services: readonly ServiceSummary[];
   /** The size of the key-value store. Null unless a node has loaded it. */
-  readonly store: Readonly<Record<"dataBytes" | "quotaBytes" | "keys", number>> | null;
+  readonly store: Readonly<Record<"dataBytes" | "quotaBytes" | "keys" | "leases", number>> | null;
   /** The labels of the newest committed entries, and of the newest entries in every node's log. */
   readonly labels: readonly EntryLabel[];
   /** The first index that is not known to be trimmed. */

@@ -16,10 +16,13 @@ export type ImportErrorCode =
 export class ImportError extends Error {
   override readonly name = "ImportError";
   readonly code: ImportErrorCode;
+  /** For "STORE_FULL", the size of what the store already holds, in bytes. Otherwise 0. */
+  readonly storeBytes: number;
 
-  constructor(code: ImportErrorCode, message: string) {
+  constructor(code: ImportErrorCode, message: string, storeBytes = 0) {
     super(message);
     this.code = code;
+    this.storeBytes = storeBytes;
   }
 }
 

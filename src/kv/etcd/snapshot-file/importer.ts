@@ -106,7 +106,7 @@ export class Importer {
       );
     const { quotaBytes, dataBytes } = await kv.quota({ signal });
     if (dataBytes + requiredQuotaBytes(summary) > quotaBytes)
-      throw new ImportError("STORE_FULL", "it is too large for the store's quota");
+      throw new ImportError("STORE_FULL", "it is too large for the store's quota", dataBytes);
   }
 
   /** Sends all records of the file, and returns the number of chunks that they took. */

@@ -33,8 +33,10 @@ export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" |
   );
   if (store !== null) {
     const percent = Math.floor((100 * store.dataBytes) / store.quotaBytes);
-    const keys = `${store.keys.toLocaleString("en-US")} ${store.keys === 1 ? "key" : "keys"}`;
-    rows.unshift([`store ${percent}% full`, keys]);
+    const count = (number: number, noun: string): string =>
+      `${number.toLocaleString("en-US")} ${noun}${number === 1 ? "" : "s"}`;
+    const leases = store.leases === 0 ? "" : `, ${count(store.leases, "lease")}`;
+    rows.unshift([`store ${percent}% full`, count(store.keys, "key") + leases]);
   }
   return (
     <Panel title="Services">
