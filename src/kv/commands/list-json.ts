@@ -37,16 +37,7 @@ export interface ListJson {
  * @throws {KeyListError} If the text is not JSON, or has none of the three formats.
  */
 export function parseListJson(text: string): ListJson {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch (error) {
-    throw new KeyListError(
-      `the list is not valid JSON (${messageOf(error).replace("JSON Parse error: ", "")})`,
-      "If the command that wrote the list has failed, run it again. If you have edited the list, check its commas, quotes and backslashes. 'jq . FILE' names the line.",
-    );
-  }
-  checkRepeatedFields(text);
+  const json = parseStrictly(text);
   if (!Array.isArray(json)) return recognizeObject(isObject(json) ? json : {});
   if (json.length === 0 || anyHas(json, "flags")) return consulList(json, false);
   throw new KeyListError(
@@ -107,8 +98,32 @@ function etcdList(items: readonly unknown[], isCut: boolean): ListJson {
   return { format: "etcd", items, isCut };
 }
 
+/** Parses JSON in which no object repeats a field with another value. */
+function parseStrictly(text: string): unknown {
+  try {
+    // Check first. The runtime collects the check's garbage far later once the heap is large.
+    checkRepeatedFields(text);
+  } catch (error) {
+    // A syntax error takes precedence, because it can make fields seem repeated.
+    parseJson(text);
+    throw error;
+  }
+  return parseJson(text);
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new KeyListError(
+      `the list is not valid JSON (${messageOf(error).replace("JSON Parse error: ", "")})`,
+      "If the command that wrote the list has failed, run it again. If you have edited the list, check its commas, quotes and backslashes. 'jq . FILE' names the line.",
+    );
+  }
+}
+
 /**
- * Throws if an object in valid JSON has a field twice, because `JSON.parse` drops the first.
+ * Throws if an object in JSON has a field twice, because `JSON.parse` drops the first.
  * As for a repeated key, the same text or number twice is no mistake.
  */
 function checkRepeatedFields(text: string): void {

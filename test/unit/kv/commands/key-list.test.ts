@@ -119,6 +119,7 @@ describe("parseKeyList", () => {
   it.each([
     ['{"revision":2,"keys":[{"key":"a","value":""}\n{"error":"failed"}', "not valid JSON"],
     ['{"error":"no node responds\\nStart one."}', 'the error of a command: "no node responds"'],
+    ['{"keys":[{"key":"a","value":"1",{"key":"b","value":"2"}]}', "not valid JSON"],
     ['{"color":"blue"}', 'no list named "keys"'],
     ['[{"key":"a","value":"blue"}]', "could be text or base64"],
     ['[{"key":"a","flags":0}]', "no item of Consul's list has a value"],
