@@ -2,6 +2,7 @@
 
 import { onAbort } from "../base/abort.ts";
 import type { Clock } from "../base/os/clock.ts";
+import { isRaftError } from "../client/errors.ts";
 import { eventJson } from "../client/json.ts";
 import type { KvClient, KvEvent, KvWatchOptions } from "../client/kv/types.ts";
 import { createStream, slicePage } from "./follow-stream.ts";
@@ -77,7 +78,11 @@ export class KvFeed {
       },
       onProgress: () => known.abort(),
     });
-    await events.next();
+    await events.next().catch((error: unknown) => {
+      if (!isRaftError(error, "FUTURE_REVISION")) throw error;
+      const { message, fields } = toStoreProblem(error);
+      throw new Problem(410, message, fields);
+    });
     await events.return();
     return start;
   }

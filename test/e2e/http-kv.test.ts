@@ -325,6 +325,16 @@ describe("GET /kv?follow=1", () => {
     expect(replay.lines).toMatchObject([{ key: "follow/old", value: "a" }, ...fresh.lines]);
   });
 
+  it("responds with 410 to a follower that is ahead of the store", async () => {
+    const { revision } = await put("ahead", "a");
+    const statusFrom = async (from: number) =>
+      (await api.fetch(`/kv?follow=1&from=${from}`, { method: "HEAD" })).status;
+    expect([await statusFrom(revision + 1), await statusFrom(revision + 2)]).toEqual([200, 410]);
+    const gone = { status: 410, currentRevision: revision };
+    expect(await call(`/kv?follow=1&from=${revision + 2}`)).toMatchObject(gone);
+    expect(await api.status(`/kv?revision=${revision + 2}`)).toBe(409);
+  });
+
   it("ends with the revision at which to resume when the gateway stops", async () => {
     const { api: stopping, gateway } = await startGateway(fixture, "--http-kv");
     const stream = follow(stopping, "prefix=stop/");

@@ -170,6 +170,12 @@ describe("raft kv", () => {
     await until(terminal.text, () => terminal.text().includes("add --prefix"));
   });
 
+  it("refuses to watch from beyond the next revision, and advises reading the keys", async () => {
+    const from = `--from=${(await put("rebuilt", "x")) + 1_000}`;
+    const message = /the store is only at revision[^]*start a new watch[^]*kv get/;
+    await expectFailure(fixture, ["kv", "watch", "rebuilt", from], 8, message);
+  });
+
   it("changes a key only if the condition holds, and otherwise exits with 10", async () => {
     const { revision } = await json("put", "cas", "one", "--if-absent");
     const current = { value: "one", revision };

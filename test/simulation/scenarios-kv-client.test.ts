@@ -147,6 +147,19 @@ describe("client.kv", () => {
     expect(await watch.receive(keys.length)).toEqual(keys.map((key) => `${revision} ${key}`));
   });
 
+  it("watches an unused store from the revision after its list, but from no later one", async () => {
+    const fixture = await SimulatedKvFixture.start();
+    const { sim, kv } = fixture;
+    const { revision } = await sim.wait(kv.list());
+    expect(await sim.failure(kv.watch("a", { from: revision + 2 }).next())).toMatchObject({
+      code: "FUTURE_REVISION",
+      details: { currentRevision: revision },
+    });
+    const watch = await fixture.watch("a", { from: revision + 1 });
+    await sim.wait(kv.put("a", ""));
+    expect(await watch.receive(1)).toEqual([`${revision + 1} a=`]);
+  });
+
   it("returns results that are larger than a page", async () => {
     const { sim, kv } = await SimulatedKvFixture.start();
     const keys = numbered(3);
@@ -195,7 +208,11 @@ describe("client.kv", () => {
         () => kv.put("a", new Uint8Array(1_000), { ttlMs: 5_000 }),
       ],
       COMPACTED: [() => kv.get("a", { revision: 2 }), () => kv.watch("a", { from: 2 }).next()],
-      FUTURE_REVISION: [() => kv.list({ prefix: "" }, { revision: 4 }), () => kv.compact(4)],
+      FUTURE_REVISION: [
+        () => kv.list({ prefix: "" }, { revision: 4 }),
+        () => kv.compact(4),
+        () => kv.watch("a", { from: 5 }).next(),
+      ],
       LEASE_NOT_FOUND: [
         () => kv.put("a", "3", { lease: "7" }),
         () => kv.keepAlive("7"),

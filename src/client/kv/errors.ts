@@ -144,6 +144,13 @@ export function futureRevisionError(currentRevision: number): RaftError {
   return new RaftError("FUTURE_REVISION", summary, { details: { currentRevision }, advice });
 }
 
+/** Returns the error for a watch that would start later than the store's next revision. */
+export function futureWatchError(from: number, currentRevision: number): RaftError {
+  const summary = `cannot watch from revision ${from}: the store is only at revision ${currentRevision}, so it may have been restored or set up again`;
+  const advice = "Read the current keys, and watch from their revision plus 1.";
+  return new RaftError("FUTURE_REVISION", summary, { details: { currentRevision }, advice });
+}
+
 /** Returns the error for a lease that the store does not have. */
 export function leaseNotFoundError(): RaftError {
   const summary = "the lease does not exist: it has expired, was revoked or was never granted";

@@ -211,7 +211,10 @@ export type KvEvent =
 
 /** The options of `KvClient.watch`. */
 export interface KvWatchOptions {
-  /** The first revision to report. Default: the next change after the watch has started. */
+  /**
+   * The first revision to report, at most the store's revision plus 1. Default: the next change
+   * after the watch has started.
+   */
   readonly from?: number | undefined;
   /**
    * The time to wait for the watch to start, in milliseconds. A started watch never times out.
@@ -348,7 +351,8 @@ export interface KvClient {
    * Yields each change to a key, or to the keys with a prefix, once and in order. The watch starts
    * when the iteration does. It then waits through outages, and resumes on any node.
    *
-   * @throws {RaftError} As `get` does if the watch cannot start. Later only if it cannot continue
+   * @throws {RaftError} As `get` does if the watch cannot start, or `FUTURE_REVISION` if `from` is
+   *   beyond the store's next revision, as after a restore. Later only if it cannot continue
    *   without missing a change: `COMPACTED`, `CLUSTER_REPLACED` or `CLOSED`.
    *   `INVALID_ARGUMENT` is thrown by the call itself, before the iteration.
    *

@@ -68,7 +68,7 @@ function formatRemedy(
       "The change may have been applied, or may still be applied later. To check:",
       read,
     );
-  if (action === "watch" && ["COMPACTED", "CLUSTER_REPLACED"].includes(code))
+  if (action === "watch" && ["COMPACTED", "FUTURE_REVISION", "CLUSTER_REPLACED"].includes(code))
     return advice("Read the current keys, then start a new watch:", read);
   if (code === "COMPACTED" && isPrefix && revision === null)
     return "The store was compacted during the list. Run the command again. If another program reads its output, save the list to a file first.";
