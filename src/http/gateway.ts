@@ -6,7 +6,7 @@
 import { hostname } from "node:os";
 import { type Address, isLoopback, unmapIpv4 } from "../base/hosts.ts";
 import type { RaftClient } from "../client/client.ts";
-import { sleep } from "../base/os/clock.ts";
+import { type Clock, sleep } from "../base/os/clock.ts";
 import { orNull } from "../base/os/disk.ts";
 import { localHosts } from "../base/os/host.ts";
 import type { SocketOwner } from "../base/os/posix/socket-owner.ts";
@@ -26,6 +26,7 @@ import {
 import { ClientOwners } from "./client-owners.ts";
 import { coalesce } from "./concurrency.ts";
 import { Problem, toProblem } from "./problem.ts";
+import { checkRawPath, createSegmentRoutes } from "./raw-path.ts";
 import type { RouteDependencies } from "./route-context.ts";
 import { createRouter, pathOf } from "./routes.ts";
 import { type HttpExchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-budget.ts";
@@ -49,6 +50,9 @@ const FLUSH_TIMEOUT_MS = 250;
  */
 export const MAX_MEMORY_BYTES = 1 << 30;
 const MEMORY_CHECK_INTERVAL_MS = 500;
+
+/** A request from `Bun.serve`. It has `params` if it has matched one of the `routes`. */
+type RoutedRequest = Request & { readonly params?: Readonly<Record<string, string>> };
 
 /** The dependencies and settings of a gateway. */
 export interface GatewayOptions extends RouteDependencies {
@@ -87,6 +91,33 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
   const budget = new TransferBudget();
   const stopping = new AbortController();
   const handle = createHandler(options, budget, stopping.signal);
+  const serve = (request: RoutedRequest, server: Bun.Server<undefined>): Promise<Response> => {
+    const path = pathOf(request);
+    const peer = tls && server.requestIP(request);
+    const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
+    if (tls) {
+      if (!certified)
+        throw new Problem(403, `This port is internal. Use TLS on port ${address.port}.`);
+      const denial = checkCertificate(path, certified);
+      if (denial !== null) throw denial;
+    }
+    const rewritten = checkRawPath(path, request.params);
+    if (rewritten !== null) throw rewritten;
+    // The monitoring paths respond promptly, so their connections are soon idle again.
+    if (!guard.makeRoomForRequest() && !PUBLIC_PATHS.includes(path))
+      throw new Problem(503, TOO_MANY_CONNECTIONS, {}, { connection: "close" });
+    // Skip the address lookup on a loopback socket, because all its clients are local.
+    const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
+    let owners: Promise<readonly SocketOwner[]> | undefined;
+    const findOwners = () => (owners ??= clientOwners.find(request));
+    const hasCredential = Boolean(tls) || token !== null;
+    return handle(request, unmapIpv4(remoteHost), {
+      isActive: () => server.requestIP(request) !== null,
+      setIdleTimeout: (seconds) => server.timeout(request, seconds),
+      certified: certified ?? undefined,
+      checkUser: hasCredential ? undefined : () => checkUser(path, users, findOwners),
+    });
+  };
   const server = listen(TITLE, { host, port }, () =>
     Bun.serve({
       hostname: host,
@@ -98,32 +129,8 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       idleTimeout: IDLE_TIMEOUT_S,
       // Bun would reject a large body without an explanation, so body.ts enforces the limit.
       maxRequestBodySize: Number.MAX_SAFE_INTEGER,
-      fetch(request, server) {
-        const peer = tls && server.requestIP(request);
-        const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
-        if (tls) {
-          if (!certified)
-            throw new Problem(403, `This port is internal. Use TLS on port ${address.port}.`);
-          const denial = checkCertificate(pathOf(request), certified);
-          if (denial !== null) throw denial;
-        }
-        // The monitoring paths respond promptly, so their connections are soon idle again.
-        if (!guard.makeRoomForRequest() && !PUBLIC_PATHS.includes(pathOf(request)))
-          throw new Problem(503, TOO_MANY_CONNECTIONS, {}, { connection: "close" });
-        // Skip the address lookup on a loopback socket, because all its clients are local.
-        const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
-        let owners: Promise<readonly SocketOwner[]> | undefined;
-        const findOwners = () => (owners ??= clientOwners.find(request));
-        const hasCredential = Boolean(tls) || token !== null;
-        return handle(request, unmapIpv4(remoteHost), {
-          isActive: () => server.requestIP(request) !== null,
-          setIdleTimeout: (seconds) => server.timeout(request, seconds),
-          certified: certified ?? undefined,
-          checkUser: hasCredential
-            ? undefined
-            : () => checkUser(pathOf(request), users, findOwners),
-        });
-      },
+      routes: createSegmentRoutes(serve),
+      fetch: serve,
       // Without this handler, Bun prints a stack trace.
       error: (error) => toProblem(error).response(),
     }),
@@ -138,23 +145,16 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
     void server.stop(true);
     throw error;
   }
-  const outOfMemory = Promise.withResolvers<void>();
-  const checkMemory = (): void => {
-    budget.reclaim();
-    // The query fails if connections have used up all file descriptors.
-    if ((orNull(() => process.memoryUsage.rss()) ?? 0) > MAX_MEMORY_BYTES) outOfMemory.resolve();
-    cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
-  };
-  let cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, checkMemory);
+  const memory = monitorMemory(budget, clock);
   return {
-    outOfMemory: outOfMemory.promise,
+    outOfMemory: memory.exceeded,
     findings: () => [
       ...findAddressProblems(address.host, localHosts("both")),
       ...(tls?.findings() ?? []),
       ...guard.findings(),
     ],
     async close() {
-      cancelCheck();
+      memory.stop();
       guard.close();
       relay?.close();
       tls?.close();
@@ -170,6 +170,22 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       void server.stop(true);
     },
   };
+}
+
+/** Periodically reclaims the budget. `exceeded` resolves if the process uses too much memory. */
+function monitorMemory(
+  budget: TransferBudget,
+  clock: Clock,
+): { readonly exceeded: Promise<void>; readonly stop: () => void } {
+  const exceeded = Promise.withResolvers<void>();
+  const check = (): void => {
+    budget.reclaim();
+    // The query fails if connections have used up all file descriptors.
+    if ((orNull(() => process.memoryUsage.rss()) ?? 0) > MAX_MEMORY_BYTES) exceeded.resolve();
+    cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, check);
+  };
+  let cancelCheck = clock.after(MEMORY_CHECK_INTERVAL_MS, check);
+  return { exceeded: exceeded.promise, stop: () => cancelCheck() };
 }
 
 /**

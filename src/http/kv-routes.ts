@@ -13,7 +13,14 @@ import type { Semaphore } from "./concurrency.ts";
 import { evaluateReadConditions, readWriteCondition } from "./conditions.ts";
 import type { KvFeed } from "./kv-feed.ts";
 import { Problem, toStoreProblem } from "./problem.ts";
-import { parseFlag, parseQuery, parseQueryKey, parseRevision, percentDecode } from "./query.ts";
+import {
+  parseFlag,
+  parseQuery,
+  parseQueryKey,
+  parseRevision,
+  parseStartKey,
+  percentDecode,
+} from "./query.ts";
 import {
   bytesResponse,
   encodeJsonLine,
@@ -136,7 +143,7 @@ async function handleList(
     ...listQuery
   } = parseQuery(req, {
     prefix: parseQueryKey,
-    start: parseQueryKey,
+    start: parseStartKey,
     end: parseQueryKey,
     limit: (text: string) => parseInteger(text, "a number of keys", 1, Number.MAX_SAFE_INTEGER),
     revision: parseRevision,

@@ -62,8 +62,29 @@ export function parseRevision(text: string): Parsed<number> {
 }
 
 /** Parses a key or a prefix in a query, where "+" stands for a space, as in a form. */
-export function parseQueryKey(_text: string, encoded: string): Parsed<Uint8Array> {
+export function parseQueryKey(text: string, encoded: string): Parsed<Uint8Array> {
+  const rule = findReplacedBytes(encoded);
+  return rule === null ? parseStartKey(text, encoded) : parseFailure(rule);
+}
+
+/**
+ * Parses the key at which a list starts. Unlike {@link parseQueryKey}, it accepts U+FFFD in any
+ * form, because a program must be able to continue a list at every key that the store holds.
+ */
+export function parseStartKey(_text: string, encoded: string): Parsed<Uint8Array> {
   return percentDecode(encoded.replaceAll("+", " "));
+}
+
+/**
+ * Returns the rule that a part of a URL breaks if the client may have sent bytes that are not
+ * UTF-8, or else null. Bun replaces those by U+FFFD, so that different keys would become the same
+ * one. It encodes that character in upper case, or not at all if the request has no valid Host
+ * header.
+ */
+export function findReplacedBytes(encoded: string): string | null {
+  return /%EF%BF%BD|\uFFFD/.test(encoded)
+    ? "bytes that are not UTF-8 must be percent-encoded, such as %E8, and the replacement character U+FFFD must be written in lower case, as %ef%bf%bd"
+    : null;
 }
 
 /** Decodes a part of a URL once, to bytes that need not be valid UTF-8. */

@@ -48,6 +48,15 @@ const remove = (key: string, headers: HeaderFields = {}) =>
 const list = async (query: string) => (await (await api.fetch(`/kv?${query}`)).json()) as Page;
 const valueOf = async (key: string | Uint8Array) => (await kv.get(key))?.value;
 
+/** Sends each character of `target` as one byte, unlike `fetch`, and returns the whole response. */
+const sendRaw = (method: string, target: string) =>
+  api.exchange(
+    Buffer.from(
+      `${method} ${target} HTTP/1.0\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n`,
+      "latin1",
+    ),
+  );
+
 /** Starts to follow keys, and collects the complete lines. `socket.pause()` stops the reading. */
 function follow(gateway: GatewayClient, query: string) {
   const socket = gateway.open(`GET /kv?follow=1&${query} HTTP/1.0\r\nHost: localhost\r\n\r\n`);
@@ -152,10 +161,40 @@ describe("/kv/KEY", () => {
     ["a%2F..%2Fb", "a/../b"],
     ["a+b%20c%3F%23%00", "a+b c?#\0"],
     ["%c3%a9//x", "é//x"],
+    ["%ef%bf%bd", "\uFFFD"],
   ])("decodes the key %s once", async (encoded, key) => {
     await put(encoded, encoded);
     expect(await valueOf(key)).toBe(encoded);
     expect(await (await api.fetch(`/kv/${encoded}`)).text()).toBe(encoded);
+  });
+
+  it.each([
+    ["raw/a\\b", "%5C"],
+    ["raw/a\\", "%5C"],
+    ["raw/%E8\\..\\%E9", "%5C"],
+    ["raw/x/%2E%2E/z", "%2F"],
+    ["raw/./z", "%2F"],
+    ["raw//../z", "%2F"],
+    ["../log/2", "%2F"],
+    [`${"deep/".repeat(94)}a\\b`, "%5C"],
+    ["raw/\xE8", "%E8"],
+    ["raw//\xE8", "%E8"],
+  ])("refuses the path %j, which would name another key", async (path, encoding) => {
+    const { revision } = await kv.list({ prefix: "raw/" });
+    for (const method of ["PUT", "GET", "DELETE"])
+      expect(await sendRaw(method, `/kv/${path}`)).toMatch(new RegExp(`^.{9}400[^]*${encoding}`));
+    expect(await kv.list({ prefix: "raw/" })).toMatchObject({ revision });
+  });
+
+  it.each<{ path: string; key?: string | Uint8Array }>([
+    { path: "/plain//folder/" },
+    { path: 'plain/.a/..b/{"c"}^#d' },
+    { path: "plain/\xC3\xA9%5C%255C", key: "plain/é\\%5C" },
+    { path: "%E8%5C%F0%9F/%C3.", key: Buffer.from("\xE8\\\xF0\x9F/\xC3.", "latin1") },
+    ...[95, 96, 99, 200].map((depth) => ({ path: `${"d/".repeat(depth - 1)}d` })),
+  ])("writes the key that the unencoded path $path names", async ({ path, key = path }) => {
+    expect(await sendRaw("PUT", `/kv/${path}`)).toMatch(/^.{9}200/);
+    expect(await kv.delete({ key })).toMatchObject({ deleted: 1 });
   });
 
   it("compares and swaps, so that concurrent increments lose no update", async () => {
@@ -292,6 +331,13 @@ describe("GET /kv", () => {
     expect(page).toMatchObject({ keys: [{ keyBase64: "/v0=" }] });
     expect(JSON.stringify(page)).not.toMatch(/"(value|next)/);
     expect(await list("prefix=%25FE")).toMatchObject({ keys: [{ key: "%FE" }] });
+  });
+
+  it("refuses a prefix with raw bytes, but continues a list at a key with U+FFFD", async () => {
+    expect(await sendRaw("GET", "/kv?prefix=\xE8")).toMatch(/^.{9}400[^]*%E8/);
+    await kv.put("replaced/\uFFFD", "");
+    const page = await list("prefix=replaced/&start=replaced/%EF%BF%BD");
+    expect(page.keys).toMatchObject([{ key: "replaced/\uFFFD" }]);
   });
 
   it("responds with 410 if the history has been compacted", async () => {

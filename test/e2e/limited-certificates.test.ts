@@ -177,7 +177,6 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       [shop, "/kv/secret", ...put],
       [shop, "/kv/secret", ...put, "-H", "If-None-Match: *"],
       [shop, "/kv/secret", ...remove],
-      [shop, "/kv/shop/../secret", "--path-as-is"],
       [shop, "/kv/../log", "--path-as-is"],
       [shop, "/kv"],
       [shop, "/kv?prefix=shop"],
@@ -188,6 +187,11 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       expect(await client.curl(url + path, "-m", "20", ...args), path).toMatch(
         /Permission denied.*\n403\n$/s,
       );
+    for (const path of ["/kv/shop/../secret", "/kv/secret/../shop/a", "/kv/shop\\a"])
+      expect(await shop.curl(url + path, "--path-as-is", ...put), path).toMatch(/%5C.*\n400\n$/s);
+    expect(await shop.curl(`${url}/kv/shop//../../secret/`, "--path-as-is", ...put)).toMatch(
+      /403\n$/,
+    );
     expect(await monitor.curl(`${url}/kv/secret`)).toBe("original\n200\n");
     expect(await shop.curl(`${url}/kv/shop%2Fa`, ...remove)).toMatch(/200\n$/);
     await waitForText(node.process, /"shop" .* was denied .* may not read .*secret/);

@@ -48,7 +48,7 @@ export class GatewayClient {
   }
 
   /** Sends raw bytes on a connection that is closed when the test ends. */
-  open(request: string): Socket {
+  open(request: string | Uint8Array): Socket {
     const socket = connect(this.port, "127.0.0.1").on("error", () => undefined);
     socket.write(request);
     onTestFinished(() => void socket.destroy());
@@ -56,7 +56,7 @@ export class GatewayClient {
   }
 
   /** Sends a raw request and returns everything that arrives until the server closes. */
-  async exchange(request: string): Promise<string> {
+  async exchange(request: string | Uint8Array): Promise<string> {
     const stream = recordStream(this.open(request));
     await until(
       () => `the server closes the connection after ${stream.text}`,
