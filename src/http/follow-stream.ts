@@ -73,8 +73,7 @@ export function createStream(
           exchange.setIdleTimeout(IDLE_TIMEOUT_S);
           return controller.close();
         }
-        // Count the whole underlying buffer, because a chunk keeps its entire page in memory.
-        budget.track(exchange, value.buffer.byteLength);
+        budget.trackChunk(exchange, value);
         controller.enqueue(value);
       },
       async cancel() {

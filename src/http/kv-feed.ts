@@ -1,13 +1,14 @@
 /** Streams the changes to the keys with a prefix, for `GET /kv?follow=1`. */
 
-import { onAbort } from "../base/abort.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { isRaftError } from "../client/errors.ts";
-import { eventJson } from "../client/json.ts";
-import type { KvClient, KvEvent, KvWatchOptions } from "../client/kv/types.ts";
+import type { KvClient } from "../client/kv/types.ts";
+import { type KeyString, toKeyString } from "../formats/kv/keys.ts";
+import type { WatchPosition } from "../formats/kv/queries.ts";
 import { createStream, slicePage } from "./follow-stream.ts";
+import { type ChangePage, linesFrom, PageCache, PrefixFeed } from "./prefix-feed.ts";
 import { Problem, toStoreProblem } from "./problem.ts";
-import { encodeJsonLine, streamResponse } from "./responses.ts";
+import { streamResponse } from "./responses.ts";
 import type { HttpExchange, TransferBudget } from "./transfer-budget.ts";
 
 /** The maximum number of requests that follow a prefix at the same time. */
@@ -18,13 +19,23 @@ interface KvFeedDependencies {
   readonly clock: Clock;
 }
 
-/** Runs one watch for each request, limits their number, and ends them at shutdown. */
+/** The part of `KvClient` that reads changes. */
+export type ChangeSource = Pick<KvClient, "startWatch" | "pollWatch">;
+
+/** A follower's use of the feed of its prefix, which ends when it is disposed. */
+interface Subscription extends Disposable {
+  readonly feed: PrefixFeed;
+}
+
+/** Runs one `PrefixFeed` for each prefix, limits the followers, and ends them at shutdown. */
 export class KvFeed {
   readonly #deps: KvFeedDependencies;
-  /** The controllers that end the running watches. */
-  readonly #watches = new Set<AbortController>();
-  /** The error that every follower receives after `close`. Null while the feed is open. */
-  #closeError: Error | null = null;
+  /** The feeds of the prefixes that have followers. */
+  readonly #feeds = new Map<KeyString, PrefixFeed>();
+  readonly #cache = new PageCache();
+  #followerCount = 0;
+  /** The controller that `close` aborts. Its reason is the error that every follower receives. */
+  readonly #closing = new AbortController();
 
   constructor(deps: KvFeedDependencies) {
     this.#deps = deps;
@@ -35,103 +46,98 @@ export class KvFeed {
    * Raft-Next gives that revision. If the stream cannot continue, its last line is a JSON error
    * whose field `next` gives the revision at which to resume.
    *
-   * @throws {Problem} 429 if there are too many followers.
+   * @throws {Problem} 410 if `from` is beyond the store's next revision, or 429 if there are too
+   *   many followers.
    * @throws {RaftError} If the changes have been compacted or the store is unavailable.
    */
   async follow(
-    kv: KvClient,
+    kv: ChangeSource,
     prefix: Uint8Array,
     from: number | undefined,
     exchange: HttpExchange,
   ): Promise<Response> {
-    if (this.#watches.size >= MAX_FOLLOWERS)
+    if (this.#followerCount >= MAX_FOLLOWERS)
       throw new Problem(
         429,
         `This HTTP gateway has reached its limit of ${MAX_FOLLOWERS} requests that follow keys. Retry later, or use another gateway.`,
       );
-    const start = await this.#findStart(kv, prefix, from);
-    const generate = (signal: AbortSignal) =>
-      this.#generateLines(kv, prefix, start, exchange, signal);
+    // The stream has a subscription of its own, because after a HEAD request it never starts.
+    using subscription = this.#subscribe(kv, prefix);
+    const nextRevision = await this.#readNextRevision(kv, from);
+    const start: WatchPosition = { from: from ?? nextRevision, skip: 0 };
+    // Wait for the first page of the past, at most a second, so that the status of the response can
+    // report a compaction.
+    const pending = start.from < nextRevision ? [await subscription.feed.read(start)] : [];
+    const generate = (signal: AbortSignal): AsyncGenerator<Uint8Array, void> =>
+      this.#generateLines(kv, prefix, start, pending, exchange, signal);
     const stream = createStream(generate, this.#deps, exchange);
-    return streamResponse(stream, { "raft-next": String(start) });
+    return streamResponse(stream, { "raft-next": String(start.from) });
   }
 
   /** Ends all streams with `error`. */
   close(error: Error): void {
-    this.#closeError = error;
-    for (const watch of this.#watches) watch.abort();
+    this.#closing.abort(error);
+    for (const feed of this.#feeds.values()) feed.close(error);
+  }
+
+  /** Returns the revision of the store's next change, and checks that `from` is not beyond it. */
+  async #readNextRevision(kv: ChangeSource, from: number | undefined): Promise<number> {
+    const { signal } = this.#closing;
+    try {
+      return await kv.startWatch({ from, signal });
+    } catch (error) {
+      signal.throwIfAborted();
+      if (!isRaftError(error, "FUTURE_REVISION")) throw error;
+      // As after a compaction, the follower must list the keys again.
+      const { message, fields } = toStoreProblem(error);
+      throw new Problem(410, message, fields);
+    }
   }
 
   /**
-   * Returns the first revision of a stream. If the client has chosen it, waits for the store's
-   * first reply, at most a second, so that the status of the response can report a compaction.
+   * Yields the lines from `start` on, and finally an error.
+   *
+   * @param pending - The first page, if it has been read. It is removed, so that it can be freed.
    */
-  async #findStart(kv: KvClient, prefix: Uint8Array, from: number | undefined): Promise<number> {
-    const known = new AbortController();
-    let start = 0;
-    const events = this.#watch(kv, prefix, {
-      from,
-      signal: known.signal,
-      onStart(revision) {
-        start = revision;
-        if (from === undefined) known.abort();
-      },
-      onProgress: () => known.abort(),
-    });
-    await events.next().catch((error: unknown) => {
-      if (!isRaftError(error, "FUTURE_REVISION")) throw error;
-      const { message, fields } = toStoreProblem(error);
-      throw new Problem(410, message, fields);
-    });
-    await events.return();
-    return start;
-  }
-
   async *#generateLines(
-    kv: KvClient,
+    kv: ChangeSource,
     prefix: Uint8Array,
-    from: number,
-    exchange: HttpExchange,
+    start: WatchPosition,
+    pending: ChangePage[],
+    { checkUser }: HttpExchange,
     signal: AbortSignal,
   ): AsyncGenerator<Uint8Array, void> {
-    let next = from;
-    const onProgress = (revision: number): void => void (next = revision);
+    let position = start;
     try {
-      for await (const event of this.#watch(kv, prefix, { from, signal, onProgress })) {
-        await exchange.checkUser?.();
-        // Stay at this revision, because more of its events may follow.
-        next = event.revision;
-        for (const chunk of slicePage({ lines: encodeJsonLine(eventJson(event)) })) {
-          // While the client does not read, the watch holds the whole reply that has this event.
-          this.#deps.budget.track(exchange, event.keyBytes.buffer.byteLength);
-          yield chunk;
-        }
+      using subscription = this.#subscribe(kv, prefix);
+      for (;;) {
+        const page = pending.pop() ?? (await subscription.feed.read(position, signal));
+        const lines = linesFrom(page, position);
+        if (lines.length > 0) await checkUser?.();
+        yield* slicePage({ lines });
+        position = page.next;
       }
     } catch (error) {
+      if (signal.aborted) return;
       const { status, message, fields } = toStoreProblem(error);
-      yield Buffer.from(new Problem(status, message, { ...fields, next }).json);
+      yield Buffer.from(new Problem(status, message, { ...fields, next: position.from }).json);
     }
   }
 
-  /** Watches a prefix. Fails after an outage or `close`, so that the client can try elsewhere. */
-  async *#watch(
-    kv: KvClient,
-    prefix: Uint8Array,
-    options: KvWatchOptions,
-  ): AsyncGenerator<KvEvent, void> {
-    const watch = new AbortController();
-    const removeAbortHandler = onAbort(options.signal, () => watch.abort());
-    const onUnavailable = (reason: Error | null): void => {
-      if (reason !== null) throw reason;
+  /** Counts a follower of a prefix. The first one creates its feed, and the last one closes it. */
+  #subscribe(kv: ChangeSource, prefix: Uint8Array): Subscription {
+    this.#closing.signal.throwIfAborted();
+    const name = toKeyString(prefix);
+    const feed = this.#feeds.get(name) ?? new PrefixFeed(kv, prefix, this.#cache);
+    this.#feeds.set(name, feed);
+    this.#followerCount += 1;
+    feed.followerCount += 1;
+    const unsubscribe = (): void => {
+      this.#followerCount -= 1;
+      if (--feed.followerCount > 0) return;
+      this.#feeds.delete(name);
+      feed.close();
     };
-    this.#watches.add(watch);
-    try {
-      if (this.#closeError === null && options.signal?.aborted !== true)
-        yield* kv.watch({ prefix }, { ...options, signal: watch.signal, onUnavailable });
-      if (this.#closeError !== null) throw this.#closeError;
-    } finally {
-      this.#watches.delete(watch);
-      removeAbortHandler();
-    }
+    return { feed, [Symbol.dispose]: unsubscribe };
   }
 }

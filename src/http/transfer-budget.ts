@@ -37,6 +37,8 @@ export interface HttpExchange {
 interface Transfer {
   readonly user: PoolUser;
   readonly bytes: number;
+  /** The page of which the exchange is sending a chunk, if it is larger than the chunk. */
+  page: ArrayBufferLike | undefined;
   hasStallTimeout: boolean;
 }
 
@@ -48,6 +50,8 @@ interface Transfer {
 export class TransferBudget {
   readonly #transfers = new Map<HttpExchange, Transfer>();
   readonly #pool = new Pool(MAX_TRANSFER_BYTES, "bytes of requests and unread responses");
+  /** The number of exchanges that are sending each page, by the label of their user. */
+  readonly #senders = new WeakMap<ArrayBufferLike, Map<string, number>>();
 
   /**
    * Counts `bytes` against the budget until `release` is called or the exchange ends.
@@ -72,11 +76,21 @@ export class TransferBudget {
    * the response to a request that has already been accepted.
    */
   track(exchange: HttpExchange, bytes: number): void {
-    if (bytes <= SMALL_BODY_BYTES) return;
-    const { user = userOf(exchange), bytes: earlierBytes = 0 } =
-      this.#transfers.get(exchange) ?? {};
-    this.#transfers.set(exchange, { user, bytes: earlierBytes + bytes, hasStallTimeout: false });
-    this.#pool.add(user, bytes);
+    if (bytes > SMALL_BODY_BYTES) this.#add(exchange, bytes);
+  }
+
+  /**
+   * Counts a chunk of a stream as `track` does, and also the page that the chunk keeps in memory.
+   * Followers share their pages, so a page counts only once for each user. Call `release` before
+   * the next chunk.
+   */
+  trackChunk(exchange: HttpExchange, { buffer, length }: Uint8Array): void {
+    if (buffer.byteLength <= SMALL_BODY_BYTES) return;
+    const transfer = this.#add(exchange, length);
+    if (buffer.byteLength === length) return;
+    transfer.page = buffer;
+    if (this.#countSenders(buffer, transfer.user, 1) === 1)
+      this.#pool.add(transfer.user, buffer.byteLength);
   }
 
   /** Stops counting the exchange, and restores its idle timeout if `reclaim` shortened it. */
@@ -84,7 +98,10 @@ export class TransferBudget {
     const transfer = this.#transfers.get(exchange);
     if (transfer === undefined) return;
     this.#transfers.delete(exchange);
-    this.#pool.remove(transfer.user, transfer.bytes);
+    const { user, bytes, page } = transfer;
+    this.#pool.remove(user, bytes);
+    if (page !== undefined && this.#countSenders(page, user, -1) === 0)
+      this.#pool.remove(user, page.byteLength);
     if (transfer.hasStallTimeout) exchange.setIdleTimeout(IDLE_TIMEOUT_S);
   }
 
@@ -104,6 +121,27 @@ export class TransferBudget {
       if (!transfer.hasStallTimeout) exchange.setIdleTimeout(STALL_TIMEOUT_S);
       transfer.hasStallTimeout = true;
     }
+  }
+
+  #add(exchange: HttpExchange, bytes: number): Transfer {
+    const {
+      user = userOf(exchange),
+      bytes: earlierBytes = 0,
+      page,
+    } = this.#transfers.get(exchange) ?? {};
+    const transfer: Transfer = { user, bytes: earlierBytes + bytes, page, hasStallTimeout: false };
+    this.#transfers.set(exchange, transfer);
+    this.#pool.add(user, bytes);
+    return transfer;
+  }
+
+  /** Changes the number of a user's exchanges that are sending a page, and returns the new
+   *  number. */
+  #countSenders(page: ArrayBufferLike, { label }: PoolUser, change: 1 | -1): number {
+    const counts = this.#senders.get(page) ?? new Map<string, number>();
+    const count = (counts.get(label) ?? 0) + change;
+    this.#senders.set(page, counts.set(label, count));
+    return count;
   }
 }
 

@@ -392,15 +392,23 @@ describe("GET /kv?follow=1", () => {
     expect(stream.lines).toMatchObject([{ revision }, { status: 503, next: revision + 1 }]);
   });
 
-  it("can rely on a watch that reports no progress past a change which it has withheld", async () => {
-    const success = ["half/a", "half/b"].map((key) => ({ put: key, value: "" }));
-    const { revision } = await kv.transaction({ success });
-    const stop = new AbortController();
-    const progress: number[] = [];
-    const onProgress = (from: number): void => void progress.push(from);
-    const options = { from: revision, signal: stop.signal, onProgress };
-    for await (const _ of kv.watch({ prefix: "half/" }, options)) stop.abort();
-    expect(progress).toEqual([]);
+  it("serves 300 followers of a prefix, while others do not read", async () => {
+    const { api: gateway } = await startGateway(fixture, "--http-kv");
+    const streams = Array.from({ length: 300 }, () => follow(gateway, "prefix=crowd/"));
+    await Promise.all(streams.map(({ started }) => started));
+    const [slow, ...stalled] = streams.splice(5);
+    for (const { socket } of [slow!, ...stalled]) socket.pause();
+    // These values exceed the buffers of a connection, and the gateway's cache.
+    const keys = Array.from({ length: 20 }, (_, at) => `crowd/${at}`);
+    const init = { method: "PUT", body: "v".repeat(1_000_000) };
+    for (const key of keys)
+      expect(await call(`/kv/${key}`, init, gateway)).toMatchObject({ status: 200 });
+    for (const stream of [...streams, slow!]) {
+      stream.socket.resume();
+      await stream.waitFor(keys.at(-1)!);
+      expect(stream.lines.map(({ key }) => key)).toEqual(keys);
+    }
+    await kv.delete({ prefix: "crowd/" });
   });
 
   it("skips no change if the leader dies in the middle of a revision", async () => {

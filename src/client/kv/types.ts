@@ -2,6 +2,7 @@
 
 import type { ImportRequest } from "../../formats/kv/import.ts";
 import type { RangeRequest } from "../../formats/kv/messages.ts";
+import type { WatchPosition } from "../../formats/kv/queries.ts";
 
 import type { RaftError } from "../errors.ts";
 import type { HeldLock } from "../lock/keys.ts";
@@ -226,18 +227,22 @@ export interface KvWatchOptions {
   /** Called once the watch has started, with the first revision that it can report. */
   readonly onStart?: (from: number) => void;
   /**
-   * Called about once a second or more often, when all changes before the revision `from` have
-   * been yielded.
-   *
-   * @internal
-   */
-  readonly onProgress?: (from: number) => void;
-  /**
    * Reports that the watch cannot reach the store. It is called with the error after each timeout,
    * and with null when the watch has resumed. `from` is the revision at which the watch continues.
    * If this callback throws, the watch ends.
    */
   readonly onUnavailable?: (reason: RaftError | null, from: number) => void;
+}
+
+/**
+ * The result of one poll of a watch.
+ *
+ * @internal
+ */
+export interface KvChanges {
+  readonly events: readonly KvEvent[];
+  /** The position after these events, at which the next poll starts. */
+  readonly next: WatchPosition;
 }
 
 /**
@@ -362,6 +367,23 @@ export interface KvClient {
    *   console.log(event.type, event.key);
    */
   watch(keys: KvSelector, options?: KvWatchOptions): AsyncGenerator<KvEvent, void>;
+
+  /**
+   * Takes the first step of `watch`, for a caller that then uses `pollWatch`.
+   *
+   * @returns The revision of the store's next change.
+   * @throws {RaftError} `FUTURE_REVISION` if `options.from` is beyond that revision.
+   * @internal
+   */
+  startWatch(options: KvWatchOptions): Promise<number>;
+
+  /**
+   * Reads one page of the changes from `position` on. If there are none, waits for about a second.
+   * It treats an outage as `watch` does.
+   *
+   * @internal
+   */
+  pollWatch(keys: KvSelector, position: WatchPosition, options: KvWatchOptions): Promise<KvChanges>;
 
   /**
    * Creates a lease. When it expires, the cluster deletes its keys, even if this program has

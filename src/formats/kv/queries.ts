@@ -21,7 +21,7 @@ export const WATCH_POLL_MS = 1_000;
 export const EMPTY_REVISION = 1;
 
 /** A position in the history: the revision `from`, after `skip` of its events of any keys. */
-interface WatchPosition {
+export interface WatchPosition {
   from: Revision;
   skip: number;
 }
