@@ -86,6 +86,17 @@ describe("the lease of a put with a TTL", () => {
     expect(await countLeases()).toBe(0);
   });
 
+  it("gets the whole delay after the last time that it has lost its key", async () => {
+    const lease = await createOrphan();
+    await wait(fixture.kv.put("key", "", { lease }));
+    await fixture.sim.runFor(ORPHAN_DELAY_MS - 1_000);
+    await wait(fixture.kv.delete("key"));
+    await fixture.sim.runFor(ORPHAN_DELAY_MS - 1_000);
+    expect(await exists(lease)).toBe(true);
+    await outlastDelay();
+    expect(await exists(lease)).toBe(false);
+  });
+
   it("stays if it has been renewed, before or after its key was deleted", async () => {
     const { kv } = fixture;
     const before = (await wait(kv.put("a", "", DAY))).lease!;

@@ -99,7 +99,8 @@ export interface KvPutOptions extends KvDeleteOptions {
    * The time after which the cluster deletes the key, in milliseconds. It is at least 2,000, and is
    * rounded up to whole seconds. An outage or a leader change extends it. The key gets a new lease,
    * so this option cannot be combined with `lease`. If the key is overwritten or deleted, the
-   * leader revokes that lease 10 s later, unless it then has a key or has ever been renewed.
+   * leader normally revokes that lease 10 s later, unless it then has a key or has ever been
+   * renewed.
    */
   readonly ttlMs?: number | undefined;
   /** The ID of an existing lease with which the key expires. */

@@ -281,7 +281,8 @@ export class Lessor {
     // The same holds for a confirmation.
     if (this.#hasConfirmationFailed) await this.#confirmAvailability();
     await this.#expire();
-    await this.#revokeOrphans();
+    // A revocation succeeds even on a full disk, and would then start the lease clock again.
+    if (!this.#hasWriteFailed) await this.#revokeOrphans();
   }
 
   #hasInherited(): boolean {

@@ -16,6 +16,8 @@ import { TICK_MS } from "./lease-timers.ts";
 export const ORPHAN_DELAY_MS = 10_000;
 /** The maximum number of revocations in flight. */
 const MAX_REVOCATION_BATCH = 500;
+/** The maximum number of orphans that one step examines. */
+const MAX_EXAMINED = 10_000;
 /** A caller that may write no key. The store refuses its `revoke` if the lease has any key. */
 const CALLER_WITHOUT_KEYS = { name: "", prefixes: [] };
 
@@ -25,8 +27,11 @@ export class OrphanLeases {
   readonly #isInherited: (lease: StoreLease) => boolean;
   /** The orphans by the time from which they may be revoked, earliest first. */
   readonly #waiting = new Map<number, LeaseId[]>();
-  /** The leases of puts that have been renewed. A program may still use them without a key. */
-  readonly #renewed = new LargeMap<LeaseId, 1>();
+  /**
+   * The time from which each orphan may be revoked. It moves if the lease loses its key again. It
+   * is Infinity for the lease of a put that has been renewed, because a program may still use it.
+   */
+  readonly #dueMs = new LargeMap<LeaseId, number>();
   /** The orphans whose revocation has been proposed, and may not have been applied. */
   readonly #revoking = new Set<LeaseId>();
 
@@ -42,17 +47,21 @@ export class OrphanLeases {
     const dueMs = Math.ceil((nowMs + delayMs) / TICK_MS) * TICK_MS;
     const waiting = this.#waiting.get(dueMs) ?? [];
     this.#waiting.set(dueMs, waiting);
-    for (const id of ids) waiting.push(id);
+    for (const id of ids) {
+      if (this.#dueMs.get(id) === Infinity) continue;
+      this.#dueMs.set(id, dueMs);
+      waiting.push(id);
+    }
   }
 
   /** Exempts an existing lease from later revocations, because a client has tried to renew it. */
   handleRenewal(id: LeaseId): void {
-    if (mayBePutLease(id)) this.#renewed.set(id, 1);
+    if (mayBePutLease(id)) this.#dueMs.set(id, Infinity);
   }
 
   /** Forgets a lease that has been revoked or has expired. */
   handleRemoval(id: LeaseId): void {
-    this.#renewed.delete(id);
+    this.#dueMs.delete(id);
   }
 
   /** Reports whether a revocation of the lease may be in flight. No renewal can void it. */
@@ -65,10 +74,15 @@ export class OrphanLeases {
    * `handleApplied` is called, because a write that has failed may still take effect.
    */
   nextBatch(nowMs: number): StoreCommand[] {
+    let examined = 0;
+    const hasRoom = (): boolean =>
+      this.#revoking.size < MAX_REVOCATION_BATCH && examined++ < MAX_EXAMINED;
     for (const [dueMs, ids] of this.#waiting) {
       if (dueMs > nowMs) break;
-      while (ids.length > 0 && this.#revoking.size < MAX_REVOCATION_BATCH) {
+      while (ids.length > 0 && hasRoom()) {
         const id = ids.pop()!;
+        if (this.#dueMs.get(id) !== dueMs) continue;
+        this.#dueMs.delete(id);
         if (this.#isUnused(id)) this.#revoking.add(id);
       }
       if (ids.length > 0) break;
@@ -86,6 +100,6 @@ export class OrphanLeases {
   #isUnused(id: LeaseId): boolean {
     const lease = this.#store.lease(id);
     if (lease === null || this.#store.maxLeaseKeys(id) > 0) return false;
-    return !this.#isInherited(lease) && this.#renewed.get(id) === undefined;
+    return !this.#isInherited(lease);
   }
 }

@@ -4,10 +4,12 @@ import { setImmediate } from "node:timers/promises";
 import { describe, expect, it, vi } from "vitest";
 import type { Clock } from "../../../../src/base/os/clock.ts";
 import type { StoreCommand } from "../../../../src/formats/kv/commands.ts";
+import { putLeaseId } from "../../../../src/formats/kv/put-leases.ts";
 import { STEP_TIMERS, TICK_MS } from "../../../../src/kv/leases/lease-timers.ts";
 import { Lessor } from "../../../../src/kv/leases/lessor.ts";
+import { ReplicaError } from "../../../../src/kv/replica/errors.ts";
 import type { StoreReplica } from "../../../../src/kv/replica/replica.ts";
-import { StoreFixture } from "../../../support/etcd/store-fixture.ts";
+import { deleteRequest, putRequest, StoreFixture } from "../../../support/etcd/store-fixture.ts";
 
 const COUNT = 4 * STEP_TIMERS + 1;
 /** The lease whose timer starts last. */
@@ -21,6 +23,8 @@ function takeOver({ noGrace = false } = {}) {
   const elapsedMs = () => fixture.timeMs - startMs;
   const clock = { monotonicMs: elapsedMs, wallMs: () => fixture.timeMs } as Clock;
   const proposed: StoreCommand[] = [];
+  /** A full disk accepts only revocations, which may use its headroom. */
+  const disk = { isFull: false };
   const apply = (command: StoreCommand) => {
     fixture.apply(command);
     lessor.handleChange(fixture.change);
@@ -29,6 +33,8 @@ function takeOver({ noGrace = false } = {}) {
     store,
     confirmLeadership: () => Promise.resolve(),
     proposeInTerm: (_term: number, commands: StoreCommand[]) => {
+      if (disk.isFull && commands[0]!.type !== "revoke")
+        return Promise.reject(new ReplicaError("disk full"));
       proposed.push(...commands);
       return Promise.resolve().then(() => commands.forEach(apply));
     },
@@ -50,7 +56,7 @@ function takeOver({ noGrace = false } = {}) {
     return elapsedMs();
   };
   const startedTimers = () => leaseAge.mock.calls.length;
-  return { store, lessor, proposed, apply, tickAfter, runUntilExpiry, startedTimers };
+  return { store, lessor, disk, proposed, apply, tickAfter, runUntilExpiry, startedTimers };
 }
 
 describe("a Lessor that inherits many leases", () => {
@@ -82,6 +88,20 @@ describe("a Lessor that inherits many leases", () => {
     await tickAfter(1_000);
     await tickAfter(20_000);
     expect(await runUntilExpiry(LAST)).toBeGreaterThanOrEqual(20_000 + 10_000 + 23_000);
+  });
+
+  it("revokes no orphan after a failed expiry, because that would end the outage", async () => {
+    const { store, lessor, disk, apply, tickAfter } = takeOver();
+    // Let the orphan come due in the same tick as the expiries, 13 s after the takeover.
+    for (let tick = 0; tick < 3_000 / TICK_MS; tick++) await tickAfter(TICK_MS);
+    const id = putLeaseId(Buffer.from("key"), 1);
+    apply({ type: "grant", id, ttl: 3_600 });
+    apply({ type: "put", request: putRequest("key", "", { lease: id }) });
+    apply({ type: "deleteRange", request: deleteRequest("key") });
+    for (let tick = 1; tick < 10_000 / TICK_MS; tick++) await tickAfter(TICK_MS);
+    disk.isFull = true;
+    for (let tick = 0; tick < 8; tick++) await tickAfter(TICK_MS);
+    expect([lessor.isAvailable, store.lease(id)?.id]).toEqual([false, id]);
   });
 
   it("reports the remaining time of a lease whose timer has not started", () => {
