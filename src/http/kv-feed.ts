@@ -65,7 +65,7 @@ export class KvFeed {
     using subscription = this.#subscribe(kv, prefix);
     const nextRevision = await this.#readNextRevision(kv, from);
     const start: WatchPosition = { from: from ?? nextRevision, skip: 0 };
-    // Wait for the first page of the past, at most a second, so that the status of the response can
+    // Wait for the first page of the past, so that the status of the response can
     // report a compaction.
     const pending = start.from < nextRevision ? [await subscription.feed.read(start)] : [];
     const generate = (signal: AbortSignal): AsyncGenerator<Uint8Array, void> =>

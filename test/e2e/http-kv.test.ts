@@ -392,7 +392,7 @@ describe("GET /kv?follow=1", () => {
     expect(stream.lines).toMatchObject([{ revision }, { status: 503, next: revision + 1 }]);
   });
 
-  it("serves 300 followers of a prefix, while others do not read", async () => {
+  it("serves the followers of a prefix that read, while almost 300 others do not", async () => {
     const { api: gateway } = await startGateway(fixture, "--http-kv");
     const streams = Array.from({ length: 300 }, () => follow(gateway, "prefix=crowd/"));
     await Promise.all(streams.map(({ started }) => started));
