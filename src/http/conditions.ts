@@ -44,10 +44,23 @@ export function readWriteCondition({
 export function evaluateReadConditions(headers: Headers, revision: number): 200 | 304 | 412 {
   const tag = formatEntityTag(revision);
   const listsAny = (name: string, ...wanted: string[]): boolean | undefined =>
-    headers
-      .get(name)
-      ?.split(",")
-      .some((listed) => wanted.includes(listed.trim()));
+    readTags(headers, name)?.some((listed) => wanted.includes(listed));
   if (listsAny("if-match", "*", tag) === false) return 412;
   return listsAny("if-none-match", "*", tag, `W/${tag}`) === true ? 304 : 200;
+}
+
+/**
+ * Returns the entity tags of If-None-Match as weak ones. The client already has the lists with
+ * these tags. A proxy or a shell may have dropped the `W/` or the quotes.
+ */
+export function readKnownListTags(headers: Headers): readonly string[] {
+  const tags = readTags(headers, "if-none-match") ?? [];
+  return tags.map((tag) => `W/"${tag.replace(/^W\/|"/g, "")}"`);
+}
+
+function readTags(headers: Headers, name: string): string[] | undefined {
+  return headers
+    .get(name)
+    ?.split(",")
+    .map((tag) => tag.trim());
 }

@@ -1,5 +1,6 @@
 /** Streams the changes to the keys with a prefix, for `GET /kv?follow=1`. */
 
+import { onAbort } from "../base/abort.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { isRaftError } from "../client/errors.ts";
 import type { KvClient } from "../client/kv/types.ts";
@@ -11,7 +12,7 @@ import { Problem, toStoreProblem } from "./problem.ts";
 import { streamResponse } from "./responses.ts";
 import type { HttpExchange, TransferBudget } from "./transfer-budget.ts";
 
-/** The maximum number of requests that follow a prefix at the same time. */
+/** The maximum number of requests that follow a prefix or wait at the same time. */
 const MAX_FOLLOWERS = 4_096;
 
 interface KvFeedDependencies {
@@ -56,11 +57,7 @@ export class KvFeed {
     from: number | undefined,
     exchange: HttpExchange,
   ): Promise<Response> {
-    if (this.#followerCount >= MAX_FOLLOWERS)
-      throw new Problem(
-        429,
-        `This HTTP gateway has reached its limit of ${MAX_FOLLOWERS} requests that follow keys. Retry later, or use another gateway.`,
-      );
+    this.#checkLimit();
     // The stream has a subscription of its own, because after a HEAD request it never starts.
     using subscription = this.#subscribe(kv, prefix);
     const nextRevision = await this.#readNextRevision(kv, from);
@@ -74,10 +71,47 @@ export class KvFeed {
     return streamResponse(stream, { "raft-next": String(start.from) });
   }
 
-  /** Ends all streams with `error`. */
+  /**
+   * Runs a request that waits, and counts it like a follower.
+   *
+   * @param disconnected - The signal of the request.
+   * @param wait - Gets a signal that is aborted if the client disconnects or the feed is closed.
+   * @throws {Problem} 429 if there are too many followers.
+   * @throws The error of `wait`, or the reason for which its signal was aborted.
+   */
+  async admit<T>(disconnected: AbortSignal, wait: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { signal: closing } = this.#closing;
+    closing.throwIfAborted();
+    this.#checkLimit();
+    const ended = new AbortController();
+    const handleDisconnect = (): void =>
+      ended.abort(new Problem(400, "The client has disconnected."));
+    if (disconnected.aborted) handleDisconnect();
+    using cleanup = new DisposableStack();
+    cleanup.defer(onAbort(disconnected, handleDisconnect));
+    cleanup.defer(onAbort(closing, () => ended.abort(closing.reason)));
+    this.#followerCount += 1;
+    cleanup.defer(() => void (this.#followerCount -= 1));
+    try {
+      return await wait(ended.signal);
+    } catch (error) {
+      ended.signal.throwIfAborted();
+      throw error;
+    }
+  }
+
+  /** Ends all streams and waiting requests with `error`. */
   close(error: Error): void {
     this.#closing.abort(error);
     for (const feed of this.#feeds.values()) feed.close(error);
+  }
+
+  #checkLimit(): void {
+    if (this.#followerCount < MAX_FOLLOWERS) return;
+    throw new Problem(
+      429,
+      `This HTTP gateway has reached its limit of ${MAX_FOLLOWERS} requests that follow keys or wait. Retry later, or use another gateway.`,
+    );
   }
 
   /** Returns the revision of the store's next change, and checks that `from` is not beyond it. */

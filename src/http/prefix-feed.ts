@@ -15,6 +15,7 @@
 import { onAbort } from "../base/abort.ts";
 import { isRaftError } from "../client/errors.ts";
 import { eventJson } from "../client/json.ts";
+import { failOnOutage } from "../client/kv/list-changes.ts";
 import type { KvClient, KvEvent } from "../client/kv/types.ts";
 import type { WatchPosition } from "../formats/kv/queries.ts";
 import { encodeJsonLine } from "./responses.ts";
@@ -141,6 +142,7 @@ export class PrefixFeed {
   async #poll(start: WatchPosition): Promise<WatchPosition | null> {
     const { signal } = this.#closing;
     try {
+      // After an outage, the HTTP clients should try another gateway.
       const options = { signal, onUnavailable: failOnOutage };
       const { events, next } = await this.#kv.pollWatch({ prefix: this.#prefix }, start, options);
       signal.throwIfAborted();
@@ -235,9 +237,4 @@ function encodePage(
 
 function estimateMemory({ lines }: ChangePage): number {
   return lines.length + PAGE_OVERHEAD_BYTES;
-}
-
-/** Ends a poll after an outage, so that the HTTP clients can try another gateway. */
-function failOnOutage(reason: Error | null): void {
-  if (reason !== null) throw reason;
 }

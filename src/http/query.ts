@@ -2,12 +2,21 @@
 
 import type { HonoRequest } from "hono";
 import { formatList } from "../base/lists.ts";
-import { type Parsed, parseInteger, parseFailure } from "../base/parse.ts";
+import {
+  type Parsed,
+  parseDuration,
+  parseInteger,
+  parseFailure,
+  parseTimeout,
+} from "../base/parse.ts";
 import type { LogIndex } from "../base/types.ts";
 import { Problem } from "./problem.ts";
 
 /** The largest log index that a request can name. */
 export const MAX_INDEX = Number.MAX_SAFE_INTEGER;
+
+/** The longest `wait`. It bounds the time for which a client that has vanished stays a waiter. */
+const MAX_WAIT_MS = 600_000;
 
 /** A parser of a parameter. It gets the decoded `text`, and the `encoded` form from the URL. */
 type ValueParser<T> = (text: string, encoded: string) => Parsed<T>;
@@ -54,6 +63,13 @@ export function indexParser(minIndex: 0 | 1): (text: string) => Parsed<LogIndex>
 /** Parses a switch such as `follow=1`. The only valid value is "1". */
 export function parseFlag(text: string): Parsed<boolean> {
   return text === "1" ? { ok: true, value: true } : parseFailure("the only valid value is 1");
+}
+
+/** Parses the time for which a request of the store waits, into milliseconds. */
+export function parseWait(text: string): Parsed<number> {
+  // Only `parseTimeout` explains that a small number needs a unit.
+  const timeout = parseTimeout(text);
+  return timeout.ok ? parseDuration(text, 1, MAX_WAIT_MS) : timeout;
 }
 
 /** Parses a revision of the key-value store. */

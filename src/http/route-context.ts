@@ -5,8 +5,11 @@ import type { RaftClient } from "../client/client.ts";
 import type { KvClient } from "../client/kv/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { TlsTerminator } from "../service/tls/terminator.ts";
+import type { Semaphore } from "./concurrency.ts";
+import type { KvFeed } from "./kv-feed.ts";
+import type { ListWaits } from "./list-waits.ts";
 import type { ParentNode } from "./parent-node.ts";
-import type { HttpExchange } from "./transfer-budget.ts";
+import type { HttpExchange, TransferBudget } from "./transfer-budget.ts";
 
 /** The objects and settings that the route handlers need. */
 export interface RouteDependencies {
@@ -20,6 +23,17 @@ export interface RouteDependencies {
   readonly clock: Clock;
   /** The terminator for mutual TLS, which the gateway closes. Without one, the port is plain. */
   readonly tls?: TlsTerminator | null;
+}
+
+/** The objects that the routes of the key-value store share. */
+export interface KvDependencies {
+  readonly feed: KvFeed;
+  readonly listWaits: ListWaits;
+  /** The limit on concurrent reads of a page of keys. */
+  readonly rangeReads: Semaphore;
+  /** The limit on concurrent reads of a single key. */
+  readonly pointReads: Semaphore;
+  readonly budget: TransferBudget;
 }
 
 /** The Hono application that routes requests. Each request carries its `HttpExchange` in `env`. */

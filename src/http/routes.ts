@@ -7,6 +7,7 @@ import { handleAppend } from "./append-route.ts";
 import { Semaphore } from "./concurrency.ts";
 import { KvFeed } from "./kv-feed.ts";
 import { addKvRoutes } from "./kv-routes.ts";
+import { ListWaits } from "./list-waits.ts";
 import { LogFeed } from "./log-feed.ts";
 import { addMonitoringRoutes } from "./monitoring-routes.ts";
 import { Problem, toProblem } from "./problem.ts";
@@ -51,9 +52,11 @@ export function createRouter(
   app.get("/log", (context) => handleReadLog(readDeps, context));
   app.get("/log/:index", (context) => handleReadEntry(readDeps, context));
   // The store has its own limits, so that its outage does not delay the reads of the log.
+  const listReads = new Semaphore(MAX_RANGE_READS);
   addKvRoutes(app, deps.kv, {
     feed: kvFeed,
-    rangeReads: new Semaphore(MAX_RANGE_READS),
+    listWaits: new ListWaits(clock, listReads),
+    rangeReads: listReads,
     pointReads: new Semaphore(MAX_POINT_READS),
     budget,
   });

@@ -94,6 +94,8 @@ describe("--http-kv", () => {
       ["DELETE", "/kv/guarded"],
       ["GET", "/kv"],
       ["GET", "/kv?follow=1"],
+      ["GET", "/kv?wait=1s"],
+      ["PUT", "/kv/guarded?ttl=10s&renew=1"],
     ] as const) {
       const refusal = { status: 403, detail: expect.stringContaining("--http-kv") };
       expect(await call(path, { method, headers }, closed.api)).toEqual(refusal);

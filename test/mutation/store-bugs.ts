@@ -233,8 +233,8 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "inherited-orphan-revoked",
     description: "A new leader revokes the lease of a put that the previous leader has renewed.",
     file: "src/kv/leases/orphans.ts",
-    find: "return !this.#isInherited(lease);",
-    replace: "return true;",
+    find: "|| !this.#isInherited(lease);",
+    replace: "|| true;",
     detectedBy: [ORPHAN_SCENARIOS],
   },
   {

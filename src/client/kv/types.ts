@@ -320,6 +320,15 @@ export interface KvClient {
   put(key: KvData, value: KvData, options?: KvPutOptions): Promise<KvPutResult>;
 
   /**
+   * Makes sure that a key has a value for the next `ttlMs`. If an earlier call has written that
+   * value with that TTL, this only renews the key's lease, and returns the revision of that write.
+   * Otherwise it works like `put`. Its lease ends with the key, even if it has been renewed.
+   *
+   * @internal
+   */
+  keep(key: KvData, value: KvData, ttlMs: number, options?: KvWriteOptions): Promise<KvPutResult>;
+
+  /**
    * Deletes one key, or all keys with a prefix, atomically. A missing key is not an error.
    *
    * @throws {RaftError} `CONDITION_FAILED`.

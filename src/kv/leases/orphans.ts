@@ -6,7 +6,7 @@
 import { buggify } from "../../base/buggify.ts";
 import type { StoreCommand } from "../../formats/kv/commands.ts";
 import type { LeaseId } from "../../formats/kv/messages.ts";
-import { mayBePutLease } from "../../formats/kv/put-leases.ts";
+import { isKeptLease, mayBePutLease } from "../../formats/kv/put-leases.ts";
 import { LargeMap } from "../store/large-map.ts";
 import type { StoreLease } from "../store/lease-registry.ts";
 import type { Store } from "../store/store.ts";
@@ -56,7 +56,7 @@ export class OrphanLeases {
 
   /** Exempts an existing lease from later revocations, because a client has tried to renew it. */
   handleRenewal(id: LeaseId): void {
-    if (mayBePutLease(id)) this.#dueMs.set(id, Infinity);
+    if (mayBePutLease(id) && !isKeptLease(id)) this.#dueMs.set(id, Infinity);
   }
 
   /** Forgets a lease that has been revoked or has expired. */
@@ -100,6 +100,6 @@ export class OrphanLeases {
   #isUnused(id: LeaseId): boolean {
     const lease = this.#store.lease(id);
     if (lease === null || this.#store.maxLeaseKeys(id) > 0) return false;
-    return !this.#isInherited(lease);
+    return isKeptLease(id) || !this.#isInherited(lease);
   }
 }

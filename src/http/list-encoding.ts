@@ -1,0 +1,23 @@
+/** Encodes the body and the ETag of a list of keys. */
+
+import { fieldJson, keyValueJson } from "../client/json.ts";
+import { hashList } from "../client/kv/list-changes.ts";
+import type { KvList } from "../client/kv/types.ts";
+import { encodeJsonLine } from "./responses.ts";
+
+/** Encodes one page of a list as a line of JSON. */
+export function encodeList({ revision, entries, nextBytes }: KvList, keysOnly = false): Uint8Array {
+  return encodeJsonLine({
+    revision,
+    keys: entries.map((entry) => ({
+      ...keyValueJson(entry),
+      ...(keysOnly && { value: undefined }),
+    })),
+    ...(nextBytes && fieldJson("next", nextBytes)),
+  });
+}
+
+/** Returns the ETag of a whole list. It is weak, because the body also has revisions and leases. */
+export function listTag({ entries }: KvList): string {
+  return `W/"${hashList(entries)}"`;
+}
