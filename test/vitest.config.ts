@@ -38,6 +38,7 @@ export const GATE_FILES = [
   "test/e2e/healthy-screen.test.ts",
   "test/e2e/http-failures.test.ts",
   "test/e2e/http-{kv,registry}.test.ts",
+  "test/e2e/http-locks.test.ts",
   "test/e2e/ipv6-guards.test.ts",
   "test/e2e/json.test.ts",
   "test/e2e/kv{,-import-list}.test.ts",

@@ -7,7 +7,7 @@
 
 import type { SocketOwner } from "../base/os/posix/socket-owner.ts";
 import { isSameSecret } from "../base/os/secrets.ts";
-import type { KeyRange } from "../formats/kv/messages.ts";
+import type { KeyRange, LockRequest } from "../formats/kv/messages.ts";
 import { authorize } from "../kv/etcd/access.ts";
 import { bearerToken, checkLocalRequest, checkTlsRequest } from "../service/access.ts";
 import type { LocalUsers } from "../service/local-users.ts";
@@ -78,8 +78,8 @@ export async function checkUser(
 /** Returns the error for a request that a client's certificate does not allow, or else null. */
 export function checkCertificate(path: string, client: CertifiedClient): Problem | null {
   if (client.limits === null || PUBLIC_PATHS.includes(path)) return null;
-  // The routes of the store call `checkKeys`.
-  if (path === "/kv" || path.startsWith("/kv/")) return null;
+  // The routes of the store and of its locks call `checkKeys`.
+  if (path === "/kv" || path.startsWith("/kv/") || path.startsWith("/locks/")) return null;
   // The log contains every key and value of the store.
   client.report("refused", "log", () => "was denied access to the log, because it is limited");
   return new Problem(
@@ -96,8 +96,8 @@ export function checkCertificate(path: string, client: CertifiedClient): Problem
  */
 export function checkKeys(
   { certified }: HttpExchange,
-  method: "KV/Range" | "KV/Put" | "KV/DeleteRange",
-  keys: KeyRange,
+  method: "KV/Range" | "KV/Put" | "KV/DeleteRange" | "Lock/Lock",
+  keys: KeyRange | Pick<LockRequest, "name">,
 ): void {
   if (certified === undefined || authorize(certified, method, keys)) return;
   throw new Problem(

@@ -214,7 +214,8 @@ export function createHandler(
   const checkClusterId = async (expected: string): Promise<void> => {
     if (client.clusterId === null) await contactCluster();
     const { clusterId } = client;
-    if (expected.toLowerCase() === clusterId) return;
+    // The value of RAFT_CLUSTER_ID has the cluster's name and a colon before the ID.
+    if (expected.replace(/^.*:/, "").toLowerCase() === clusterId) return;
     throw new Problem(
       409,
       `The request was rejected, because its Raft-Cluster-Id header is ${expected}, but this HTTP gateway serves the cluster with ID ${clusterId}. A restored or recovered cluster has a new ID and may lack entries of the old cluster. If this is the cluster that you want, send its ID in the header.`,

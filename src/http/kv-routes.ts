@@ -1,4 +1,4 @@
-/** Adds the routes of the key-value store, and handles the requests for `/kv/KEY`. */
+/** Adds the routes of the key-value store and its locks, and handles the requests for `/kv/KEY`. */
 
 import { fieldJson } from "../client/json.ts";
 import { toKeyRange } from "../client/kv/conversions.ts";
@@ -9,6 +9,14 @@ import { checkKeys } from "./access.ts";
 import { readValue } from "./body.ts";
 import { evaluateReadConditions, readWriteCondition } from "./conditions.ts";
 import { handleList } from "./list-route.ts";
+import {
+  FENCE_PARSERS,
+  handleAcquire,
+  handleRelease,
+  handleRenew,
+  LOCK_PATH,
+  readFence,
+} from "./lock-routes.ts";
 import { Problem, toStoreProblem } from "./problem.ts";
 import { parseFlag, parseQuery, parseRevision, percentDecode } from "./query.ts";
 import { formatEntityTag, jsonResponse, storedBytesResponse } from "./responses.ts";
@@ -47,6 +55,10 @@ export function addKvRoutes(app: HttpRouter, kv: KvClient | null, deps: KvDepend
   app.get(keyPattern, route(handleGet));
   app.put(keyPattern, route(handlePut));
   app.delete(keyPattern, route(handleDelete));
+  const lockPattern = `${LOCK_PATH}:name{.*}`;
+  app.post(lockPattern, route(handleAcquire));
+  app.put(lockPattern, route(handleRenew));
+  app.delete(lockPattern, route(handleRelease));
 }
 
 /** Handles `GET /kv/KEY`. Responds with the exact bytes of the value. */
@@ -72,16 +84,19 @@ async function handleGet(
 async function handlePut(
   kv: KvClient,
   { budget }: KvDependencies,
-  { req, env }: RouteContext,
+  context: RouteContext,
 ): Promise<Response> {
+  const { req, env } = context;
   const key = parseKey(req.path);
-  const { ttl, renew } = parseQuery(req, { ttl: parseTtlSeconds, renew: parseFlag });
+  const parsers = { ttl: parseTtlSeconds, renew: parseFlag, ...FENCE_PARSERS };
+  const { ttl, renew, ...fence } = parseQuery(req, parsers);
   const condition = readWriteCondition(req.raw);
-  if (renew === true && (ttl === undefined || Object.keys(condition).length > 0))
+  if (renew === true && (ttl === undefined || Object.keys({ ...condition, ...fence }).length > 0))
     throw new Problem(
       400,
       "Nothing was changed, because renew=1 needs 'ttl', such as ttl=10s, and takes neither a condition nor 'lock'.",
     );
+  const lock = readFence(context, fence);
   checkKeys(env, "KV/Put", toKeyRange(key));
   // An upload that stalls must time out.
   env.setIdleTimeout(IDLE_TIMEOUT_S);
@@ -92,7 +107,7 @@ async function handlePut(
   const ttlMs = ttl === undefined ? undefined : ttl * 1_000;
   const { revision, lease = null } = await (renew === true
     ? kv.keep(key, value, ttlMs!)
-    : kv.put(key, value, { ...condition, ttlMs }));
+    : kv.put(key, value, { ...condition, ttlMs, lock }));
   const headers = { etag: formatEntityTag(revision) };
   return jsonResponse({ ...fieldJson("key", key), revision, lease }, headers);
 }
@@ -101,13 +116,14 @@ async function handlePut(
 async function handleDelete(
   kv: KvClient,
   _deps: KvDependencies,
-  { req, env }: RouteContext,
+  context: RouteContext,
 ): Promise<Response> {
+  const { req, env } = context;
   const key = parseKey(req.path);
-  parseQuery(req, {});
+  const lock = readFence(context, parseQuery(req, FENCE_PARSERS));
   const condition = readWriteCondition(req.raw);
   checkKeys(env, "KV/DeleteRange", toKeyRange(key));
-  const { deleted, revision } = await kv.delete({ key }, condition);
+  const { deleted, revision } = await kv.delete({ key }, { ...condition, lock });
   if (deleted === 0) throw keyNotFoundProblem();
   return jsonResponse({ deleted, revision });
 }

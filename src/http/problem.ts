@@ -147,6 +147,8 @@ export function toStoreProblem(error: unknown): Problem {
         headers,
       );
     }
+    case "LEASE_LOST":
+      return problem("Nothing was changed. Stop the work under this lock.", { lockLost: true });
     case "COMPACTED":
     case "FUTURE_REVISION":
       return problem("Read the current keys, and continue from their revision.", error.details);

@@ -13,7 +13,10 @@ import type { HttpExchange, TransferBudget } from "./transfer-budget.ts";
 
 /** The objects and settings that the route handlers need. */
 export interface RouteDependencies {
-  readonly client: Pick<RaftClient, "send" | "pages" | "entry" | "leader" | "status">;
+  readonly client: Pick<
+    RaftClient,
+    "send" | "pages" | "entry" | "leader" | "status" | "acquireHttpLock"
+  >;
   /** The key-value store, or null without `--http-kv`. */
   readonly kv: KvClient | null;
   /** The node that started this gateway. Null for `raft http` and `raft up --local`. */
@@ -25,8 +28,9 @@ export interface RouteDependencies {
   readonly tls?: TlsTerminator | null;
 }
 
-/** The objects that the routes of the key-value store share. */
+/** The objects that the routes of the key-value store and of its locks share. */
 export interface KvDependencies {
+  readonly client: Pick<RaftClient, "acquireHttpLock">;
   readonly feed: KvFeed;
   readonly listWaits: ListWaits;
   /** The limit on concurrent reads of a page of keys. */

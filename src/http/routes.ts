@@ -54,6 +54,7 @@ export function createRouter(
   // The store has its own limits, so that its outage does not delay the reads of the log.
   const listReads = new Semaphore(MAX_RANGE_READS);
   addKvRoutes(app, deps.kv, {
+    client,
     feed: kvFeed,
     listWaits: new ListWaits(clock, listReads),
     rangeReads: listReads,
@@ -69,19 +70,20 @@ export function createRouter(
   addMonitoringRoutes(app, deps);
   app.notFound(({ req: { method, path } }) => {
     const hasRoute = (routeMethod: string): boolean =>
-      app.router.match(routeMethod, path)[0].length > 0;
-    if (!hasRoute("GET")) {
-      const paths = app.routes.flatMap((route) =>
-        route.method === "GET"
-          ? route.path.replace(/:(\w+).*/, (_, name: string) => name.toUpperCase())
-          : [],
+      app.router.match(routeMethod === "HEAD" ? "GET" : routeMethod, path)[0].length > 0;
+    if (!hasRoute("GET") && !hasRoute("POST")) {
+      const patterns = app.routes.flatMap((route) =>
+        route.method === "OPTIONS" ? [] : route.path,
+      );
+      const paths = Array.from(new Set(patterns), (pattern) =>
+        pattern.replace(/:(\w+).*/, (_, name: string) => name.toUpperCase()),
       );
       throw new Problem(
         404,
         `The path ${path} does not exist. The available paths are ${formatList(paths)}. Run 'raft help http' for the API reference.`,
       );
     }
-    const allowed = [...["POST", "PUT", "DELETE"].filter(hasRoute), "GET", "HEAD", "OPTIONS"];
+    const allowed = [...["POST", "PUT", "DELETE", "GET", "HEAD"].filter(hasRoute), "OPTIONS"];
     const headers = { allow: allowed.join(", ") };
     if (method === "OPTIONS") return new Response(null, { status: 204, headers });
     throw new Problem(

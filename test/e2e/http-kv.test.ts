@@ -96,6 +96,9 @@ describe("--http-kv", () => {
       ["GET", "/kv?follow=1"],
       ["GET", "/kv?wait=1s"],
       ["PUT", "/kv/guarded?ttl=10s&renew=1"],
+      ["POST", "/locks/guarded"],
+      ["PUT", "/locks/guarded?token=1"],
+      ["DELETE", "/locks/guarded?token=1"],
     ] as const) {
       const refusal = { status: 403, detail: expect.stringContaining("--http-kv") };
       expect(await call(path, { method, headers }, closed.api)).toEqual(refusal);

@@ -198,6 +198,40 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     await waitForText(node.process, /"shop" .* asked to delete .*shop\/a/);
   });
 
+  it("needs access to the keys of a lock to use it over HTTP, even as a fence", async () => {
+    const httpPort = await freePort();
+    const flags = ["--http", `0.0.0.0:${httpPort}`, "--http-tls", "--http-kv"];
+    const node = await SecureCluster.startOneNode(...flags);
+    const prefixes = ["--prefix", "shop/", "--prefix", "locks/shop/"];
+    const holder = clientOf(node, await node.issue("holder", ...prefixes));
+    const shop = clientOf(node, await node.issue("shop", "--prefix", "shop/"));
+    const monitor = clientOf(node, await node.issue("monitor", "--read-only"));
+    const url = `https://127.0.0.1:${httpPort}`;
+    await node.process.waitForLine(new RegExp(url.replace("127.0.0.1", ".*")));
+    const grant = await holder.curl(`${url}/locks/shop?ttl=600s&wait=20s`, "-i", "-X", "POST");
+    const [, idHeader, token] = /(raft-cluster-id: \w+).*"token":(\d+)/is.exec(grant)!;
+    const send = (client: typeof shop, request: string) => {
+      const [method, path] = request.split(" ");
+      return client.curl(url + path, "-X", method!, "-H", idHeader!);
+    };
+    const fence = `lock=shop&token=${token}`;
+    const allowed = [
+      `PUT /kv/shop/a?${fence}`,
+      `DELETE /kv/shop/a?${fence}`,
+      `PUT /locks/shop?token=${token}`,
+      `DELETE /locks/shop?token=${token}`,
+      "POST /locks/shop",
+    ];
+    const denied = /Permission denied.*\n403\n$/s;
+    for (const request of allowed) {
+      for (const other of [shop, monitor])
+        expect(await send(other, request), request).toMatch(denied);
+      expect(await send(holder, request), request).toMatch(/\n200\n$/);
+    }
+    for (const request of ["POST /locks/shop2", `PUT /kv/secret?${fence}`])
+      expect(await send(holder, request), request).toMatch(denied);
+  });
+
   it.each(["-tls1_2", "-tls1_3"])(
     "keeps its limits in a resumed session with %s",
     async (version) => {

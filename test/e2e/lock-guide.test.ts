@@ -1,8 +1,15 @@
 /** Runs the scripts of `raft help locks`. */
-import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { executable, ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import {
+  ELECTION_RECIPE,
+  ELECTION_SERVICE,
+  fencedCurlCommand,
+  saveElectionRecipe,
+} from "../support/e2e/election-recipe.ts";
+import { GatewayClient, startGateway } from "../support/e2e/http-fixture.ts";
 import { writeExecutable } from "../support/programs.ts";
 
 const GUIDE = readFileSync(join(import.meta.dirname, "../../src/docs/locks.md"), "utf8");
@@ -33,6 +40,61 @@ describe.skipIf(process.platform !== "linux")("the scripts in raft help locks", 
     const running = fixture.start(["lock", "api", "--", "python3", service]);
     await running.waitForLine(/^Stored "heartbeat"/);
     await running.stop();
+  });
+
+  it.skipIf(Bun.which("curl") === null)("send the token of raft lock with curl", async () => {
+    const { api } = await startGateway(fixture, "--http-kv");
+    const write = fencedCurlCommand(api);
+    expect(await fixture.mustRun(["lock", "curl", "--", "sh", "-c", write])).toMatch(/"heartbeat"/);
+    const stale = await fixture.run([
+      "lock",
+      "curl",
+      "--",
+      "sh",
+      "-c",
+      `RAFT_LOCK_TOKEN=1; ${write}`,
+    ]);
+    expect(stale.stderr).toContain("412");
+  });
+
+  it.skipIf(Bun.which("python3") === null)("elect a leader over HTTP", async () => {
+    expect(ELECTION_RECIPE.trimEnd().split("\n").length).toBeLessThanOrEqual(30);
+    const { api } = await startGateway(fixture, "--http-kv");
+    // The first gateway in the list is down.
+    saveElectionRecipe(fixture.directory, [await GatewayClient.onFreePort(), api]);
+    const path = join(fixture.directory, "greeter.py");
+    writeFileSync(path, ELECTION_SERVICE);
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    const former = fixture.start([path], { program: "python3" });
+    const written = /^lock=greeter&token=(\d+) 200$/;
+    const [, formerToken] = await former.waitForLine(written);
+    const next = fixture.start([path], { program: "python3" });
+    await until("the second instance waits", async () =>
+      (await client.locks()).some(({ name, waiting }) => name === "greeter" && waiting === 1),
+    );
+    await former.pause();
+    const [, nextToken] = await next.waitForLine(written);
+    expect(Number(nextToken)).toBeGreaterThan(Number(formerToken));
+    // The former leader notices the loss, and leads again after the other instance has died.
+    former.resume();
+    await next.kill();
+    await former.waitForLine(new RegExp(`token=(?!${formerToken} )\\d+ 200$`));
+    await former.stop();
+  });
+
+  it.skipIf(Bun.which("python3") === null)("stop leading if no renewal is answered", async () => {
+    const { api, gateway } = await startGateway(fixture, "--http-kv");
+    saveElectionRecipe(fixture.directory, [api]);
+    const path = join(fixture.directory, "cut-off.py");
+    const code = `import election, time
+step = lambda *_: (print("step", flush=True), time.sleep(0.1))
+while True: election.lead("cut-off", step); print("stopped", flush=True)`;
+    writeFileSync(path, code);
+    const leader = fixture.start([path], { program: "python3" });
+    await leader.waitForLine(/^step$/);
+    await gateway.pause();
+    await leader.waitForLine(/^stopped$/);
+    await Promise.all([leader.kill(), gateway.kill()]);
   });
 
   it("keep a former writer from appending to the log", async () => {

@@ -91,7 +91,17 @@ export async function withLock<T>(
   return new LockCall(dependencies, name, options.ttlMs ?? DEFAULT_TTL_MS).run(callback, options);
 }
 
-/** The state of one call of `withLock`. */
+/** Acquires a lock as `withLock` does, but leaves its renewals and its release to the caller. */
+export async function acquireLock(
+  dependencies: LockDependencies,
+  name: string,
+  options: WithLockOptions,
+): Promise<AcquiredLock> {
+  options.signal?.throwIfAborted();
+  return new LockCall(dependencies, name, options.ttlMs ?? DEFAULT_TTL_MS).acquireOnly(options);
+}
+
+/** The state of one call of `withLock` or `acquireLock`. */
 class LockCall {
   readonly #dependencies: LockDependencies;
   readonly #name: string;
@@ -124,6 +134,19 @@ class LockCall {
       removeAbortHandler();
       removeCloseHandler();
       await this.#contender.release();
+    }
+  }
+
+  /** Acquires the lock, and leaves the queue only if that fails. */
+  async acquireOnly({ waitMs = Infinity, signal }: WithLockOptions): Promise<AcquiredLock> {
+    const removeAbortHandler = onAbort(signal, () => this.#workController.abort(signal?.reason));
+    try {
+      return await this.#acquire(this.#dependencies.rpc.clock.monotonicMs() + waitMs);
+    } catch (error) {
+      await this.#contender.release();
+      throw error;
+    } finally {
+      removeAbortHandler();
     }
   }
 

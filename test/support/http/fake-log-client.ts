@@ -107,6 +107,10 @@ export class FakeLogClient implements Client {
     return { id: 2, address: { host: "10.0.0.5", port: 7_402 }, term: 7 };
   }
 
+  acquireHttpLock(): Promise<never> {
+    return Promise.reject(new Error("the fake log has no locks"));
+  }
+
   status(): Promise<ClusterStatus> {
     return Promise.resolve(stub<ClusterStatus>({ reports: [] }));
   }

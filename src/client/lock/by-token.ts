@@ -1,0 +1,60 @@
+/**
+ * Renews and releases a lock that an HTTP gateway has granted. The holder knows only its fencing
+ * token, so each call finds the lease through the lock's oldest key. Any gateway can do that.
+ */
+
+import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
+import { isRaftError } from "../errors.ts";
+import { toPrefixRange } from "../kv/conversions.ts";
+import type { KvClient } from "../kv/types.ts";
+import { contenderKey, type HeldLock, lockPrefix } from "./keys.ts";
+
+/**
+ * The start of the value in the key of an HTTP holder. The lease of any other holder, such as an
+ * etcd session, may have further keys, which an HTTP client must neither extend nor delete.
+ */
+export const HTTP_HOLDER_PREFIX = "an HTTP client of ";
+
+type LeaseClient = Pick<KvClient, "readRanges" | "renewLease" | "revokeLease">;
+
+/**
+ * Renews a lock with a quorum.
+ *
+ * @returns The TTL in milliseconds, or null if no HTTP client holds the lock with this token.
+ * @throws {RaftError} If the cluster is unavailable.
+ */
+export function renewLock(kv: LeaseClient, lock: HeldLock): Promise<number | null> {
+  return withHolderLease(kv, lock, async (id) => (await kv.renewLease(id)).ttlMs);
+}
+
+/**
+ * Releases a lock.
+ *
+ * @returns The store's revision, or null if no HTTP client holds the lock with this token.
+ * @throws {RaftError} If the cluster is unavailable.
+ */
+export function releaseLock(kv: LeaseClient, lock: HeldLock): Promise<number | null> {
+  return withHolderLease(kv, lock, async (id) => (await kv.revokeLease(id)).revision);
+}
+
+/** Calls `use` with the ID of the holder's lease. Returns null if the token has no such lease. */
+async function withHolderLease(
+  kv: LeaseClient,
+  { name, token }: HeldLock,
+  use: (leaseId: string) => Promise<number>,
+): Promise<number | null> {
+  const queue = { ...EMPTY_RANGE, ...toPrefixRange(lockPrefix(name)) };
+  // The token's key is the oldest if it is the only one that was created up to that revision.
+  const { results } = await kv.readRanges([{ ...queue, maxCreateRevision: token, limit: 2 }], {});
+  const [holder, other] = results[0]!.entries;
+  if (holder?.createRevision !== token || other !== undefined) return null;
+  const { key, value, lease } = holder;
+  if (lease === null || key !== contenderKey(name, lease)) return null;
+  if (!value.startsWith(HTTP_HOLDER_PREFIX)) return null;
+  try {
+    return await use(lease);
+  } catch (error) {
+    if (isRaftError(error, "LEASE_NOT_FOUND")) return null;
+    throw error;
+  }
+}
