@@ -40,11 +40,11 @@ describe("the guide to the store", () => {
     env["PATH"] = `${directory}:${env["PATH"]}`;
     symlinkSync(executable, join(directory, "raft"));
     writeExecutable(join(directory, "on-change"), "#!/bin/sh\ncat\nexit 1\n");
-    const section = sectionOf(readDocument("src/docs/kv.md"), "Run a command on each change");
+    // Users have copied this loop from the guide of 3.0.0.
     // The count ends the pipeline, and the revision avoids a race with the start of the watch.
-    const script = partsOf(section)
-      .codeBlocks[0]!.lines.join("\n")
-      .replace("--json", "--json --from 1 --count 2");
+    const script = `raft kv watch --prefix app/ --json --from 1 --count 2 | while read -r change; do
+      printf '%s\\n' "$change" | ./on-change
+    done`;
     const loop = fixture.start(["-c", script], { program: "sh", cwd: directory });
     const value = 'two\nlines, a \\ and "$HOME" *';
     await fixture.mustRun(["kv", "put", "app/text", value]);

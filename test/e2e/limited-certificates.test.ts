@@ -181,6 +181,8 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       [shop, "/kv"],
       [shop, "/kv?prefix=shop"],
       [shop, "/kv?prefix=s&follow=1&from=1"],
+      [shop, "/kv?prefix=s&wait=1s"],
+      [monitor, "/kv/secret?ttl=1d&renew=1", ...put],
       [monitor, "/kv/secret", ...put],
       [monitor, "/kv/secret", ...remove],
     ] as const)

@@ -7,6 +7,7 @@ const SIMULATOR_WITH_STORE = "simulator with the store";
 const FEED_TEST = "test/simulation/scenarios-kv-feed.test.ts";
 const BACKLOG_TEST = "test/simulation/scenarios-kv-backlog.test.ts";
 
+const REGISTRY_SCENARIOS = "test/simulation/scenarios-registry.test.ts";
 const ORPHAN_SCENARIOS = "test/simulation/scenarios-put-leases.test.ts";
 
 /** The part of `BUGS` that concerns the store. */
@@ -236,6 +237,39 @@ export const STORE_BUGS: readonly Bug[] = [
     find: "|| !this.#isInherited(lease);",
     replace: "|| true;",
     detectedBy: [ORPHAN_SCENARIOS],
+  },
+  {
+    name: "keep-renews-foreign-lease",
+    description: "renew=1 extends a lease that another holder relies on to expire.",
+    file: "src/client/kv/store-client.ts",
+    find: " && isPutLeaseOf(kv.lease, kv.key) && isKeptLease(kv.lease)",
+    replace: " && isKeptLease(kv.lease)",
+    detectedBy: [REGISTRY_SCENARIOS],
+  },
+  {
+    name: "kept-lease-outlives-key",
+    description: "A service that changes its value leaves a renewed lease behind each time.",
+    file: "src/kv/leases/orphans.ts",
+    find: " && !isKeptLease(id)",
+    replace: "",
+    detectedBy: [REGISTRY_SCENARIOS],
+  },
+  {
+    name: "busy-list-read-without-pause",
+    description: "The waiters for a busy list keep their gateway and the store busy with reads.",
+    file: "src/http/list-waits.ts",
+    find: "await pause;",
+    replace: "await sleep(this.#clock, 1);",
+    detectedBy: [REGISTRY_SCENARIOS],
+  },
+  {
+    name: "waiter-gets-earlier-read",
+    description: "A waiter gets a list that is older than its request.",
+    file: "src/http/list-waits.ts",
+    find: "for (const [waiter, knownTags] of served)",
+    replace:
+      "for (const [waiter, knownTags] of [...waiters].map((it) => [it, it.knownTags] as const))",
+    detectedBy: [REGISTRY_SCENARIOS],
   },
   {
     name: "lease-age-forgotten-at-election",

@@ -4,14 +4,17 @@ import { DEFRAGMENT_TIMEOUT_MS } from "../../client/kv/store-client.ts";
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
-import { withClient } from "../../cli/cluster/with-client.ts";
+import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
 import { defineRaftCommand } from "../../cli/command.ts";
+import type { ExitCode } from "../../cli/exit-codes.ts";
 import { clearStore } from "./clear.ts";
 import { explainKvError } from "./failures.ts";
+import { keepKey } from "./keep.ts";
 import { defragment, deleteKeys, getKeys, putKey } from "./operations.ts";
 import { showOrSetQuota } from "./quota.ts";
 import { KV_ARGUMENTS, readKvRequest } from "./request.ts";
 import { watchKeys } from "./watch.ts";
+import { watchList } from "./watch-list.ts";
 import { KV_FLAGS, IMPORT_TIMEOUT_MS } from "./options.ts";
 
 const DASH_ADVICE =
@@ -28,7 +31,8 @@ const ACTIONS = {
 export const kvCommand = defineRaftCommand({
   name: "kv",
   notes: [
-    "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, which must not be empty. A put without --ttl makes an expiring key permanent. To renew a key, put it again with --ttl and --if-value.",
+    "`kv put KEY VALUE` stores a value. If VALUE is -, it stores the exact bytes of standard input, which must not be empty. A put without --ttl makes an expiring key permanent.",
+    "With --keep, put renews the key three times per TTL, without a new revision, and writes it again if it is gone or differs. It waits through outages. When it is stopped, it deletes the key, unless another program has written it since the last renewal.",
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal.",
     "`kv list [PREFIX]` prints one line per key: the key, a tab and the value, always escaped. On a terminal, list and watch shorten a large value.",
     "--start and --end take whole keys, with the prefix. If --limit cuts the list, a note on standard error gives the options that continue it at the same revision.",
@@ -36,6 +40,7 @@ export const kvCommand = defineRaftCommand({
     "`kv delete KEY` deletes a key. With --prefix, it asks for confirmation if the prefix is empty or is a single slash.",
     "Under `raft lock`, put, delete and the import of a list take effect only while that lock is held. Otherwise they change nothing and exit with code 8.",
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
+    "With --list, watch instead prints what list prints, at the start and whenever the keys or values differ, but at most ten times a second. Each list ends with an empty line, or with --json is one line.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys, values and leases, from 8MB to 2GiB. If the store is nearly full, it says how to make room. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv import FILE` writes the keys from the output of `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
     "FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
@@ -97,7 +102,7 @@ export const kvCommand = defineRaftCommand({
     {
       usage: "put KEY VALUE",
       summary: "Store a value",
-      options: ["ttl", "if-absent", "if-value", "if-revision"],
+      options: ["ttl", "keep", "if-absent", "if-value", "if-revision"],
     },
     {
       usage: "get KEY",
@@ -117,7 +122,7 @@ export const kvCommand = defineRaftCommand({
     {
       usage: "watch KEY",
       summary: "Print each change to a key",
-      options: ["prefix", "from", "count"],
+      options: ["prefix", "list", "from", "count"],
     },
     { usage: "quota [SIZE]", summary: "Show or change the limit on the store's size" },
     { usage: "import FILE", summary: "Load a list of keys, or a snapshot of etcd" },
@@ -138,6 +143,8 @@ export const kvCommand = defineRaftCommand({
     ["kv delete color", 'Delete the key "color"'],
     ["kv put color red --if-value blue", "Change the value only if it is still blue"],
     ["kv put owner ana --if-absent --ttl 30s", "Create a key that expires, unless it exists"],
+    ["kv put web/a lab-5:80 --ttl 10s --keep", "Register a service while this command runs"],
+    ["kv watch --prefix web/ --list", "Print all registered services after each change"],
     ["kv put app/logo - < logo.png", "Store the contents of a file"],
     ["kv get color --offline /mnt/nas/raft", "Read the value from a backup"],
     ["kv delete --prefix app/", 'Delete all keys that start with "app/"'],
@@ -167,29 +174,34 @@ export const kvCommand = defineRaftCommand({
         reportsLongWait: false,
       });
     }
-    return withClient(
-      args,
-      context,
-      async (opened) => {
-        try {
-          if (action === "clear") return await clearStore(request, opened, context);
-          if (action === "quota") return await showOrSetQuota(request, opened, context);
-          if (action === "put" || action === "delete") {
-            const lock = inheritedFence(opened.cluster, context.machine.environment);
-            return await (action === "put"
-              ? putKey(request, opened.client.kv, context, lock)
-              : deleteKeys(request, opened, context, lock));
-          }
-          return await ACTIONS[action](request, opened.client.kv, context, opened.timeoutMs);
-        } catch (error) {
-          throw explainKvError(error, request, opened);
-        }
-      },
-      {
-        defaultTimeoutMs: action === "defrag" ? DEFRAGMENT_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS,
-        // A watch reports its own interruptions, and a put may be waiting for its input.
-        reportsLongWait: action !== "watch" && request.value !== null,
-      },
-    );
+    const isKeeping = args.isEnabled("keep");
+    const withKvClient = (task: (opened: CommandClient) => Promise<ExitCode>): Promise<ExitCode> =>
+      withClient(
+        args,
+        context,
+        (opened) =>
+          task(opened).catch((error: unknown) => {
+            throw explainKvError(error, request, opened);
+          }),
+        {
+          defaultTimeoutMs: action === "defrag" ? DEFRAGMENT_TIMEOUT_MS : DEFAULT_SEND_TIMEOUT_MS,
+          // A watch and --keep report their own interruptions, and a put may wait for its input.
+          reportsLongWait: action !== "watch" && !isKeeping && request.value !== null,
+        },
+      );
+    if (isKeeping) return keepKey(request, withKvClient, context);
+    return withKvClient(async (opened) => {
+      const { kv } = opened.client;
+      if (action === "clear") return clearStore(request, opened, context);
+      if (action === "quota") return showOrSetQuota(request, opened, context);
+      if (action === "put" || action === "delete") {
+        const lock = inheritedFence(opened.cluster, context.machine.environment);
+        return action === "put"
+          ? putKey(request, kv, context, lock)
+          : deleteKeys(request, opened, context, lock);
+      }
+      if (args.isEnabled("list")) return watchList(request, kv, context);
+      return ACTIONS[action](request, kv, context, opened.timeoutMs);
+    });
   },
 });

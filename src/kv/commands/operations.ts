@@ -207,7 +207,7 @@ export async function readInput(
  *
  * @throws {UsageError} If the input is empty, as it is if the command before a pipe has failed.
  */
-async function readValue(context: CommandContext): Promise<Uint8Array> {
+export async function readValue(context: CommandContext): Promise<Uint8Array> {
   const value = await readInput(context, "the value", MAX_REQUEST_BYTES);
   if (value === null)
     throw new CommandError(
@@ -222,7 +222,8 @@ async function readValue(context: CommandContext): Promise<Uint8Array> {
   return value;
 }
 
-async function print(
+/** Prints the result of a subcommand as `text`, or with --json as `json`. */
+export async function print(
   { format }: KvRequest,
   text: string,
   json: object,

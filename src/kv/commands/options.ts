@@ -32,6 +32,9 @@ export const KV_FLAGS = {
     "For put: delete the key after this time, such as 30s, 5m, 12h or 1d; at least 2s. An outage or a leader change extends it",
     "never",
   ),
+  keep: booleanFlag(
+    "For put with --ttl: keep running and renew the key, and delete it at Ctrl-C or SIGTERM",
+  ),
   "if-absent": booleanFlag("For put: store the value only if the key does not exist"),
   "if-value": valueFlag(
     "VALUE",
@@ -44,7 +47,8 @@ export const KV_FLAGS = {
     "none",
   ),
   from: valueFlag("REVISION", "For watch: first revision to print", "the next change"),
-  count: valueFlag("N", "For watch: exit after printing this many changes", "unlimited"),
+  list: booleanFlag("For watch with --prefix: print all keys at the start and after each change"),
+  count: valueFlag("N", "For watch: exit after printing this many changes or lists", "unlimited"),
   raw: booleanFlag("For get: print exactly the bytes of the value, without a newline"),
   yes: FLAGS.yes,
   json: customFlag(

@@ -39,10 +39,12 @@ const ACTIONS_BY_FLAG: readonly (readonly [KvOption, readonly Action[]])[] = [
   ["end", ["list"]],
   ["limit", ["list"]],
   ["ttl", ["put"]],
+  ["keep", ["put"]],
   ["if-absent", ["put"]],
   ["if-value", ["put", "delete"]],
   ["if-revision", ["put", "delete"]],
   ["from", ["watch"]],
+  ["list", ["watch"]],
   ["count", ["watch"]],
   ["raw", ["get"]],
   ["yes", ["delete", "clear"]],
@@ -127,13 +129,22 @@ export function readKvRequest(
   }
   for (const exclusive of [
     ["prefix", ...CONDITION_FLAGS],
+    ["keep", ...CONDITION_FLAGS],
+    ["list", "from"],
     ["raw", "prefix"],
     ["raw", "json"],
     ["start", "start-base64"],
   ] as const) {
     const [one, other] = exclusive.filter((flag) => args.isSpecified(flag));
-    if (other !== undefined) args.problems.push(`--${one} cannot be used with --${other}`);
+    const problem = `--${one} cannot be used with --${other}`;
+    if (other !== undefined && !args.problems.includes(problem)) args.problems.push(problem);
   }
+  if (action === "put" && args.isEnabled("keep") && !args.isSpecified("ttl"))
+    args.problems.push(
+      "--keep needs --ttl, such as --ttl 10s\nThe key expires after that time if this command is killed.",
+    );
+  if (action === "watch" && args.isEnabled("list") && !args.isEnabled("prefix"))
+    args.problems.push("--list needs --prefix");
   const start = readStart(args);
   const end = args.read(
     "end",

@@ -2,7 +2,7 @@
 
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { systemClock } from "../../../src/base/os/clock.ts";
+import { sleep, systemClock } from "../../../src/base/os/clock.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import { KvFeed } from "../../../src/http/kv-feed.ts";
 import { MAX_CACHE_BYTES } from "../../../src/http/prefix-feed.ts";
@@ -37,7 +37,7 @@ function createFixture() {
     };
     return { reader, readLine, readKeys };
   };
-  return { store, budget, follow };
+  return { store, budget, feed, follow };
 }
 
 describe("KvFeed", () => {
@@ -188,5 +188,17 @@ describe("KvFeed", () => {
     await expect(follow()).rejects.toMatchObject({ status: 429 });
     await first.reader.cancel();
     expect(await (await follow(from)).readKeys(1)).toEqual(["a1"]);
+  });
+
+  it("counts a waiting request like a follower, until its client disconnects", async () => {
+    const { feed, follow } = createFixture();
+    const client = new AbortController();
+    const admit = () => feed.admit(client.signal, (signal) => sleep(systemClock, 600_000, signal));
+    const waiting = Array.from({ length: 4_096 }, admit);
+    await expect(admit()).rejects.toMatchObject({ status: 429 });
+    await expect(follow()).rejects.toMatchObject({ status: 429 });
+    client.abort();
+    await Promise.all(waiting);
+    await follow();
   });
 });

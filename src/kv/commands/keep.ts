@@ -1,0 +1,91 @@
+/** Implements `raft kv put --keep`, which keeps a key for as long as the command runs. */
+
+import { sleep } from "../../base/os/clock.ts";
+import { quoted } from "../../base/text.ts";
+import { isClusterReplaced, isRaftError } from "../../client/errors.ts";
+import { isOutage } from "../../client/kv/errors.ts";
+import { RENEWALS_PER_TTL, RETRY_DELAY_MS } from "../../client/kv/store-client.ts";
+import type { KvClient, KvData } from "../../client/kv/types.ts";
+import type { HeldLock } from "../../client/lock/keys.ts";
+import { labeled } from "../../diagnostics/format.ts";
+import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
+import type { CommandClient } from "../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { print, readValue } from "./operations.ts";
+import type { KvRequest } from "./request.ts";
+
+/** Opens a client, runs `task` with it, and closes it. */
+type WithClient = (task: (opened: CommandClient) => Promise<ExitCode>) => Promise<ExitCode>;
+
+/**
+ * Keeps the request's key until the command is interrupted, and then deletes it. If the cluster is
+ * restored or set up again, continues in the new one.
+ */
+export async function keepKey(
+  request: KvRequest,
+  withClient: WithClient,
+  context: CommandContext,
+): Promise<ExitCode> {
+  let value: KvData | null = request.value;
+  for (;;) {
+    const exitCode = await withClient(async ({ client, cluster }) => {
+      const lock = inheritedFence(cluster, context.machine.environment);
+      value ??= await readValue(context);
+      try {
+        await keepInCluster(request, value, client.kv, lock, context);
+        return EXIT.success;
+      } catch (error) {
+        // A lock belongs to one cluster.
+        if (!isRaftError(error) || !isClusterReplaced(error) || lock !== undefined) throw error;
+        context.terminal.printMessage("The cluster has been replaced. Connecting to the new one.");
+        return EXIT.rejected;
+      }
+    });
+    if (exitCode === EXIT.success || context.signal.aborted) return EXIT.success;
+  }
+}
+
+/** Prints each write, and reports the start and the end of each outage on standard error. */
+async function keepInCluster(
+  request: KvRequest,
+  value: KvData,
+  kv: KvClient,
+  lock: HeldLock | undefined,
+  context: CommandContext,
+): Promise<void> {
+  const { key, ttlSeconds } = request;
+  const { clock, signal, terminal } = context;
+  const ttlMs = ttlSeconds! * 1_000;
+  let lastRevision: number | null = null;
+  let isWaiting = false;
+  while (!signal.aborted) {
+    let nextMs = clock.monotonicMs() + ttlMs / RENEWALS_PER_TTL;
+    try {
+      const { revision, lease } = await kv.keep(key, value, ttlMs, { lock, signal });
+      if (isWaiting) terminal.printMessage("Resumed the renewals.");
+      isWaiting = false;
+      const isWritten = revision !== lastRevision;
+      lastRevision = revision;
+      const text = `Stored ${quoted(key)} at revision ${revision}. It stays until this command ends.`;
+      if (isWritten) await print(request, text, { key, revision, lease }, context);
+    } catch (error) {
+      if (signal.aborted) break;
+      if (!isOutage(error)) throw error;
+      if (!isWaiting) terminal.printMessage(`The renewal is waiting: ${error.summary}`);
+      isWaiting = true;
+      nextMs = clock.monotonicMs() + RETRY_DELAY_MS;
+    }
+    await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()), signal);
+  }
+  if (lastRevision === null) return;
+  try {
+    await kv.delete({ key }, { ifRevision: lastRevision, lock });
+  } catch (error) {
+    if (!isRaftError(error)) throw error;
+    // If the condition has failed, the key is gone or belongs to another program.
+    if (error.code === "CONDITION_FAILED") return;
+    const reason = `${quoted(key)} may stay until it expires: ${error.summary}`;
+    terminal.printMessage(labeled("warning", reason));
+  }
+}
