@@ -41,7 +41,7 @@ export const GATE_FILES = [
   "test/e2e/http-locks.test.ts",
   "test/e2e/ipv6-guards.test.ts",
   "test/e2e/json.test.ts",
-  "test/e2e/kv{,-import-list}.test.ts",
+  "test/e2e/kv{,-import-list,-sync}.test.ts",
   "test/e2e/limited-certificates{,-model}.test.ts",
   "test/e2e/local-users.test.ts",
   "test/e2e/lock{,-processes}.test.ts",

@@ -77,9 +77,9 @@ describe("raft kv import of a list", () => {
     const path = sample("consul-export.json");
     const text = readFileSync(path, "utf8");
     const stdin = JSON.stringify(JSON.parse(text), ["key", "value"]);
-    await expectFailure(fixture, IMPORT, 8, /consul kv export[^]*unchanged/, { stdin });
+    await expectFailure(fixture, IMPORT, 8, /consul kv export[^]*unchanged[^]*"keys"/, { stdin });
     expect(await fixture.mustRun(["kv", "import", path])).toMatch(
-      /^Imported 6 keys.*\nDropped Consul's nonzero flags of 3 keys/,
+      /^Imported 6 keys.*\nDropped Consul's nonzero flags of 3 keys.*\nDecoded .* base64/,
     );
     expect(await readStore(fixture)).toEqual({
       "app/": "",
@@ -95,7 +95,7 @@ describe("raft kv import of a list", () => {
     const fixture = await startStore(1);
     const importOf = (name: string) => ["kv", "import", sample(name)];
     const { stdout, stderr } = await fixture.run(importOf("etcd-get.json"));
-    expect(stdout).toMatch(/^Imported 4 keys.*\nSkipped 1 key with a lease/);
+    expect(stdout).toMatch(/^Imported 4 keys.*\nSkipped 1 key with a lease.*\nDecoded .* base64/);
     expect(stderr).toBe("");
     await expectFailure(fixture, importOf("etcd-keys-only.json"), 8, "--keys-only");
     expect(await readStore(fixture)).toEqual({

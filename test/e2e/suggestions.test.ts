@@ -86,7 +86,7 @@ describe("the command line", () => {
     ["http :8080", /the host is missing\n.*'0\.0\.0\.0:8080'.*'8080'/],
     ["http :99999", /expected PORT or HOST:PORT/],
     ["up --id 1 --etcd https://0.0.0.0:2379", /not a URL\n.*'0\.0\.0\.0:2379'/],
-    ["kv export raft.db", /unknown subcommand "export".*\n.*'etcdctl snapshot save FILE'/],
+    ["kv save raft.db", /unknown subcommand "save".*\n.*'etcdctl snapshot save FILE'/],
     ["kv snapshot save raft.db", /'etcdctl snapshot save FILE'/],
     ["verify /etc/passwd", /is a file, but a data directory or a backup is a directory/],
   ])(

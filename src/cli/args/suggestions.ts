@@ -138,8 +138,8 @@ const ADVICE: Guesses = {
     "kv -w, kv --write-out",
   "'kv get KEY' already prints only the value. To omit the final newline, add '--raw'.":
     "kv --print-value-only",
-  "To save keys as text, use 'kv list PREFIX --json'. To back up the cluster, including the store, use 'backup DIR'. To move the store to etcd, run 'etcdctl snapshot save FILE' against a node that has --etcd. To load the keys or a snapshot, use 'kv import FILE'.":
-    "kv export, kv snapshot, kv save, kv backup, kv restore",
+  "To save keys as text, use 'kv export PREFIX'. To back up the cluster, including the store, use 'backup DIR'. To move the store to etcd, run 'etcdctl snapshot save FILE' against a node that has --etcd. To load the keys or a snapshot, use 'kv import FILE'.":
+    "kv snapshot, kv save, kv backup, kv restore",
 };
 
 /** Returns advice for an unknown option or subcommand that has no direct equivalent, or null. */

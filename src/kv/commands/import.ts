@@ -9,11 +9,13 @@ import type { CommandSuggestions } from "../../diagnostics/command-suggestions.t
 import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { importList } from "./import-list.ts";
+import { importList, readList } from "./import-list.ts";
 import { formatInputAdvice, formatRestoreAdvice, importSnapshot } from "./import-snapshot.ts";
 import { MAX_LIST_BYTES } from "./key-list.ts";
+import { KeyListError } from "./list-errors.ts";
 import { readInput } from "./operations.ts";
 import type { KvRequest } from "./request.ts";
+import { syncPrefix } from "./sync.ts";
 
 /** The number of bytes at the start of the input in which a list must begin. */
 const START_BYTES = 4_096;
@@ -30,19 +32,45 @@ export async function importFile(
   if (request.key === "-") {
     const bytes = await readInput(context, "the list", MAX_LIST_BYTES);
     if (bytes === null || startsAsJson(bytes))
-      return importList(request, bytes, commandClient, context);
+      return importBytes(request, bytes, commandClient, context);
     const reason = bytes.length === 0 ? "it is empty" : `it is not JSON, and ${NOT_A_FILE}`;
     throw inputError("standard input", reason, formatInputAdvice(suggestions));
   }
   const file = openFile(request.key, suggestions, context);
   try {
-    if (!startsAsJson(file.readSync(0, START_BYTES)))
-      return await importSnapshot(request, file, commandClient, context);
+    if (!startsAsJson(file.readSync(0, START_BYTES))) {
+      if (request.syncPrefix === null)
+        return await importSnapshot(request, file, commandClient, context);
+      const reason = file.size() === 0 ? "it is empty" : "it is not JSON";
+      const remedy = "--sync needs a list of keys, such as the output of 'raft kv export'.";
+      throw listError(request, new KeyListError(reason, remedy));
+    }
     const bytes = file.size() > MAX_LIST_BYTES ? null : file.readSync(0, file.size());
-    return await importList(request, bytes, commandClient, context);
+    return await importBytes(request, bytes, commandClient, context);
   } finally {
     file.close();
   }
+}
+
+/** Imports a list. `bytes` is null if the list is too large. */
+async function importBytes(
+  request: KvRequest,
+  bytes: Uint8Array | null,
+  commandClient: CommandClient,
+  context: CommandContext,
+): Promise<ExitCode> {
+  const run = request.syncPrefix === null ? importList : syncPrefix;
+  try {
+    return await run(request, readList(bytes), commandClient, context);
+  } catch (error) {
+    throw error instanceof KeyListError ? listError(request, error) : error;
+  }
+}
+
+function listError({ key }: KvRequest, { message, remedy, code }: KeyListError): CommandError {
+  const source = key === "-" ? "standard input" : key;
+  const text = `cannot import ${source}: ${message}\nNothing was imported. ${remedy}`;
+  return new CommandError(text, EXIT.rejected, { code });
 }
 
 /** Tells a list from a snapshot, whose first bytes are zero. */

@@ -30,6 +30,8 @@ export type SkipReason =
 
 /** The checked contents of a list. */
 export interface CheckedList {
+  /** The program whose format the list has. */
+  readonly format: ListFormat;
   /** The keys to write and their values, in the order of the list. */
   readonly values: ReadonlyMap<KeyString, ValueString>;
   /** The numbers of keys that are left out. */
@@ -100,11 +102,11 @@ export function parseKeyList(text: string): CheckedList {
         "Remove one of the two items.",
       );
   }
-  return { values, skipped, droppedFlags, isCut };
+  return { format, values, skipped, droppedFlags, isCut };
 }
 
 /** Returns the reason why an import leaves a key out, or null if it writes the key. */
-function skipReasonOf(key: KeyString, isLeased: boolean): SkipReason | null {
+export function skipReasonOf(key: KeyString, isLeased: boolean): SkipReason | null {
   if (key.startsWith(SNAPSHOTS_PREFIX)) return "snapshots";
   if (isLeased) return "leased";
   return key.startsWith(LOCKS_PREFIX) ? "locks" : null;

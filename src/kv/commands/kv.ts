@@ -42,8 +42,10 @@ export const kvCommand = defineRaftCommand({
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "With --list, watch instead prints what list prints, at the start and whenever the keys or values differ, but at most ten times a second. Each list ends with an empty line, or with --json is one line.",
     "`kv quota [SIZE]` shows or changes the limit on the current keys, values and leases, from 8MB to 2GiB. If the store is nearly full, it says how to make room. A change needs the cluster key. Every node holds the whole store in memory.",
-    "`kv import FILE` writes the keys from the output of `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
-    "FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
+    "`kv export [PREFIX]` prints only the keys and values as JSON, sorted and with one field per line, for a file in Git. It leaves out the keys with a lease, and those below locks/ and snapshots/.",
+    "`kv import FILE` writes the keys from the output of `kv export`, `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
+    "`kv import FILE --sync PREFIX` prints the difference between the prefix and the list, and writes only that. It deletes the prefix's other keys, after confirmation, except for those that an export leaves out. It stops if another client changes one of the differing keys meanwhile. Up to 128 changes are atomic.",
+    "Without --sync, FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `\`kv clear\` permanently deletes all keys, leases and history, after confirmation. ${STATE_MACHINES_WARNING} Revisions continue at a higher number. The command needs the cluster key, and works even if the store has stopped or the disks are full.`,
     "`kv clear` leaves the old writes in the log, where `raft log --all` shows them. See `raft help operations deleting-is-not-erasing`.",
@@ -85,6 +87,11 @@ export const kvCommand = defineRaftCommand({
         "import",
         "Prints {keys, skipped: {leased, locks, snapshots}, droppedFlags, transactions, revision} for a list, and {keys, leases, dataBytes, revision, oldestRevision} for a snapshot",
       ],
+      [
+        "import --sync",
+        "Prints {created, updated, deleted, skipped, droppedFlags, transactions, revision, changes: [{type, key, value, previous: {value}}]}; type is create, update or delete, and revision is null if nothing was written",
+      ],
+      ["export", "Prints {keys: [{key, value}]} on several lines, also without --json"],
       ["defrag", "Prints {snapshot}, which is false if the store has never been used"],
       ["clear", "Prints {revision} of the empty store, which is null if it has never been used"],
       [
@@ -125,7 +132,12 @@ export const kvCommand = defineRaftCommand({
       options: ["prefix", "list", "from", "count"],
     },
     { usage: "quota [SIZE]", summary: "Show or change the limit on the store's size" },
-    { usage: "import FILE", summary: "Load a list of keys, or a snapshot of etcd" },
+    { usage: "export [PREFIX]", summary: "Print keys and values as a file for import" },
+    {
+      usage: "import FILE",
+      summary: "Load a list of keys, or a snapshot of etcd",
+      options: ["sync", "dry-run", "yes"],
+    },
     { usage: "defrag", summary: "Write a snapshot of the store now" },
     {
       usage: "clear",
@@ -149,14 +161,17 @@ export const kvCommand = defineRaftCommand({
     ["kv get color --offline /mnt/nas/raft", "Read the value from a backup"],
     ["kv delete --prefix app/", 'Delete all keys that start with "app/"'],
     ["kv quota 1GB", "Let the store hold up to 1 GB"],
-    ["kv import app.json", 'Write the keys that "kv list app/ --json" has printed'],
+    ["kv export app/ > app.json", 'Save the keys that start with "app/"'],
+    ["kv import app.json", "Write the keys of that file"],
+    ["kv import app.json --sync app/ --dry-run", 'Show how "app/" differs from the file'],
+    ["kv import app.json --sync app/", 'Make "app/" equal to the file'],
     ["kv import etcd.db", "Load the keys of an etcd snapshot"],
     ["kv defrag", "Write a snapshot, for example before a trim"],
     ["kv clear", "Delete everything in the store, after confirmation"],
   ],
   exitCodes: [3, 4, 5, 7, 8, 9, 10, 130],
   hasSideEffects: true,
-  readOnlySubcommands: ["get", "list", "watch"],
+  readOnlySubcommands: ["get", "list", "watch", "export"],
   readOnlyWithoutArgument: ["quota"],
   async run(args, context) {
     const request = readKvRequest(args, context);
@@ -194,6 +209,10 @@ export const kvCommand = defineRaftCommand({
       const { kv } = opened.client;
       if (action === "clear") return clearStore(request, opened, context);
       if (action === "quota") return showOrSetQuota(request, opened, context);
+      if (action === "export") {
+        const { exportKeys } = await import("./export.ts");
+        return exportKeys(request, kv, context);
+      }
       if (action === "put" || action === "delete") {
         const lock = inheritedFence(opened.cluster, context.machine.environment);
         return action === "put"

@@ -12,7 +12,7 @@
 import { type JSONPath, visit } from "jsonc-parser";
 import { messageOf, quoted } from "../../base/text.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import { KeyListError, LIST_FORM, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
+import { BARE_LIST_REMEDY, KeyListError, LIST_FORM, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
 
 /** The deepest nesting of objects and arrays, which bounds the recursion. A list needs three. */
 const MAX_DEPTH = 100;
@@ -42,7 +42,7 @@ export function parseListJson(text: string): ListJson {
   if (json.length === 0 || anyHas(json, "flags")) return consulList(json, false);
   throw new KeyListError(
     'the JSON is an array without Consul\'s "flags", so its values could be text or base64',
-    LIST_FORM,
+    BARE_LIST_REMEDY,
   );
 }
 

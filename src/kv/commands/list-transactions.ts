@@ -5,6 +5,7 @@
 
 import { toTxn } from "../../client/kv/conversions.ts";
 import { fence } from "../../client/kv/fencing.ts";
+import type { KvTransaction } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock/keys.ts";
 import { formatSize } from "../../diagnostics/format.ts";
 import { encodeCommand } from "../../formats/kv/commands.ts";
@@ -13,69 +14,97 @@ import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.t
 import type { ValueString } from "./key-list.ts";
 import { formatKey, KeyListError } from "./list-errors.ts";
 
-/** One key to write, as an operation of a transaction. */
-export interface Put {
-  readonly put: Buffer;
-  readonly value: Buffer;
+/** One key to put or delete. */
+export interface Write {
+  readonly key: KeyString;
+  /** The new value, or null to delete the key. */
+  readonly value: ValueString | null;
+  /** The revision that the key must still have, or 0 if it must be absent. Omit it for any. */
+  readonly ifRevision?: number;
 }
+
+/** A transaction that either makes all of its writes or does nothing. */
+export type WriteTransaction = Required<Pick<KvTransaction, "conditions" | "success">>;
 
 /** The transactions of an import. */
 export interface Transactions {
   readonly count: number;
-  /** The operations of each transaction that has not been taken yet. */
-  readonly remaining: Iterator<Put[], void>;
+  /** The number of writes in all transactions. */
+  readonly writeCount: number;
+  /** The transactions that have not been taken yet. */
+  readonly remaining: Iterator<WriteTransaction, void>;
 }
 
-type Pair = readonly [KeyString, ValueString];
-
 /**
- * Divides keys into transactions that the store accepts, or into one if all of them fit into it.
+ * Divides writes into transactions that the store accepts, or into one if all of them fit into it.
  *
+ * @param listWrites - Returns the writes. It is called twice, so that they need not be in memory.
  * @param lock - The lock under which each transaction will run, which adds to its size.
  * @throws {KeyListError} If a single key and its value exceed the limit of a request. Taking the
  *   transactions never throws, so an import finds this mistake before its first write.
  */
 export function toTransactions(
-  values: ReadonlyMap<KeyString, ValueString>,
+  listWrites: () => Iterable<Write>,
   lock: HeldLock | undefined,
 ): Transactions {
   let count = 0;
-  for (const _ of group(values, lock)) count++;
-  return { count, remaining: group(values, lock).map((pairs) => pairs.map(toPut)) };
+  let writeCount = 0;
+  for (const writes of group(listWrites(), lock)) {
+    count++;
+    writeCount += writes.length;
+  }
+  return { count, writeCount, remaining: group(listWrites(), lock).map(toTransaction) };
 }
 
-/** Yields the keys and values of each transaction. */
-function* group(all: Iterable<Pair>, lock: HeldLock | undefined): Generator<Pair[], void> {
-  let pairs: Pair[] = [];
-  for (const pair of all) {
-    if (pairs.push(pair) < MAX_TXN_OPERATIONS) continue;
-    yield* divide(pairs, lock);
-    pairs = [];
+/** Yields the writes of each transaction. */
+function* group(all: Iterable<Write>, lock: HeldLock | undefined): Generator<Write[], void> {
+  let writes: Write[] = [];
+  for (const write of all) {
+    // A lock nests a conditional transaction in another one, which counts as one operation.
+    const isNested = lock !== undefined && write.ifRevision !== undefined;
+    if (writes.push(write) < MAX_TXN_OPERATIONS - (isNested ? 1 : 0)) continue;
+    yield* divide(writes, lock);
+    writes = [];
   }
-  if (pairs.length > 0) yield* divide(pairs, lock);
+  if (writes.length > 0) yield* divide(writes, lock);
 }
 
 /** Halves a transaction until each part fits into a request. */
-function divide(pairs: Pair[], lock: HeldLock | undefined): Pair[][] {
-  const bytes = pairs.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+function divide(writes: Write[], lock: HeldLock | undefined): Write[][] {
+  const bytes = writes.reduce((sum, write) => sum + sizeOf(write), 0);
   // The encoding adds far less than the size of a request, so small transactions need no trial.
-  if (bytes <= MAX_REQUEST_BYTES / 2 || (bytes <= MAX_REQUEST_BYTES && fits(pairs, lock)))
-    return [pairs];
-  if (pairs.length === 1)
+  if (bytes <= MAX_REQUEST_BYTES / 2 || (bytes <= MAX_REQUEST_BYTES && fits(writes, lock)))
+    return [writes];
+  if (writes.length === 1)
     throw new KeyListError(
-      `the key ${formatKey(pairs[0]![0])} and its value have ${formatSize(bytes)}, but a request is limited to ${MAX_REQUEST_BYTES} bytes, including a few bytes of encoding`,
+      `the key ${formatKey(writes[0]!.key)} and its value have ${formatSize(bytes)}, but a request is limited to ${MAX_REQUEST_BYTES} bytes, including a few bytes of encoding`,
       "Split the value among several keys.",
       "TOO_LARGE",
     );
-  const half = Math.ceil(pairs.length / 2);
-  return [pairs.slice(0, half), pairs.slice(half)].flatMap((part) => divide(part, lock));
+  const half = Math.ceil(writes.length / 2);
+  return [writes.slice(0, half), writes.slice(half)].flatMap((part) => divide(part, lock));
 }
 
-function fits(pairs: readonly Pair[], lock: HeldLock | undefined): boolean {
-  const request = fence(toTxn({ success: pairs.map(toPut) }), lock);
+/** Returns the bytes of keys and values that a write needs. A condition repeats the key. */
+function sizeOf({ key, value, ifRevision }: Write): number {
+  return key.length * (ifRevision === undefined ? 1 : 2) + (value?.length ?? 0);
+}
+
+function fits(writes: readonly Write[], lock: HeldLock | undefined): boolean {
+  const request = fence(toTxn(toTransaction(writes)), lock);
   return encodeCommand({ type: "txn", request }).length <= MAX_REQUEST_BYTES;
 }
 
-function toPut([key, value]: Pair): Put {
-  return { put: Buffer.from(key, "latin1"), value: Buffer.from(value, "latin1") };
+function toTransaction(writes: readonly Write[]): WriteTransaction {
+  const toBytes = (text: string): Buffer => Buffer.from(text, "latin1");
+  return {
+    conditions: writes.flatMap(({ key, ifRevision }) =>
+      ifRevision === undefined ? [] : { key: toBytes(key), revision: ifRevision },
+    ),
+    success: writes.map(({ key, value }) =>
+      value === null
+        ? { delete: { key: toBytes(key) } }
+        : { put: toBytes(key), value: toBytes(value) },
+    ),
+  };
 }

@@ -50,6 +50,14 @@ export const KV_FLAGS = {
   list: booleanFlag("For watch with --prefix: print all keys at the start and after each change"),
   count: valueFlag("N", "For watch: exit after printing this many changes or lists", "unlimited"),
   raw: booleanFlag("For get: print exactly the bytes of the value, without a newline"),
+  sync: valueFlag(
+    "PREFIX",
+    "For import: make the keys with this prefix equal to the list, which deletes its other keys",
+    "none",
+  ),
+  "dry-run": booleanFlag(
+    "For import --sync: only print the difference, and exit with code 10 if there is one",
+  ),
   yes: FLAGS.yes,
   json: customFlag(
     "json",

@@ -21,6 +21,7 @@ export const KV_ARGUMENTS = {
   delete: ["KEY"],
   watch: ["KEY"],
   quota: ["[SIZE]"],
+  export: ["[PREFIX]"],
   import: ["FILE"],
   defrag: [],
   clear: [],
@@ -30,7 +31,7 @@ type Action = keyof typeof KV_ARGUMENTS;
 
 /** The options that only some subcommands accept. */
 const ACTIONS_BY_FLAG: readonly (readonly [KvOption, readonly Action[]])[] = [
-  ["prefix", ["get", "list", "delete", "watch"]],
+  ["prefix", ["get", "list", "delete", "watch", "export"]],
   ["revision", ["get", "list"]],
   ["offline", ["get", "list"]],
   ["keys-only", ["list"]],
@@ -47,7 +48,9 @@ const ACTIONS_BY_FLAG: readonly (readonly [KvOption, readonly Action[]])[] = [
   ["list", ["watch"]],
   ["count", ["watch"]],
   ["raw", ["get"]],
-  ["yes", ["delete", "clear"]],
+  ["sync", ["import"]],
+  ["dry-run", ["import"]],
+  ["yes", ["delete", "import", "clear"]],
 ];
 
 /** The options that the user probably means by --revision, in the subcommands that lack it. */
@@ -64,6 +67,7 @@ const EXTRA_ARGUMENT_HINTS: Readonly<Partial<Record<Action, string>>> = {
   put: "\nPut quotes around a value that contains spaces.",
   get: OFFLINE_HINT,
   list: OFFLINE_HINT,
+  export: "\nTo write a file, redirect the output with > FILE.",
 };
 
 const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
@@ -107,6 +111,10 @@ export interface KvRequest {
   readonly count: number | null;
   /** The size that `quota` sets, in bytes. Null to show the quota. */
   readonly quotaBytes: number | null;
+  /** The prefix that `import` makes equal to its list. Null if it leaves all other keys. */
+  readonly syncPrefix: string | null;
+  /** True if `import` only prints the difference. */
+  readonly isDryRun: boolean;
   readonly format: "text" | "json" | "raw";
   /** True if the user has confirmed in advance with --yes. */
   readonly isConfirmed: boolean;
@@ -145,6 +153,9 @@ export function readKvRequest(
     );
   if (action === "watch" && args.isEnabled("list") && !args.isEnabled("prefix"))
     args.problems.push("--list needs --prefix");
+  for (const flag of ["dry-run", "yes"] as const)
+    if (action === "import" && args.isSpecified(flag) && !args.isSpecified("sync"))
+      args.problems.push(`--${flag} needs --sync PREFIX`);
   const start = readStart(args);
   const end = args.read(
     "end",
@@ -157,7 +168,7 @@ export function readKvRequest(
     action,
     key,
     value: value === "-" && literals.length === 0 ? null : value,
-    isPrefix: action === "list" || args.isEnabled("prefix"),
+    isPrefix: action === "list" || action === "export" || args.isEnabled("prefix"),
     keysOnly: args.isEnabled("keys-only"),
     start,
     end,
@@ -168,6 +179,8 @@ export function readKvRequest(
     fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
     count: args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER),
     quotaBytes: action === "quota" ? readQuotaBytes(args) : null,
+    syncPrefix: args.read("sync", (text) => parseBound(text, "Use a shorter prefix."), null),
+    isDryRun: args.isEnabled("dry-run"),
     format: args.isEnabled("json") ? "json" : args.isEnabled("raw") ? "raw" : "text",
     isConfirmed: args.isEnabled("yes"),
   };
@@ -226,7 +239,8 @@ function checkPositionals(
 ): void {
   const names: readonly string[] = KV_ARGUMENTS[action];
   const given = args.positionals.slice(1);
-  if (action === "list" && given.length === 0) return;
+  const isKeyOptional = action === "list" || action === "export";
+  if (isKeyOptional && given.length === 0) return;
   if (action === "quota" && given.length <= 1) return;
   const [key, value] = given;
   const usage = advice("Usage:", [executable, "kv", action, ...names].join(" "));
@@ -248,7 +262,7 @@ function checkPositionals(
     args.problems.push(
       `missing value\n${usage}\nTo read the value from standard input, give - as the value.`,
     );
-  else if (key === "" && action !== "list" && !args.isEnabled("prefix"))
+  else if (key === "" && !isKeyOptional && !args.isEnabled("prefix"))
     args.problems.push("the key is empty");
   if (key?.includes(REPLACEMENT_CHARACTER) === true)
     args.problems.push(

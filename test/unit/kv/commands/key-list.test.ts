@@ -8,6 +8,7 @@ import { fieldJson } from "../../../../src/client/json.ts";
 import { printableJson } from "../../../../src/base/text.ts";
 import { toCommand, toTxn } from "../../../../src/client/kv/conversions.ts";
 import { fence } from "../../../../src/client/kv/fencing.ts";
+import type { HeldLock } from "../../../../src/client/lock/keys.ts";
 import { MAX_REQUEST_BYTES } from "../../../../src/formats/kv/limits.ts";
 
 const listOf = (...keys: unknown[]) => JSON.stringify({ keys });
@@ -16,11 +17,15 @@ const valuesOf = (...sizes: number[]) =>
 const parse = (json: unknown) => Object.fromEntries(parseKeyList(JSON.stringify(json)).values);
 
 /** Returns the operations of all transactions. */
-function takeAll(...args: Parameters<typeof toTransactions>) {
-  const { count, remaining } = toTransactions(...args);
+function takeAll(values: ReadonlyMap<string, string>, lock: HeldLock | undefined) {
+  const { count, remaining } = toTransactions(writesOf(values), lock);
   const all = Iterator.from(remaining).toArray();
   expect(all).toHaveLength(count);
-  return all;
+  return all.map(({ success }) => success);
+}
+
+function writesOf(values: ReadonlyMap<string, string>) {
+  return () => values.entries().map(([key, value]) => ({ key, value }));
 }
 
 describe("parseKeyList", () => {
@@ -183,11 +188,31 @@ describe("toTransactions", () => {
     },
   );
 
+  it.each([
+    [undefined, 128, 1, 1],
+    [{ name: "deploy", token: 9 }, 127, 1, 1],
+    [{ name: "deploy", token: 9 }, 128, 1, 2],
+    [undefined, 100, 7_860, 2],
+  ])(
+    "leaves room for conditions, with the lock %j and %i keys of %i bytes",
+    (lock, length, keyBytes, expected) => {
+      const writes = Array.from({ length }, (_, n) => ({
+        key: `${n}`.padStart(keyBytes, "k"),
+        value: null,
+        ifRevision: 7,
+      }));
+      const { count, remaining } = toTransactions(() => writes, lock);
+      expect(count).toBe(expected);
+      for (const transaction of Iterator.from(remaining))
+        toCommand({ type: "txn", request: fence(toTxn(transaction), lock) });
+    },
+  );
+
   it("makes the bytes of a transaction only when it is taken", () => {
     const from = vi.spyOn(Buffer, "from");
     onTestFinished(() => from.mockRestore());
     const keys = Array.from({ length: 1_000 }, (_, n) => ({ key: `k${n}`, value: "v" }));
-    const { remaining } = toTransactions(parseKeyList(listOf(...keys)).values, undefined);
+    const { remaining } = toTransactions(writesOf(parseKeyList(listOf(...keys)).values), undefined);
     expect(from).not.toHaveBeenCalled();
     remaining.next();
     expect(from).toHaveBeenCalledTimes(2 * 128);
@@ -195,6 +220,8 @@ describe("toTransactions", () => {
 
   it("refuses a key that exceeds a request by itself, before any transaction is taken", () => {
     const values = valuesOf(...Array(200).fill(1), MAX_REQUEST_BYTES, 1);
-    expect(() => toTransactions(values, undefined)).toThrow('the key "k200" and its value');
+    expect(() => toTransactions(writesOf(values), undefined)).toThrow(
+      'the key "k200" and its value',
+    );
   });
 });

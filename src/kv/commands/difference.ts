@@ -1,0 +1,76 @@
+/** Compares the keys of a prefix with a list, for `raft kv import --sync`. Performs no I/O. */
+
+import type { KvList } from "../../client/kv/types.ts";
+import { type KeyString, toKeyString } from "../../formats/kv/keys.ts";
+import { isExported } from "./export.ts";
+import type { CheckedList, ValueString } from "./key-list.ts";
+import { formatKey, KeyListError } from "./list-errors.ts";
+import type { Write } from "./list-transactions.ts";
+
+/** A write that brings one key in line with the list, unless that key changes in the meantime. */
+export interface Change extends Required<Write> {
+  readonly type: "create" | "update" | "delete";
+  /** The value in the store, or null if the key does not exist. */
+  readonly previous: ValueString | null;
+}
+
+/**
+ * Checks that a list can stand for a whole prefix.
+ *
+ * @throws {KeyListError} If a limit has cut the list, or if it has a key outside the prefix.
+ */
+export function checkListForPrefix({ values, isCut }: CheckedList, prefix: string): void {
+  if (isCut)
+    throw new KeyListError(
+      "the list is only one page, so --sync would delete the keys that a limit has cut off",
+      "Create the list again, without a limit.",
+    );
+  const start = toKeyString(Buffer.from(prefix));
+  const outside = values.keys().find((key) => !key.startsWith(start));
+  if (outside !== undefined)
+    throw new KeyListError(
+      `the key ${formatKey(outside)} does not start with the prefix ${formatKey(start)}`,
+      "Correct the key, or the prefix after --sync.",
+    );
+}
+
+/**
+ * Returns the changes that make the keys in `pages` equal to `values`, sorted by key. Keys that an
+ * export leaves out are not deleted.
+ *
+ * @throws {KeyListError} If a key of `values` has a lease in the store.
+ */
+export async function findChanges(
+  values: CheckedList["values"],
+  pages: AsyncIterable<KvList>,
+): Promise<Change[]> {
+  const changes: Change[] = [];
+  const missing = new Map<KeyString, ValueString>(values);
+  for await (const { entries } of pages)
+    for (const entry of entries) {
+      const key = toKeyString(entry.keyBytes);
+      const value = values.get(key) ?? null;
+      missing.delete(key);
+      if (value !== null && entry.lease !== null)
+        throw new KeyListError(
+          `the key ${formatKey(key)} has a lease in the store, so it belongs to a running program`,
+          "Remove the key from the list, or delete it from the store first.",
+          "KEY_LEASED",
+        );
+      const previous = Buffer.from(entry.valueBytes).toString("latin1");
+      if (previous === value || !isExported(entry)) continue;
+      const type = value === null ? "delete" : "update";
+      changes.push({ type, key, value, previous, ifRevision: entry.revision });
+    }
+  for (const [key, value] of missing)
+    changes.push({ type: "create", key, value, previous: null, ifRevision: 0 });
+  return changes.sort((a, b) => (a.key < b.key ? -1 : 1));
+}
+
+/** Reports whether two results of {@link findChanges} for one list are the same. */
+export function isSameDifference(a: readonly Change[], b: readonly Change[]): boolean {
+  return (
+    a.length === b.length &&
+    a.every(({ key, ifRevision }, i) => key === b[i]!.key && ifRevision === b[i]!.ifRevision)
+  );
+}
