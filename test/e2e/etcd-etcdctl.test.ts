@@ -235,7 +235,7 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
   it("reports the status and health of an endpoint, and no alarms", async () => {
     const { url } = etcd.server(1);
     expect(await output(1, "endpoint status")).toMatch(
-      new RegExp(`^${url}, [0-9a-f]+, 3\\.5\\.30, `),
+      new RegExp(`^${url}, [0-9a-f]+, 3\\.6\\.18, `),
     );
     const health = await run(1, "endpoint health");
     expect(health.stdout + health.stderr).toContain(`${url} is healthy`);

@@ -65,7 +65,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     expect(await shop.ctl("get", "--prefix", "/shop/")).toBe("/shop/a\n1\n");
     expect(await shop.ctl("lock", "/shop/lock", "echo", "locked")).toContain("locked");
     expect(await shop.ctl("endpoint", "health")).toContain("is healthy");
-    expect(await shop.ctl("endpoint", "status")).toContain("3.5.30");
+    expect(await shop.ctl("endpoint", "status")).toContain("3.6.18");
     expect(await shop.ctl("member", "list")).toContain("node-1");
     for (const command of [
       "get /shop2",
@@ -259,6 +259,21 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     await root.ctl("put", "a", "after");
     expect(watch.stdoutLines).not.toContain("after");
     await watch.kill();
+  });
+
+  it("streams only the ranges within its prefixes", async () => {
+    const node = await SecureCluster.startOneNode();
+    const { credentials } = await node.issue("shop", "--prefix", "/shop/", "--read-only");
+    await node.fixture.mustRun(["kv", "put", "/shop/a", "1"]);
+    const client = new GrpcClient(node.port, credentials);
+    onTestFinished(() => client.close());
+    const readUpTo = (end: string) => {
+      const stream = client.stream("KV/RangeStream");
+      stream.end({ key: Buffer.from("/shop/"), range_end: Buffer.from(end) });
+      return stream.next();
+    };
+    expect(await readUpTo("/shop0")).toMatchObject({ range_response: { count: "1" } });
+    await expect(readUpTo("/shop1")).rejects.toThrow(DENIED);
   });
 
   it("cannot take all calls of a server, which others need to renew their leases", async () => {

@@ -37,6 +37,11 @@ export type RangeRequest = Plain<etcd.RangeRequest>;
 /** The response to a {@link RangeRequest}. */
 export type RangeResponse = Plain<etcd.RangeResponse>;
 
+/** One chunk of a {@link RangeResponse}. Only the last chunk has more than `kvs`. */
+export interface RangeStreamResponse {
+  readonly rangeResponse: RangeResponse | Pick<RangeResponse, "kvs"> | null;
+}
+
 /** Writes one key. */
 export type PutRequest = Plain<etcd.PutRequest>;
 

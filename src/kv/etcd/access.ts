@@ -56,6 +56,7 @@ const ADMINISTERS = (): readonly Use[] => [{ type: "administer" }];
  */
 const USES: Readonly<Record<string, (request: never) => readonly Use[]>> = {
   "KV/Range": (keys: RangeRequest) => [{ type: "read", keys }],
+  "KV/RangeStream": (keys: RangeRequest) => [{ type: "read", keys }],
   "KV/Put": ({ key }: PutRequest) => [{ type: "write", keys: oneKey(key) }],
   "KV/DeleteRange": (keys: DeleteRangeRequest) => [{ type: "delete", keys }],
   "KV/Txn": usesOfTxn,

@@ -33,6 +33,7 @@ import type {
   PutResponse,
   RangeRequest,
   RangeResponse,
+  RangeStreamResponse,
   ResignRequest,
   Revision,
   StatusResponse,
@@ -46,8 +47,10 @@ import type { StoreUsage } from "../../formats/status-report.ts";
 import type { PoolUser } from "../../service/pool.ts";
 import type { CertifiedClient } from "../../service/tls/clients.ts";
 
-/** The release of etcd whose behavior the server follows, and which it reports to clients. */
-export const ETCD_VERSION = "3.5.30";
+/** The release of etcd that the server reports. Clients choose features by it, or refuse it. */
+export const ETCD_VERSION = "3.6.18";
+/** The release of etcd whose format the server's snapshot files have. */
+export const STORAGE_VERSION = "3.5.0";
 
 /** What a transport knows about a call, apart from its messages. */
 export interface EtcdCall {
@@ -118,6 +121,10 @@ export interface StreamHandler<Request> {
 export interface EtcdApi {
   readonly concurrency: ConcurrencyApi;
   range(request: RangeRequest, call: EtcdCall): Promise<RangeResponse>;
+  rangeStream(
+    stream: ResponseStream<RangeStreamResponse>,
+    call: EtcdCall,
+  ): StreamHandler<RangeRequest>;
   put(request: PutRequest, call: EtcdCall): Promise<PutResponse>;
   deleteRange(request: DeleteRangeRequest, call: EtcdCall): Promise<DeleteRangeResponse>;
   txn(request: TxnRequest, call: EtcdCall): Promise<TxnResponse>;

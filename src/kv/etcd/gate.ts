@@ -58,6 +58,8 @@ export class ApiGate {
       alarm: (request, call) => forward(call, (server) => server.alarm(request, call)),
       snapshot: (request, call) => forward(call, (server) => server.snapshot(request, call)),
       defragment: (request, call) => forward(call, (server) => server.defragment(request, call)),
+      rangeStream: (stream, call) =>
+        this.#forwardStream(stream, call, (to) => to.rangeStream(stream, call), MAX_GATE_WAIT_MS),
       watch: (stream, call) => this.#forwardStream(stream, call, (to) => to.watch(stream, call)),
       leaseKeepAlive: (stream, call) =>
         this.#forwardStream(stream, call, (to) => to.leaseKeepAlive(stream, call)),
@@ -129,6 +131,7 @@ export class ApiGate {
     stream: ResponseStream<never>,
     call: EtcdCall,
     invoke: (server: EtcdApi) => StreamHandler<Request>,
+    waitMs: number | null = call.requiresLeader ? MAX_GATE_WAIT_MS : null,
   ): StreamHandler<Request> {
     if (this.#exclusion !== null) {
       stream.end(this.#exclusion);
@@ -142,7 +145,7 @@ export class ApiGate {
     stream.setPaused(true);
     const cancel = this.#wait(
       call,
-      call.requiresLeader ? MAX_GATE_WAIT_MS : null,
+      waitMs,
       (server) => {
         // Resume first, because the server may pause the stream again.
         stream.setPaused(false);

@@ -85,6 +85,10 @@ export class FakeEtcdApi implements EtcdApi {
     return handler;
   }
 
+  rangeStream(stream: ResponseStream<never>, call: EtcdCall): FakeStreamHandler {
+    return this.watch(stream, call);
+  }
+
   leaseKeepAlive(stream: ResponseStream<never>, call: EtcdCall): FakeStreamHandler {
     return this.watch(stream, call);
   }

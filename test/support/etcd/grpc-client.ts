@@ -48,6 +48,7 @@ export interface UnaryMethods {
 
 /** The requests and responses of each method that streams its responses. */
 export interface StreamingMethods {
+  "KV/RangeStream": [rpc.IRangeRequest, { range_response: rpc.IRangeResponse }];
   "Election/Observe": [object, object];
   "Watch/Watch": [rpc.IWatchRequest, rpc.IWatchResponse];
   "Lease/LeaseKeepAlive": [rpc.ILeaseKeepAliveRequest, rpc.ILeaseKeepAliveResponse];
@@ -64,9 +65,27 @@ export const UNAVAILABLE = 14;
 /** The size of the prefix that gRPC puts before each message: a flag, then the length. */
 const PREFIX_BYTES = 5;
 
-const DEFINITIONS = new protobuf.Root()
-  .loadSync(createRequire(import.meta.url).resolve("etcd3/proto/rpc.proto"), { keepCase: true })
-  .resolveAll() as protobuf.Root;
+const DEFINITIONS = new protobuf.Root().loadSync(
+  createRequire(import.meta.url).resolve("etcd3/proto/rpc.proto"),
+  { keepCase: true },
+);
+
+// Add what etcd 3.6 and 3.7 have added, because the npm client is older.
+const { Field, Method, Type } = protobuf;
+DEFINITIONS.define("etcdserverpb")
+  .add(new Type("RangeStreamResponse").add(new Field("range_response", 1, "RangeResponse")))
+  .add(new Type("DowngradeInfo").add(new Field("enabled", 1, "bool")));
+DEFINITIONS.lookupService("KV").add(
+  new Method("RangeStream", "rpc", "RangeRequest", "RangeStreamResponse", false, true),
+);
+DEFINITIONS.lookupType("HashKVResponse").add(new Field("hash_revision", 4, "int64"));
+DEFINITIONS.lookupType("SnapshotResponse").add(new Field("version", 4, "string"));
+DEFINITIONS.lookupType("StatusResponse")
+  .add(new Field("storageVersion", 11, "string"))
+  .add(new Field("dbSizeQuota", 12, "int64"))
+  .add(new Field("downgradeInfo", 13, "DowngradeInfo"));
+DEFINITIONS.resolveAll();
+DEFINITIONS.lookupType("StatusResponse").fields["downgradeInfo"]!.resolve();
 
 /** The definitions that `etcd3` lacks, as Debian's package `golang-etcd-server-dev` installs
  *  them. */

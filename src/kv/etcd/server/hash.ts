@@ -35,5 +35,11 @@ export function* hashHistory(
     writer.keyValue(kv);
   }
   if (writer.length > 0) hash = crc32(writer.take(), hash);
-  return { header: { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 }, hash, compactRevision };
+  const header = { clusterId: 0n, memberId: 0n, revision, raftTerm: 0 };
+  return {
+    header,
+    hash,
+    compactRevision,
+    hashRevision: lastRevision > 0 ? lastRevision : revision,
+  };
 }

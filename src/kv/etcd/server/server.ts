@@ -10,6 +10,7 @@ import {
   IGNORING_HANDLER,
   type ResponseStream,
   type ServerMetrics,
+  STORAGE_VERSION,
   type StreamHandler,
 } from "../api.ts";
 import {
@@ -43,6 +44,7 @@ import type {
   PutResponse,
   RangeRequest,
   RangeResponse,
+  RangeStreamResponse,
   ResponseHeader,
   Revision,
   StatusResponse,
@@ -79,6 +81,7 @@ import { KeepAliveStream } from "./keep-alive-stream.ts";
 import { rangeInSteps, READ_BYTES_PER_KEY, txnInSteps } from "./large-reads.ts";
 import { hashToId, Membership, type ServerIdentity } from "./membership.ts";
 import { OwnResults } from "./own-results.ts";
+import { RangeStream } from "./range-stream.ts";
 import type { StoreReply } from "../../../formats/kv/queries.ts";
 import { LeaderQueries } from "../../leases/leader-queries.ts";
 import { ReplicaError } from "../../replica/errors.ts";
@@ -220,6 +223,15 @@ export class EtcdServer implements EtcdApi {
     if (keys > SMALL_READ_KEYS)
       return this.#readLarge(keys, rangeInSteps(this.#store, request), call, request.serializable);
     return this.#read((store) => store.range(request), call, request.serializable);
+  }
+
+  rangeStream(
+    stream: ResponseStream<RangeStreamResponse>,
+    call: EtcdCall,
+  ): StreamHandler<RangeRequest> {
+    const catchUp = (stale: boolean): Promise<unknown> => this.#catchUp(call, stale);
+    const header = (): ResponseHeader => this.#header();
+    return this.#open(stream, call, () => new RangeStream(this.#store, stream, catchUp, header));
   }
 
   put(request: PutRequest, call: EtcdCall): Promise<PutResponse> {
@@ -374,6 +386,9 @@ export class EtcdServer implements EtcdApi {
           ...(this.isOutOfSpace() ? [`memberID:${this.#membership.id} alarm:NOSPACE `] : []),
         ],
         isLearner: false,
+        storageVersion: STORAGE_VERSION,
+        dbSizeQuota: store.quotaBytes,
+        downgradeInfo: { enabled: false },
       };
     };
     return this.#read(select, call, true);

@@ -3,6 +3,7 @@
 import type { Clock } from "../../../base/os/clock.ts";
 import { etcdError } from "../../../formats/kv/errors.ts";
 import type { EtcdSnapshotResponse, ResponseHeader } from "../../../formats/kv/messages.ts";
+import { STORAGE_VERSION } from "../api.ts";
 import { writeSnapshotFile } from "../snapshot-file/writer.ts";
 import type { Store } from "../../store/store.ts";
 
@@ -43,7 +44,7 @@ export class SnapshotDownloads {
       for (const part of parts) {
         if (part !== undefined) {
           cancelTimer = this.#clock.after(DOWNLOAD_STALL_TIMEOUT_MS, release);
-          yield { header, ...part };
+          yield { header, ...part, version: STORAGE_VERSION };
           cancelTimer();
         }
         await new Promise<void>((resolve) => this.#clock.defer(resolve));

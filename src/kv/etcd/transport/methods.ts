@@ -48,6 +48,10 @@ const HEALTH_WATCH_INTERVAL_MS = 1_000;
 /** The supported methods. */
 export const METHODS = {
   range: unary(KV.method.range, ["kv/range"], (api, request, call) => api.range(request, call)),
+  // As in etcd, this method has no JSON path.
+  rangeStream: streaming(KV.method.rangeStream, [], (api, stream, call) =>
+    api.rangeStream(stream, call),
+  ),
   put: unary(KV.method.put, ["kv/put"], (api, request, call) => api.put(request, call)),
   deleteRange: unary(KV.method.deleteRange, ["kv/deleterange"], (api, request, call) =>
     api.deleteRange(request, call),

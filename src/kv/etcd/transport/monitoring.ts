@@ -4,7 +4,7 @@
  * accepted.
  */
 
-import { ETCD_VERSION, type EtcdApi } from "../api.ts";
+import { ETCD_VERSION, type EtcdApi, STORAGE_VERSION } from "../api.ts";
 import type { CallRegistry } from "./call.ts";
 import { type Exchange, sendResponse } from "./exchange.ts";
 
@@ -68,7 +68,10 @@ async function createReply(
   const [, group = "", selected] = path.split("/");
   if (group === "version") {
     const etcdcluster = ETCD_VERSION.replace(/\d+$/, "0");
-    return { status: 200, body: { etcdserver: ETCD_VERSION, etcdcluster } };
+    return {
+      status: 200,
+      body: { etcdserver: ETCD_VERSION, etcdcluster, storage: STORAGE_VERSION },
+    };
   }
   if (group === "metrics") {
     // Import lazily, so that a server whose metrics are never requested does not load prom-client.

@@ -34,6 +34,11 @@ export const DIFFERENCES = {
       if (message["hash"] > 0) message["hash"] = "not zero";
     },
   },
+  hashRevision: {
+    description: "HashKV names the last revision that it includes, as etcd does since 3.6.",
+    versions: /^3\.[45]\./,
+    normalize: (message) => void delete message["hash_revision"],
+  },
   hashAtCompaction: {
     description:
       "HashKV at the compaction revision covers what is retained. etcd 3.4.23 rejects it, and " +

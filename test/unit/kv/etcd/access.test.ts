@@ -40,15 +40,15 @@ describe("authorize", () => {
 
   it("allows a read-only client no method that changes anything", () => {
     expect(allowedMethods({ prefixes: [""], isReadOnly: true }).join(" ")).toBe(
-      "Range Txn Watch LeaseTimeToLive LeaseLeases MemberList Status Alarm Leader Observe AuthStatus UserList RoleList Check Watch",
+      "Range RangeStream Txn Watch LeaseTimeToLive LeaseLeases MemberList Status Alarm Leader Observe AuthStatus UserList RoleList Check Watch",
     );
   });
 
   it("denies a method that has no rule, but only to a limited client", () => {
-    expect(authorize(clientWith({ prefixes: [""], isReadOnly: false }), "KV/RangeStream", {})).toBe(
+    expect(authorize(clientWith({ prefixes: [""], isReadOnly: false }), "KV/Future", {})).toBe(
       false,
     );
-    expect(authorize(clientWith(null), "KV/RangeStream", {})).toBe(true);
+    expect(authorize(clientWith(null), "KV/Future", {})).toBe(true);
   });
 
   it("denies changing an alarm, and observing an election outside the prefixes", () => {

@@ -71,6 +71,13 @@ describe("ApiGate", () => {
     expect(handleRequest.mock.calls).toEqual([[{ progressRequest: {} }]]);
   });
 
+  it("lets RangeStream wait no longer than Range", async () => {
+    const { time, gate, stream } = setUp();
+    gate.api.rangeStream(stream, CALL);
+    await time.run(MAX_GATE_WAIT_MS);
+    expect(stream.end.mock.calls).toMatchObject([[{ message: NO_LEADER }]]);
+  });
+
   it("ends a waiting stream that requires a leader", async () => {
     const { time, gate, stream } = setUp();
     gate.api.watch(stream, { ...CALL, requiresLeader: true });

@@ -223,7 +223,7 @@ describe("a JSON stream", () => {
 
 describe("the monitoring paths", () => {
   it.each([
-    ["/version", 200, '{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}'],
+    ["/version", 200, '{"etcdserver":"3.6.18","etcdcluster":"3.6.0","storage":"3.5.0"}'],
     ["/health", 503, '{"health":"false","reason":"no leader"}'],
     ["/health?serializable=true", 200, '{"health":"true","reason":""}'],
     ["/livez", 200, "ok\n"],
