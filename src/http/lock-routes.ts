@@ -98,7 +98,8 @@ export async function handleRelease(
   context: RouteContext,
 ): Promise<Response> {
   const lock = readHeldLock(context);
-  const revision = await releaseLock(kv, lock).catch((error: unknown) => {
+  const isLimited = (context.env.certified?.limits ?? null) !== null;
+  const revision = await releaseLock(kv, lock, isLimited).catch((error: unknown) => {
     if (!isRaftError(error, "OUTCOME_UNKNOWN") || isClusterReplaced(error)) throw error;
     throw new Problem(504, "The cluster has not confirmed the release. It is safe to retry.");
   });

@@ -232,6 +232,16 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     }
     for (const request of ["POST /locks/shop2", `PUT /kv/secret?${fence}`])
       expect(await send(holder, request), request).toMatch(denied);
+
+    // The holder forges the key of an HTTP holder, with a lease to which root has attached a key.
+    const root = clientOf(node, await node.issue("root"));
+    await root.ctl("del", "--prefix", "locks/");
+    const lease = /lease 0*(\w+) granted/.exec(await holder.ctl("lease", "grant", "600"))![1]!;
+    await root.ctl("put", "secret", "original", `--lease=${lease}`);
+    const forged = [`locks/shop/${lease}`, "an HTTP client of x", `--lease=${lease}`, "-w=json"];
+    const revision = /"revision":(\d+)/.exec(await holder.ctl("put", ...forged))![1];
+    expect(await send(holder, `DELETE /locks/shop?token=${revision}`)).toMatch(/\n200\n$/);
+    expect(await root.ctl("get", "secret")).toContain("original");
   });
 
   it.each(["-tls1_2", "-tls1_3"])(

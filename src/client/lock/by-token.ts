@@ -6,7 +6,7 @@
 import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import { isRaftError } from "../errors.ts";
 import { toPrefixRange } from "../kv/conversions.ts";
-import type { KvClient } from "../kv/types.ts";
+import type { KvClient, KvEntry } from "../kv/types.ts";
 import { contenderKey, type HeldLock, lockPrefix } from "./keys.ts";
 
 /**
@@ -15,7 +15,7 @@ import { contenderKey, type HeldLock, lockPrefix } from "./keys.ts";
  */
 export const HTTP_HOLDER_PREFIX = "an HTTP client of ";
 
-type LeaseClient = Pick<KvClient, "readRanges" | "renewLease" | "revokeLease">;
+type LeaseClient = Pick<KvClient, "readRanges" | "renewLease" | "revokeLease" | "delete">;
 
 /**
  * Renews a lock with a quorum.
@@ -24,24 +24,34 @@ type LeaseClient = Pick<KvClient, "readRanges" | "renewLease" | "revokeLease">;
  * @throws {RaftError} If the cluster is unavailable.
  */
 export function renewLock(kv: LeaseClient, lock: HeldLock): Promise<number | null> {
-  return withHolderLease(kv, lock, async (id) => (await kv.renewLease(id)).ttlMs);
+  return withHolder(kv, lock, async ({ lease }) => (await kv.renewLease(lease!)).ttlMs);
 }
 
 /**
  * Releases a lock.
  *
+ * @param isLimited - True if the client may write only some keys. Such a client can forge the key
+ *   of a holder, with a lease that has others' keys too. The lease is then left to expire.
  * @returns The store's revision, or null if no HTTP client holds the lock with this token.
  * @throws {RaftError} If the cluster is unavailable.
  */
-export function releaseLock(kv: LeaseClient, lock: HeldLock): Promise<number | null> {
-  return withHolderLease(kv, lock, async (id) => (await kv.revokeLease(id)).revision);
+export function releaseLock(
+  kv: LeaseClient,
+  lock: HeldLock,
+  isLimited = false,
+): Promise<number | null> {
+  return withHolder(kv, lock, async ({ key, lease, revision }) => {
+    const release = isLimited ? kv.delete(key, { ifRevision: revision }) : kv.revokeLease(lease!);
+    return (await release).revision;
+  });
 }
 
-/** Calls `use` with the ID of the holder's lease. Returns null if the token has no such lease. */
-async function withHolderLease(
+/** Calls `use` with the holder's key, which has a lease. Returns null if the token has no such
+ *  key. */
+async function withHolder(
   kv: LeaseClient,
   { name, token }: HeldLock,
-  use: (leaseId: string) => Promise<number>,
+  use: (holder: KvEntry) => Promise<number>,
 ): Promise<number | null> {
   const queue = { ...EMPTY_RANGE, ...toPrefixRange(lockPrefix(name)) };
   // The token's key is the oldest if it is the only one that was created up to that revision.
@@ -52,9 +62,10 @@ async function withHolderLease(
   if (lease === null || key !== contenderKey(name, lease)) return null;
   if (!value.startsWith(HTTP_HOLDER_PREFIX)) return null;
   try {
-    return await use(lease);
+    return await use(holder);
   } catch (error) {
-    if (isRaftError(error, "LEASE_NOT_FOUND")) return null;
+    if (isRaftError(error, "LEASE_NOT_FOUND") || isRaftError(error, "CONDITION_FAILED"))
+      return null;
     throw error;
   }
 }
