@@ -61,6 +61,18 @@ describe("raft kv put --keep", () => {
     expect(await fixture.mustRun(["kv", "get", "web/a"], PATIENT)).toBe("up\n");
   });
 
+  it("refuses to run under a lock, which its renewals would outlast", async () => {
+    const fixture = await startCluster(1);
+    const result = await fixture.run(["lock", "job", "--", executable, ...KEEP], PATIENT);
+    expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining("under 'raft lock'") });
+  });
+
+  it("exits if RAFT_CLUSTER_ID names a cluster that has been replaced", async () => {
+    const fixture = await startCluster(1);
+    const env = { ...PATIENT.env, RAFT_CLUSTER_ID: `${fixture.cluster}:${"0".repeat(32)}` };
+    expect((await fixture.run(KEEP, { env })).code).toBe(8);
+  });
+
   it.each([
     [["kv", "put", "a", "b", "--keep"], "--keep needs --ttl"],
     [[...KEEP, "--if-absent"], "--keep cannot be used with --if-absent"],
@@ -153,7 +165,7 @@ describe("the guides' registry", () => {
 
     // The count ends the pipeline.
     const script = listingOf("kv.md", "Find services", 1)
-      .replace("/etc/nginx/conf.d/web.conf", upstream)
+      .replace("/etc/nginx/conf.d", directory)
       .replace("--json", "--json --count 3");
     const loop = fixture.start(["-c", script], { program: "sh" });
     await until("the first list", () => readFileSync(upstream, "utf8").includes("\n"));

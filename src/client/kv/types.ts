@@ -326,7 +326,7 @@ export interface KvClient {
    *
    * @internal
    */
-  keep(key: KvData, value: KvData, ttlMs: number, options?: KvWriteOptions): Promise<KvPutResult>;
+  keep(key: KvData, value: KvData, ttlMs: number, options?: KvCallOptions): Promise<KvPutResult>;
 
   /**
    * Deletes one key, or all keys with a prefix, atomically. A missing key is not an error.

@@ -6,12 +6,12 @@ import { isClusterReplaced, isRaftError } from "../../client/errors.ts";
 import { isOutage } from "../../client/kv/errors.ts";
 import { RENEWALS_PER_TTL, RETRY_DELAY_MS } from "../../client/kv/store-client.ts";
 import type { KvClient, KvData } from "../../client/kv/types.ts";
-import type { HeldLock } from "../../client/lock/keys.ts";
+import { inheritedClusterId } from "../../client/lookup/variables.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
+import { inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
 import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
-import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
 import { print, readValue } from "./operations.ts";
 import type { KvRequest } from "./request.ts";
 
@@ -30,14 +30,19 @@ export async function keepKey(
   let value: KvData | null = request.value;
   for (;;) {
     const exitCode = await withClient(async ({ client, cluster }) => {
-      const lock = inheritedFence(cluster, context.machine.environment);
+      const { environment } = context.machine;
+      if (inheritedLock(cluster, environment) !== null)
+        throw new UsageError(
+          "--keep cannot be used under 'raft lock', because a renewal does not check the lock\nRepeat a put with --ttl instead, or start this command outside the lock.",
+          false,
+        );
       value ??= await readValue(context);
       try {
-        await keepInCluster(request, value, client.kv, lock, context);
+        await keepInCluster(request, value, client.kv, context);
         return EXIT.success;
       } catch (error) {
-        // A lock belongs to one cluster.
-        if (!isRaftError(error) || !isClusterReplaced(error) || lock !== undefined) throw error;
+        // With RAFT_CLUSTER_ID, a new client would also use only the old cluster.
+        if (!isClusterReplaced(error) || inheritedClusterId(cluster, environment)) throw error;
         context.terminal.printMessage("The cluster has been replaced. Connecting to the new one.");
         return EXIT.rejected;
       }
@@ -51,7 +56,6 @@ async function keepInCluster(
   request: KvRequest,
   value: KvData,
   kv: KvClient,
-  lock: HeldLock | undefined,
   context: CommandContext,
 ): Promise<void> {
   const { key, ttlSeconds } = request;
@@ -62,7 +66,7 @@ async function keepInCluster(
   while (!signal.aborted) {
     let nextMs = clock.monotonicMs() + ttlMs / RENEWALS_PER_TTL;
     try {
-      const { revision, lease } = await kv.keep(key, value, ttlMs, { lock, signal });
+      const { revision, lease } = await kv.keep(key, value, ttlMs, { signal });
       if (isWaiting) terminal.printMessage("Resumed the renewals.");
       isWaiting = false;
       const isWritten = revision !== lastRevision;
@@ -80,7 +84,7 @@ async function keepInCluster(
   }
   if (lastRevision === null) return;
   try {
-    await kv.delete({ key }, { ifRevision: lastRevision, lock });
+    await kv.delete({ key }, { ifRevision: lastRevision });
   } catch (error) {
     if (!isRaftError(error)) throw error;
     // If the condition has failed, the key is gone or belongs to another program.
