@@ -218,7 +218,7 @@ export function createHandler(
     if (expected.replace(/^.*:/, "").toLowerCase() === clusterId) return;
     throw new Problem(
       409,
-      `The request was rejected, because its Raft-Cluster-Id header is ${expected}, but this HTTP gateway serves the cluster with ID ${clusterId}. A restored or recovered cluster has a new ID and may lack entries of the old cluster. If this is the cluster that you want, send its ID in the header.`,
+      `The request was rejected, because its Raft-Cluster-Id header is ${expected}, but this HTTP gateway serves the cluster with ID ${clusterId}. A restored or recovered cluster has a new ID and may lack entries of the old cluster. If this is the cluster that you want, send its ID in the header, but use no fencing token or revision of the other one.`,
       { clusterId },
     );
   };
