@@ -1,7 +1,8 @@
-/** Starts the executable in ways in which it cannot work, and expects an error that says why. */
+/** Starts the executable on unusual hosts. If it cannot work there, its error must say why. */
 
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
@@ -37,4 +38,24 @@ describe("the executable", () => {
     );
     await fixture.mustRun(["lock"], options);
   });
+
+  // Amazon EFS and gVisor report 8 EiB.
+  it.skipIf(!canHideProc).each(["7E", "0"])(
+    "works on a file system of the size %s",
+    async (size) => {
+      const fixture = createFixture({ env: { RAFT_TIMEOUT: "20s" } });
+      const disk = join(fixture.directory, "disk");
+      mkdirSync(disk);
+      const script = `mount -t tmpfs -o size=${size} none "${disk}" && exec "$@"`;
+      const wrapper = ["unshare", "-m", "sh", "-c", script, "-"];
+      const args = ["up", "--id", "1", "--size", "1", "--data-dir", join(disk, "1")];
+      await fixture.start(args, { wrapper }).ready();
+      // The node measures its disk once a second, so it has done so when this key expires.
+      await fixture.mustRun(["kv", "put", "timer", "", "--ttl", "2s"]);
+      await fixture.mustRun(["kv", "watch", "timer", "--from", "3", "--count", "1"]);
+      await fixture.mustRun(["send", "hello"]);
+      await fixture.mustRun(["status", "--check"]);
+      await fixture.mustRun(["backup", join(disk, "backup")], { wrapper });
+    },
+  );
 });

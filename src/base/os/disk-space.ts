@@ -4,6 +4,12 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { type DiskSpace, orNull } from "./disk.ts";
 
+/**
+ * The largest size that raft takes for a disk, which is 1 PiB. Amazon EFS and gVisor report 8 EiB.
+ * That is no safe integer, so it could not be sent to another node or to a client.
+ */
+const MAX_DISK_BYTES = 2 ** 50;
+
 /** Returns `path` if it exists, and otherwise its nearest ancestor that this user can see. */
 export function nearestExistingPath(path: string): string {
   return fs.existsSync(path) || path === dirname(path) ? path : nearestExistingPath(dirname(path));
@@ -25,25 +31,35 @@ export function mountPointOf(path: string): string | null {
 /**
  * Returns the number of bytes that this user may still write to the disk that holds `path`, and
  * whether that disk has free inodes. Without inodes, no file can be created even if bytes are free.
+ * The number is Infinity if the file system reports no size.
  */
 export function freeSpaceAt(path: string): ReturnType<typeof freeSpaceOf> {
   return freeSpaceOf(fs.statfsSync(nearestExistingPath(path)));
 }
 
-function freeSpaceOf({ bavail, bfree, frsize, files, ffree }: fs.StatsFs): {
+function freeSpaceOf({ blocks, bavail, bfree, frsize, files, ffree }: fs.StatsFs): {
   readonly bytes: number;
   readonly hasInodes: boolean;
 } {
-  const blocks = process.getuid?.() === 0 ? bfree : bavail;
+  const freeBlocks = process.getuid?.() === 0 ? bfree : bavail;
   // The counts are in units of `frsize`. `bsize` is the preferred size of a transfer.
-  return { bytes: blocks * frsize, hasInodes: files === 0 || ffree > 0 };
+  const bytes = blocks === 0 ? Infinity : toBytes(freeBlocks, frsize);
+  return { bytes, hasInodes: files === 0 || ffree !== 0 };
 }
 
-/** Measures the disk that holds `path` in the background, and passes null to `done` on failure. */
+/** Converts a number of blocks to bytes. The runtime makes a count from 2^63 on negative. */
+function toBytes(blocks: number, blockBytes: number): number {
+  return blocks < 0 ? MAX_DISK_BYTES : Math.min(MAX_DISK_BYTES, blocks * blockBytes);
+}
+
+/**
+ * Measures the disk that holds `path` in the background. Passes null to `done` on failure, and if
+ * the file system reports no size.
+ */
 export function queryDiskSpace(path: string, done: (space: DiskSpace | null) => void): void {
   fs.statfs(path, (error, stats) => {
-    if (error !== null) return done(null);
+    if (error !== null || stats.blocks === 0) return done(null);
     const { bytes, hasInodes } = freeSpaceOf(stats);
-    done({ freeBytes: hasInodes ? bytes : 0, diskBytes: stats.blocks * stats.frsize });
+    done({ freeBytes: hasInodes ? bytes : 0, diskBytes: toBytes(stats.blocks, stats.frsize) });
   });
 }
