@@ -171,10 +171,35 @@ export function commonPrefixBits(first: string, second: string): number {
   return at < 0 ? 8 * a.length : 8 * at + Math.clz32((a[at]! ^ b[at]!) << 24);
 }
 
+const FULL_NETMASK = { IPv4: "255.255.255.255", IPv6: "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff" };
+
 /** An IP network, given by one of its addresses and its netmask. */
 export interface Network {
   readonly address: string;
   readonly netmask: string;
+}
+
+/** The network of one of this machine's interfaces. */
+export interface LocalNetwork extends Network {
+  /** True for a bridge that leads only to containers or virtual machines on this host. */
+  readonly isHostOnly: boolean;
+}
+
+/**
+ * Returns the network with the longest prefix that contains an IP address, as routing chooses it.
+ * If two are equally long, the result is the one that may lead to other machines.
+ */
+export function findNetwork(
+  host: string,
+  networks: readonly LocalNetwork[],
+): LocalNetwork | undefined {
+  const prefixBits = ({ netmask }: Network): number =>
+    Math.min(IPV6_LINK_BITS, commonPrefixBits(netmask, FULL_NETMASK[familyOf(netmask)]));
+  return networks
+    .filter((network) => isInNetwork(host, network))
+    .sort(
+      (a, b) => prefixBits(b) - prefixBits(a) || Number(a.isHostOnly) - Number(b.isHostOnly),
+    )[0];
 }
 
 /**

@@ -3,15 +3,22 @@
  * knows of no member here. Performs no I/O.
  *
  * The nodes can disagree. Behind NAT or in a container, each sees the client under another address.
- * The client therefore tries every node, and lets one that accepts it forward its writes. If all
+ * The client therefore tries every node, and lets one that accepts it forward its writes. It may
+ * not have discovered them all, so it also dials the members that a status report names. If all
  * refuse, that is final, unless this machine is likely to be accepted soon.
  */
 
+import { type Address, isLoopback } from "../base/hosts.ts";
 import { formatNodes } from "../base/lists.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { leastOperationOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
-import { FOREIGN_MACHINE_DETAIL, type Rejection } from "../formats/responses.ts";
+import {
+  FOREIGN_ADMIN_DETAIL,
+  FOREIGN_MACHINE_DETAIL,
+  type Rejection,
+} from "../formats/responses.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 import type { NodeConnection } from "../network/transport/types.ts";
 import type { Call } from "./call.ts";
 import { SUSPICION_MS } from "./failure-detector.ts";
@@ -26,6 +33,8 @@ export class MachineRefusals {
   readonly #listLocalNodes: () => readonly NodeId[];
   readonly #refusedMs = new WeakMap<NodeConnection, MonotonicMs>();
   #localNodes = { ids: [] as readonly NodeId[], untilMs: -Infinity };
+  /** The time at which the client has dialed all members, or null while it waits for a report. */
+  #dialedMs: MonotonicMs | null = -Infinity;
   /** Whether a node has ever served data to this client. */
   #wasServed = false;
   /** The latest refusal after which no node was left to try. Null if data was served since. */
@@ -39,6 +48,19 @@ export class MachineRefusals {
   /** Reports whether a node has recently refused this machine. */
   isRefusing(node: NodeConnection, nowMs: MonotonicMs): boolean {
     return nowMs < (this.#refusedMs.get(node) ?? -Infinity) + AVOID_MS;
+  }
+
+  /** True if a refusal cannot become final until the client has got a status report. */
+  get needsReport(): boolean {
+    return this.#dialedMs === null;
+  }
+
+  /** Returns the addresses in a status report that the client must dial because of a refusal. */
+  handleReport({ peers }: NodeReport, nowMs: MonotonicMs): readonly Address[] {
+    if (!this.needsReport) return [];
+    this.#dialedMs = nowMs;
+    const addresses = peers.flatMap(({ member, address }) => (member ? (address ?? []) : []));
+    return addresses.filter(({ host }) => !isLoopback(host));
   }
 
   /** Records that a request has succeeded. */
@@ -63,18 +85,25 @@ export class MachineRefusals {
   ): Rejection {
     // A removed node serves no machine, so it must not count as a node that is left to try.
     if (rejection.code === "not member") this.#refusedMs.set(from, nowMs);
-    if (rejection.code !== "forbidden" || rejection.number !== FOREIGN_MACHINE_DETAIL)
+    const isAboutData = rejection.number === FOREIGN_MACHINE_DETAIL;
+    if (
+      rejection.code !== "forbidden" ||
+      !(isAboutData || rejection.number === FOREIGN_ADMIN_DETAIL)
+    )
       return rejection;
     this.#refusedMs.set(from, nowMs);
-    const ids = this.#localNodeIds(nowMs);
+    const ids = isAboutData ? this.#localNodeIds(nowMs) : [];
     const text =
       ids.length > 0 ? `${rejection.text}\n${formatLocalNodeAdvice(ids)}` : rejection.text;
     const isUnanimous = listCandidates().every((node) => this.isRefusing(node, nowMs));
     if (isUnanimous) this.#unanimous = { text, atMs: nowMs };
+    if (isUnanimous && nowMs - (this.#dialedMs ?? nowMs) >= AVOID_MS) this.#dialedMs = null;
     // A new client may still be connecting to the other nodes. One that was served before is on a
     // machine whose address has changed, or whose member has been removed.
+    const isConnecting =
+      nowMs - Math.max(startedMs, this.#dialedMs ?? nowMs) < SUSPICION_MS.suspect;
     const maySucceed =
-      !isUnanimous || ids.length > 0 || this.#wasServed || nowMs - startedMs < SUSPICION_MS.suspect;
+      !isUnanimous || isConnecting || ids.length > 0 || (isAboutData && this.#wasServed);
     return maySucceed ? { ...rejection, code: "busy", text } : rejection;
   }
 

@@ -81,6 +81,8 @@ export type RejectionCode = ValueOf<typeof rejectionCode>;
 
 /** The `number` of the rejection "forbidden" if only the machines of members get the data. */
 export const FOREIGN_MACHINE_DETAIL = 1;
+/** The same if only those machines may administer the cluster. A client of 3.0.0 ignores it. */
+export const FOREIGN_ADMIN_DETAIL = 2;
 
 /** The wire code of the `appended` response. */
 export const APPENDED_CODE = 0;
@@ -163,7 +165,8 @@ export const responses = variants({
       /**
        * A detail that depends on the code: the expected sequence number for "out of order", the
        * index of the last client entry for "last index mismatch", and the first available index for
-       * "trimmed". For "forbidden", it can be {@link FOREIGN_MACHINE_DETAIL}.
+       * "trimmed". For "forbidden", it can be {@link FOREIGN_MACHINE_DETAIL} or
+       * {@link FOREIGN_ADMIN_DETAIL}.
        */
       number: nullable(uint),
     },

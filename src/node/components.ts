@@ -28,6 +28,7 @@ import type { NodeEnvironment } from "./environment.ts";
 import { EventLoop } from "./event-loop.ts";
 import type { Emit } from "./events.ts";
 import { acceptsNode, Gatekeeper } from "./gatekeeper.ts";
+import { MemberContacts } from "./member-contacts.ts";
 import { MemberMachines } from "./member-machines.ts";
 import { Maintenance } from "./maintenance.ts";
 import { OutgoingRequests } from "./outgoing-requests.ts";
@@ -168,9 +169,18 @@ function createGatekeeper(
   { peers, endpoint, machineHosts }: Foundation,
   core: NodeHooks["core"],
 ): Gatekeeper {
-  const { clock, userHost, containerNetworks = () => [], forgetLocalHosts = () => {} } = env;
-  const network = { machineHosts, containerNetworks, forgetLocalHosts };
-  const machines = new MemberMachines({ clock, ...network, peers, endpoint, directory, core });
+  const { clock, userHost, localNetworks = () => [], forgetLocalHosts = () => {} } = env;
+  const network = { machineHosts, localNetworks, forgetLocalHosts };
+  const contacts = new MemberContacts({ clock, peers, directory });
+  const machines = new MemberMachines({
+    clock,
+    ...network,
+    peers,
+    contacts,
+    endpoint,
+    directory,
+    core,
+  });
   return new Gatekeeper({
     options,
     userHost,
@@ -251,12 +261,13 @@ function createHandlers(
     route: (request, respond, nowMs): void => router.handleServiceRequest(request, respond, nowMs),
     onStoreUsed: () => options.services?.handleStoreUsed(),
   });
+  const gatekeeper = createGatekeeper(options, { env, directory, socket }, foundation, core);
   const router = new RequestRouter({
     self,
     clock,
     endpoint,
     peers,
-    gatekeeper: createGatekeeper(options, { env, directory, socket }, foundation, core),
+    gatekeeper,
     outgoing,
     directory,
     bootstrapState,
@@ -267,7 +278,7 @@ function createHandlers(
     replica,
     emit,
   });
-  return { announcer, description, shutdown, bootstrapper, storeLink, router };
+  return { announcer, description, shutdown, bootstrapper, storeLink, gatekeeper, router };
 }
 
 /** Creates the components that call the others when input arrives or a deadline is reached. */
@@ -276,7 +287,7 @@ function createDrivers(
   { env, directory, socket, emit }: NodeResources,
   { replica, core, discovery, startReplica, diagnose, onCoreEvent }: NodeHooks,
   { endpoint, scheduler, pauses, outgoing, peers, addressHints, diagnostics }: Foundation,
-  { announcer, shutdown, bootstrapper, storeLink, router }: Handlers,
+  { announcer, shutdown, bootstrapper, storeLink, gatekeeper, router }: Handlers,
 ) {
   const { clock } = env;
   const maintenance = new Maintenance({
@@ -284,6 +295,7 @@ function createDrivers(
     peers,
     addressHints,
     directory,
+    gatekeeper,
     outgoing,
     router,
     bootstrapper,

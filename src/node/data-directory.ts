@@ -39,7 +39,11 @@ import {
 import { type Entropy, randomId } from "../base/os/entropy.ts";
 import { clusterIdOf, logIdOf } from "../formats/cluster-id.ts";
 import { IDENTITY_FILE } from "../storage/directory/files.ts";
-import type { SuccessorMember, Identity } from "../storage/directory/identity-file.ts";
+import {
+  type Identity,
+  MAX_CONTACTS,
+  type SuccessorMember,
+} from "../storage/directory/identity-file.ts";
 import {
   tryReadIdentity,
   openIdentity,
@@ -102,6 +106,11 @@ type LockAttempt =
  * The interval at which a node checks that its files still exist and saves changed peer addresses.
  */
 const CHECK_INTERVAL_MS = 1_000;
+
+/** The interval at which a node saves the times of contact, which change all the time. */
+const CONTACT_SAVE_INTERVAL_MS = 120_000;
+/** The smallest change to a time of contact that is worth a new identity in memory. */
+const CONTACT_RESOLUTION_MS = 1_000;
 
 interface DataDirectoryOptions extends DirectoryRequest {
   readonly entropy: Entropy;
@@ -346,6 +355,22 @@ export class DataDirectory {
     const addresses = { ...Object.fromEntries(current), [id]: text };
     this.#identity = { ...this.#identity, addresses };
     this.#isDirty = true;
+  }
+
+  /** Returns the time of the last contact with a member's machine, possibly from a previous run. */
+  rememberedContact(id: NodeId): WallMs | null {
+    return this.#identity.contacts?.find((contact) => contact.id === id)?.atMs ?? null;
+  }
+
+  /** Records a contact with a member's machine. It is saved within minutes, and at shutdown. */
+  rememberContact(id: NodeId, atMs: WallMs): void {
+    const previousMs = this.rememberedContact(id) ?? -Infinity;
+    if (Math.abs(atMs - previousMs) < CONTACT_RESOLUTION_MS) return;
+    const others = this.#identity.contacts?.filter((contact) => contact.id !== id) ?? [];
+    const all = [...others, { id, atMs }];
+    this.#identity = { ...this.#identity, contacts: all.slice(-MAX_CONTACTS) };
+    const intervalOf = (timeMs: WallMs): number => Math.floor(timeMs / CONTACT_SAVE_INTERVAL_MS);
+    this.#isDirty ||= intervalOf(atMs) !== intervalOf(previousMs);
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 
 import type { LocalUser } from "../base/access.ts";
-import type { Address, IpFamily, Network } from "../base/hosts.ts";
+import type { Address, IpFamily, LocalNetwork } from "../base/hosts.ts";
 import type { Random } from "../base/random.ts";
 import type { DiscoveryEnvironment } from "../network/discovery/discovery.ts";
 import type { Clock } from "../base/os/clock.ts";
@@ -27,8 +27,8 @@ export interface NodeEnvironment {
   readonly userHost: string;
   /** Returns the addresses of this machine in one family, the most useful one first. */
   readonly localHosts: (family: IpFamily) => readonly string[];
-  /** Returns the networks of this machine's bridges to containers, if it can have any. */
-  readonly containerNetworks?: () => readonly Network[];
+  /** Returns the networks of this machine's interfaces, if it can have containers. */
+  readonly localNetworks?: () => readonly LocalNetwork[];
   /** Empties the cache of `localHosts`, if it has one. */
   readonly forgetLocalHosts?: () => void;
   /** Says why `localHosts` has no address that other machines can reach, if that is known. */

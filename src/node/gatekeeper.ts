@@ -15,10 +15,15 @@ import {
 import { type Address, isSameAddress, splitUserHost } from "../base/hosts.ts";
 import { isAdminRequest, leastOperationOf, permissionOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
-import { FOREIGN_MACHINE_DETAIL, type Response } from "../formats/responses.ts";
+import {
+  FOREIGN_ADMIN_DETAIL,
+  FOREIGN_MACHINE_DETAIL,
+  type Response,
+} from "../formats/responses.ts";
 import { isSuccessorOf } from "../formats/successor.ts";
 import type { Connection } from "../network/transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
+import { MAX_ABSENCE_MS } from "./member-contacts.ts";
 import type { MemberMachines } from "./member-machines.ts";
 import type { Peers } from "./peers.ts";
 import { rejection } from "./responses.ts";
@@ -29,7 +34,7 @@ export interface GatekeeperDependencies {
   readonly options: Pick<NodeOptions, "key" | "isInsecure" | "isInLocalCluster">;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
-  readonly machines: Pick<MemberMachines, "includes">;
+  readonly machines: Pick<MemberMachines, "includes" | "memberAt" | "tick">;
   readonly peers: Pick<Peers, "localAddress">;
   readonly directory: Pick<DataDirectory, "identity">;
   /** Returns the account that sends from an address of this machine. */
@@ -66,6 +71,11 @@ export class Gatekeeper {
     this.#deps = deps;
   }
 
+  /** Keeps track of the members' machines. Call it about once a second. */
+  tick(): void {
+    if (!this.#policy.hasKey) this.#deps.machines.tick();
+  }
+
   /** Reports whether a connection may send administrative requests. */
   isAdmin(from: Connection): boolean {
     return findRefusal(this.#policy, this.#senderOf(from), "admin") === null;
@@ -77,17 +87,19 @@ export class Gatekeeper {
     const sender = this.#senderOf(from);
     const adminRefusal = findRefusal(policy, sender, "admin");
     if (adminRefusal === null) return null;
-    if (isAdminRequest(request)) return this.#reject(adminRefusal);
+    if (isAdminRequest(request)) return this.#reject(adminRefusal, from);
     // Check this first, because `permissionOf` decodes the whole request.
     const refusal = findRefusal(policy, sender, leastOperationOf(request));
     if (refusal === "foreign machine")
-      return request.type === "read" && this.#isReplacedMember(from) ? null : this.#rejectData();
-    if (refusal !== null) return this.#reject(refusal);
+      return request.type === "read" && this.#isReplacedMember(from)
+        ? null
+        : this.#rejectData(from);
+    if (refusal !== null) return this.#reject(refusal, from);
     switch (permissionOf(request)) {
       case "client":
         return null;
       case "admin":
-        return this.#reject(adminRefusal);
+        return this.#reject(adminRefusal, from);
       case "invalid":
         return rejection("bad request", "the request is malformed, or not valid for the store");
     }
@@ -128,12 +140,12 @@ export class Gatekeeper {
     return own !== null && other !== null && isSuccessorOf(own, other);
   }
 
-  #rejectData(): Response {
-    const text = `a cluster without a key serves its data only to the machines of its members; ${this.#formatRemedy()}`;
+  #rejectData(from: Connection): Response {
+    const text = `a cluster without a key serves its data only to the machines of its members; ${this.#formatRemedy(from)}`;
     return rejection("forbidden", text, FOREIGN_MACHINE_DETAIL);
   }
 
-  #reject(refusal: Refusal): Response {
+  #reject(refusal: Refusal, from: Connection): Response {
     switch (refusal) {
       case "needs cluster key":
       case "needs credential":
@@ -149,13 +161,20 @@ export class Gatekeeper {
       case "foreign machine":
         return rejection(
           "forbidden",
-          `a cluster without authentication accepts this operation only from a machine that runs one of its members; ${this.#formatRemedy()}`,
+          `a cluster without authentication accepts this operation only from a machine that runs one of its members; ${this.#formatRemedy(from)}`,
+          FOREIGN_ADMIN_DETAIL,
         );
     }
   }
 
-  #formatRemedy(): string {
-    const { host } = splitUserHost(this.#deps.userHost);
-    return `run the command on ${host} (${this.#deps.peers.localAddress().host}), or set up a cluster key`;
+  #formatRemedy({ remote: { address } }: Connection): string {
+    const { userHost, peers, machines } = this.#deps;
+    const { host } = splitUserHost(userHost);
+    const absentId = machines.memberAt(address.host);
+    const finding =
+      absentId === undefined
+        ? "which it does not know as a member's address. If containers are involved, use a key, or run the command in a node's container"
+        : `the address of node ${absentId}, which has been absent for over ${MAX_ABSENCE_MS / 60_000} minutes. If this is that node's machine, start node ${absentId}`;
+    return `run the command on ${host} (${peers.localAddress().host}), or set up a cluster key. The node got this request from ${address.host}, ${finding}`;
   }
 }

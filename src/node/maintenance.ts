@@ -11,6 +11,7 @@ import type { Bootstrapper } from "./bootstrap/bootstrapper.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { DiagnosticTracker } from "./diagnostic-tracker.ts";
 import type { Emit } from "./events.ts";
+import type { Gatekeeper } from "./gatekeeper.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 import { KEEP_ALIVE_INTERVAL_MS, type Peers } from "./peers.ts";
 import type { RequestRouter } from "./request-router.ts";
@@ -32,6 +33,7 @@ export interface MaintenanceDependencies {
   readonly peers: Pick<Peers, "takeAddressesToDial" | "refresh">;
   readonly addressHints: Pick<AddressHints, "maybeShare">;
   readonly directory: Pick<DataDirectory, "tick">;
+  readonly gatekeeper: Pick<Gatekeeper, "tick">;
   readonly outgoing: Pick<OutgoingRequests, "hasPending" | "tick">;
   readonly router: Pick<RequestRouter, "tick">;
   readonly bootstrapper: Pick<
@@ -111,6 +113,7 @@ export class Maintenance {
     this.#deps.router.tick();
     for (const address of peers.takeAddressesToDial(nowMs)) endpoint.dial(address, nowMs);
     peers.refresh();
+    this.#deps.gatekeeper.tick();
     directory.tick(nowMs);
     const intervalMs = bootstrapper.isBootstrapping
       ? BOOTSTRAP_KEEP_ALIVE_INTERVAL_MS

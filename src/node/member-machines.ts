@@ -4,16 +4,18 @@
  * A client often sends from another address than the node on its machine: from a temporary IPv6
  * address, from the first address if the node listens on a second one, or from a container. A
  * machine therefore counts with all of its addresses, which the members
- * [tell each other](address-hints.ts).
+ * [tell each other](address-hints.ts). Those of an absent member
+ * [count only for a while](member-contacts.ts).
  */
 
-import { isInNetwork, isLoopback, type Network } from "../base/hosts.ts";
+import { findNetwork, isLoopback, type LocalNetwork } from "../base/hosts.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { MonotonicMs, NodeId } from "../base/types.ts";
 import type { Core } from "../raft/core.ts";
 import type { Endpoint } from "../network/transport/endpoint.ts";
 import type { Connection } from "../network/transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
+import type { MemberContacts } from "./member-contacts.ts";
 import type { Peers } from "./peers.ts";
 
 /** The shortest time between two queries for the addresses that an unknown sender causes. */
@@ -24,11 +26,12 @@ export interface MemberMachinesDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** Returns all addresses of this machine in the node's family, whatever the node listens on. */
   readonly machineHosts: () => readonly string[];
-  /** Returns the networks of this machine's bridges to containers and virtual machines. */
-  readonly containerNetworks: () => readonly Network[];
+  /** Returns the networks of all interfaces of this machine. */
+  readonly localNetworks: () => readonly LocalNetwork[];
   /** Empties the cache behind the two functions above. */
   readonly forgetLocalHosts: () => void;
   readonly peers: Pick<Peers, "statusOf">;
+  readonly contacts: Pick<MemberContacts, "update" | "handleRequest">;
   readonly endpoint: Pick<Endpoint, "nodes">;
   readonly directory: Pick<DataDirectory, "rememberedAddress">;
   /** Returns the Raft core, or undefined while this node has no replica. */
@@ -47,8 +50,8 @@ export class MemberMachines {
   }
 
   /**
-   * Reports whether a connection comes from one of the machines. A node that has no configuration
-   * yet trusts the peers that claim to be members.
+   * Reports whether a request comes from one of the machines, and counts it as contact with that
+   * machine. A node that has no configuration yet trusts the peers that claim to be members.
    */
   includes(connection: Connection): boolean {
     const { host } = connection.remote.address;
@@ -63,11 +66,30 @@ export class MemberMachines {
     return this.#hasHost(host);
   }
 
+  /** Returns a member that has had this address. If `includes` is false, it is an absent one. */
+  memberAt(host: string): NodeId | undefined {
+    return this.#membersAt(host)[0];
+  }
+
+  /** Records which members have been heard. Call it about once a second. */
+  tick(): void {
+    const ids = this.#deps.core()?.configuration.members.map(({ id }) => id) ?? [];
+    // A node on this machine is always served, so a demo need not save any time.
+    this.#deps.contacts.update(ids.filter((id) => !this.#hostsOf(id).every(isLoopback)));
+  }
+
+  #membersAt(host: string): readonly NodeId[] {
+    const members = this.#deps.core()?.configuration.members ?? [];
+    return members.flatMap(({ id }) => (this.#hostsOf(id).includes(host) ? id : []));
+  }
+
   #hasHost(host: string): boolean {
     if (isLoopback(host) || this.#deps.machineHosts().includes(host)) return true;
-    const members = this.#deps.core()?.configuration.members;
-    if (members !== undefined)
-      return members.some(({ id }) => this.#hostsOf(id).includes(host)) || this.#isContainer(host);
+    const { core, contacts } = this.#deps;
+    if (core() !== undefined) {
+      const present = this.#membersAt(host).filter((id) => contacts.handleRequest(id));
+      return present.length > 0 || this.#isContainer(host);
+    }
     return this.#deps.endpoint
       .nodes()
       .some(({ remote }) => remote.hello.hasJoined && remote.address.host === host);
@@ -90,16 +112,18 @@ export class MemberMachines {
    * count, because it is the cluster's network, and its other hosts are machines of their own.
    */
   #isContainer(host: string): boolean {
-    const { containerNetworks, machineHosts, peers } = this.#deps;
-    const network = containerNetworks().find((each) => isInNetwork(host, each));
-    if (network === undefined) return false;
+    const { machineHosts, peers } = this.#deps;
+    const networks = this.#deps.localNetworks();
+    // The network of a Wi-Fi can lie inside that of a bridge, as 172.17.5.0/24 does in Docker's.
+    const network = findNetwork(host, networks);
+    if (network?.isHostOnly !== true) return false;
     return !this.#deps.core()!.configuration.members.some(({ id }) => {
       const address =
         peers.statusOf(id).known?.address ?? this.#deps.directory.rememberedAddress(id);
       return (
         address !== null &&
         !machineHosts().includes(address.host) &&
-        isInNetwork(address.host, network)
+        findNetwork(address.host, networks) === network
       );
     });
   }

@@ -1,6 +1,9 @@
 /** Tests which machines get the data of a cluster without a key, on a simulated LAN. */
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { textChecksum } from "../../src/formats/bytes.ts";
+import { IDENTITY_FILE } from "../../src/storage/directory/files.ts";
 import type { LiveUpdate } from "../../src/web/portable/api.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { until } from "../support/e2e/cluster-fixture.ts";
@@ -24,6 +27,16 @@ async function useData(host: LanHost, ...flags: string[]): Promise<void> {
   expect(await host.mustRun(["kv", "get", "color", ...flags])).toContain(`blue ${host.id}`);
   await host.mustRun(["log", ...flags]);
   await host.mustRun(["lock", "job", ...flags, "--", "true"]);
+}
+
+/** Moves the times of contact in a stopped node's identity into the past, as if time had passed. */
+function backdateContacts(directory: string, elapsedMs: number): void {
+  const path = join(directory, IDENTITY_FILE);
+  const content: unknown = JSON.parse(readFileSync(path, "utf8").split("\n")[0]!);
+  const body = JSON.stringify(content, (name, value: number) =>
+    name === "atMs" ? value - elapsedMs : value,
+  );
+  writeFileSync(path, `${body}\n${textChecksum(body)}\n`);
 }
 
 describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
@@ -115,6 +128,52 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
     const peers = ["--peers", [first, second, third].map(({ address }) => address).join()];
     await expectFailure(container, ["log", "--node", "1", ...peers], 8, REFUSAL);
     await useData(container, ...peers);
+  });
+
+  it("serves the host of a container whose node leads, through another member", async () => {
+    const [first, second, third, machine] = createLan(4) as FourHosts;
+    first.moveIntoContainer(machine, false);
+    machine.dropMulticastAndBroadcast();
+    const peers = ["--peers", [machine, second, third].map(({ address }) => address).join()];
+    await bootstrapLan([first, second, third], ...peers);
+    await second.mustRun(["transfer-leader", "1"]);
+    // The host knows only its own node, which does not know its address.
+    const own = ["--peers", "172.17.0.2:7401"];
+    await expectFailure(
+      machine,
+      ["log", "--node", "1", ...own],
+      8,
+      /from 172\.17\.0\.1, .*container/s,
+    );
+    await useData(machine, ...own);
+    await machine.mustRun(["transfer-leader", "2", ...own]);
+  });
+
+  it("refuses the address of a member that has been absent for 30 minutes, also after a restart", async () => {
+    const [first, second, third] = createLan(3) as [LanHost, LanHost, LanHost];
+    await bootstrapLan([first, second, third]);
+    await useData(third);
+    await third.node(3).stop();
+    const restartAfter = async (minutes: number) => {
+      for (const host of [first, second]) {
+        await host.node(host.id).stop();
+        backdateContacts(host.dataDirOf(host.id), minutes * 60_000);
+      }
+      await Promise.all([first, second].map((host) => host.up(host.id).ready()));
+    };
+    // The command beside the stopped node counts as contact, so these times do not add up.
+    for (let count = 0; count < 2; count++) {
+      await restartAfter(20);
+      for (const id of ["1", "2"]) await third.mustRun(["log", "--node", id]);
+    }
+    for (let count = 0; count < 2; count++) await restartAfter(20);
+    const refusal = /absent for over 30 minutes.*start node 3/s;
+    await expectFailure(third, ["kv", "get", "color", "--timeout", "3s"], 4, refusal);
+
+    await second.node(2).stop();
+    await first.node(1).stop();
+    await Promise.all([first.up(1).ready(), third.up(3).ready()]);
+    await third.mustRun(["log", "--node", "1"]);
   });
 
   it("keeps a machine with a node waiting, until that node has been added", async () => {

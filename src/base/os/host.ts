@@ -11,7 +11,7 @@ import {
   ipv4Number,
   isIp,
   isLoopback,
-  type Network,
+  type LocalNetwork,
 } from "../hosts.ts";
 import { messageOf, printable } from "../text.ts";
 import type { MonotonicMs } from "../types.ts";
@@ -135,10 +135,10 @@ export function localHosts(
   return cachedHosts.hosts[family];
 }
 
-/** Returns the networks of the bridges to local containers. The result is cached. */
-export function containerNetworks(): readonly Network[] {
+/** Returns the networks of all interfaces. The result is cached. */
+export function localNetworks(): readonly LocalNetwork[] {
   localHosts("both");
-  return cachedInterfaces.filter(({ isHostOnly }) => isHostOnly);
+  return cachedInterfaces;
 }
 
 /** Makes the next call of {@link localHosts} ask the operating system. */

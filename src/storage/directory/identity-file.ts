@@ -34,6 +34,10 @@ import { IDENTITY_FILE } from "./files.ts";
 /** The maximum size of the identity file. */
 export const MAX_IDENTITY_BYTES = 262_144;
 
+/** The number of contact times in the identity. It leaves room for members that have been
+ *  removed. */
+export const MAX_CONTACTS = 2 * MAX_MEMBERS;
+
 /**
  * The schema for a JSON object with arbitrary keys and string values. It has no MessagePack form.
  */
@@ -77,6 +81,11 @@ export const identityFields = struct({
   successorMembers: list(successorMember, MAX_MEMBERS),
   /** The last working "host:port" of each peer by node ID, as a starting point for discovery. */
   addresses: stringMap,
+  /**
+   * The wall-clock time of the last contact with each member's machine, in a cluster without a key.
+   * 3.0.0 ignores this field, and drops it when it writes the file.
+   */
+  contacts: optional(list(struct({ id: nodeId, atMs: finiteNumber }), MAX_CONTACTS)),
   /** The port to use at the next start. Null stands for the default port of the node's ID. */
   port: nullable(uint),
   /**

@@ -123,6 +123,7 @@ export function freshIdentity(options: IdentityOptions): Identity {
     successors: [],
     successorMembers: [],
     addresses: {},
+    contacts: undefined,
     port: null,
     requiresKey: false,
     isLocal: undefined,

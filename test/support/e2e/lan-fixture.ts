@@ -327,10 +327,13 @@ export class LanHost extends ProcessFixture {
 
   /**
    * Turns this host into a container on `machine`, with the address 172.17.0.2. The machine
-   * publishes the ports of the nodes, and hides the senders, as Docker's proxy does.
+   * publishes the ports of the nodes.
+   *
+   * @param hidesSenders - True to give every sender the machine's address, as Docker's proxy does.
    */
-  moveIntoContainer(machine: LanHost): void {
+  moveIntoContainer(machine: LanHost, hidesSenders = true): void {
     const address = this.#moveBehind(machine, "172.17.0");
+    if (!hidesSenders) machine.#applyRules("flush ruleset");
     machine.#applyRules(`table ip publish {
       chain prerouting { type nat hook prerouting priority -100;
         iifname "eth0" udp dport 7401-7499 dnat to ${address}; }

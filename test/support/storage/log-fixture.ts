@@ -59,6 +59,7 @@ export const FRESH_IDENTITY = {
   port: null,
   requiresKey: false,
   isLocal: undefined,
+  contacts: undefined,
   lastUsedMs: 0,
 };
 

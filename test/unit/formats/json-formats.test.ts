@@ -58,6 +58,7 @@ const IDENTITY: Identity = {
   port: 7402,
   requiresKey: true,
   isLocal: undefined,
+  contacts: undefined,
   lastUsedMs: 1_700_000_000_001,
 };
 

@@ -172,6 +172,30 @@ describe("DataDirectory", () => {
     expect(read).toMatchObject({ ok: true, identity: { addresses: { 2: "10.0.0.9:7402" } } });
   });
 
+  it("saves a time of contact at first, then every two minutes, and at shutdown", async () => {
+    const disk = new FakeDisk();
+    const directory = open(disk);
+    const saved = () => {
+      const read = readIdentity(disk);
+      return read?.ok === true ? read.identity.contacts?.map(({ atMs }) => atMs / 1_000) : read;
+    };
+    const savedAfter = async (seconds: number) => {
+      directory.rememberContact(2, seconds * 1_000);
+      directory.tick(seconds * 1_000);
+      await drainMicrotasks();
+      return saved();
+    };
+    for (const [seconds, expected] of [
+      [10, 10],
+      [100, 10],
+      [130, 130],
+      [140, 130],
+    ] as const)
+      expect(await savedAfter(seconds)).toEqual([expected]);
+    directory.close();
+    expect(saved()).toEqual([140]);
+  });
+
   it("reports the cause and the restart command if the log cannot be created", () => {
     const disk = new FakeDisk();
     const directory = open(disk);

@@ -1,13 +1,15 @@
 /** Tests which requests a node accepts from which machines. */
 
 import { describe, expect, it } from "vitest";
+import type { Network } from "../../../src/base/hosts.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
 import type { NodeHello } from "../../../src/formats/hello.ts";
 import type { Request } from "../../../src/formats/requests.ts";
-import { FOREIGN_MACHINE_DETAIL } from "../../../src/formats/responses.ts";
+import { FOREIGN_ADMIN_DETAIL, FOREIGN_MACHINE_DETAIL } from "../../../src/formats/responses.ts";
 import type { Connection, NodeConnection } from "../../../src/network/transport/types.ts";
 import { Gatekeeper, type GatekeeperDependencies } from "../../../src/node/gatekeeper.ts";
+import { MemberContacts } from "../../../src/node/member-contacts.ts";
 import {
   MemberMachines,
   type MemberMachinesDependencies,
@@ -42,6 +44,10 @@ interface Options {
   readonly isMember?: boolean;
   /** The address of node 2 from before the last restart. */
   readonly rememberedHost?: string;
+  /** The times of contact from before the last restart. */
+  readonly contactTimes?: Map<number, number>;
+  /** The networks of the machine's interfaces besides its bridge. */
+  readonly networks?: readonly Network[];
   readonly auth?: "none" | "key";
   readonly isInsecure?: boolean;
   readonly record?: BootstrapRecord;
@@ -50,7 +56,8 @@ interface Options {
 /** Creates the gatekeeper of node 1. Its machine has 10.0.0.1, and a bridge to containers. */
 function setUp(options: Options = {}) {
   const { nodes = [], isMember = true, rememberedHost, auth = "none", record = null } = options;
-  const machine = { nowMs: 0, hosts: ["10.0.0.1", "127.0.0.1", "172.17.0.1"] };
+  const { contactTimes = new Map<number, number>(), networks = [] } = options;
+  const machine = { nowMs: 0, wallMs: 1e12, hosts: ["10.0.0.1", "127.0.0.1", "172.17.0.1"] };
   let cachedHosts = [...machine.hosts];
   const members = [1, 2].map((id) => ({ id, incarnation: `${id}a` }));
   const shared = {
@@ -64,17 +71,24 @@ function setUp(options: Options = {}) {
       rememberSuccessorMember: () => {},
       rememberedAddress: (id: number) =>
         id === 2 && rememberedHost !== undefined ? { host: rememberedHost, port: 7_402 } : null,
+      rememberedContact: (id: number) => contactTimes.get(id) ?? null,
+      rememberContact: (id: number, atMs: number) => void contactTimes.set(id, atMs),
     },
   };
   const peers = new Peers(stub<PeersDependencies>(shared));
   for (const { remote } of nodes) peers.handleHello(remote.hello, remote.address, 0);
+  const clock = { monotonicMs: () => machine.nowMs, wallMs: () => machine.wallMs };
   const machines = new MemberMachines(
     stub<MemberMachinesDependencies>({
       ...shared,
       peers,
-      clock: { monotonicMs: () => machine.nowMs },
+      clock,
+      contacts: new MemberContacts({ clock, peers, directory: shared.directory }),
       machineHosts: () => cachedHosts,
-      containerNetworks: () => [{ address: "172.17.0.1", netmask: "255.255.0.0" }],
+      localNetworks: () => [
+        { address: "172.17.0.1", netmask: "255.255.0.0", isHostOnly: true },
+        ...networks.map((network) => ({ ...network, isHostOnly: false })),
+      ],
       forgetLocalHosts: () => void (cachedHosts = [...machine.hosts]),
     }),
   );
@@ -94,7 +108,16 @@ function setUp(options: Options = {}) {
       expect(gatekeeper.isAdmin(clientAt(host))).toBe(mayRead);
       return mayRead;
     });
-  return { gatekeeper, peers, machine, served };
+  /** Lets time pass in steps of a second. The nodes in `heard` keep sending. */
+  const runFor = (minutes: number, heard: readonly NodeConnection[] = []): void => {
+    for (let second = 0; second < minutes * 60; second++) {
+      machine.nowMs += 1_000;
+      machine.wallMs += 1_000;
+      for (const node of heard) Object.assign(node, { lastContactMs: machine.nowMs - 1 });
+      gatekeeper.tick();
+    }
+  };
+  return { gatekeeper, peers, machine, served, runFor };
 }
 
 describe("Gatekeeper without a cluster key", () => {
@@ -113,13 +136,13 @@ describe("Gatekeeper without a cluster key", () => {
   it("names a member's machine and the key, and marks only a refusal of data as temporary", () => {
     const { gatekeeper } = setUp();
     const text = expect.stringMatching(
-      /run the command on lab-a \(10\.0\.0\.1\), or set up a cluster key$/,
+      /run the command on lab-a \(10\.0\.0\.1\), or set up a cluster key\. .* from 10\.0\.0\.11, .*container/,
     );
     const [read, transfer] = [READ, TRANSFER].map((each) =>
       gatekeeper.check(clientAt(OUTSIDER), each),
     );
     expect(read).toMatchObject({ code: "forbidden", text, number: FOREIGN_MACHINE_DETAIL });
-    expect(transfer).toMatchObject({ code: "forbidden", text, number: null });
+    expect(transfer).toMatchObject({ code: "forbidden", text, number: FOREIGN_ADMIN_DETAIL });
   });
 
   it("serves the data, but no administration, to every machine with --insecure", () => {
@@ -171,6 +194,20 @@ describe("Gatekeeper without a cluster key", () => {
     expect(setUp({ nodes: [nodeAt(2, "172.17.0.2")] }).served(...hosts)).toEqual([]);
   });
 
+  it("takes no neighbor for a container if the network lies inside that of the bridge", () => {
+    const servedBeside = (netmask: string) =>
+      setUp({ networks: [{ address: "172.17.5.1", netmask }] }).served("172.17.0.9", "172.17.5.9");
+    expect(servedBeside("255.255.255.0")).toEqual(["172.17.0.9"]);
+    expect(servedBeside("255.255.0.0")).toEqual([]);
+    expect(servedBeside("255.240.0.0")).toEqual(["172.17.0.9", "172.17.5.9"]);
+  });
+
+  it("serves a local container although a member is on such a network", () => {
+    const networks = [{ address: "172.17.5.1", netmask: "255.255.255.0" }];
+    const { served } = setUp({ nodes: [nodeAt(2, "172.17.5.2")], networks });
+    expect(served("172.17.0.9", "172.17.5.2", "172.17.5.9")).toEqual(["172.17.0.9", "172.17.5.2"]);
+  });
+
   it("looks for a new address of its own machine, but at most once a second", () => {
     const { machine, served } = setUp();
     machine.hosts.push("10.0.0.31");
@@ -189,6 +226,62 @@ describe("Gatekeeper without a cluster key", () => {
     expect(gatekeeper.check(old, READ)).toBeNull();
     expect(gatekeeper.check(old, { type: "sessions" })).not.toBeNull();
     expect(gatekeeper.check(nodeAt(3, OUTSIDER), READ)).not.toBeNull();
+  });
+});
+
+describe("Gatekeeper without a cluster key, beside an absent member", () => {
+  const HOST = "10.0.0.2";
+
+  it("serves the machine of a member that keeps sending, without any request", () => {
+    const nodes = [nodeAt(2)];
+    const { served, runFor } = setUp({ nodes });
+    runFor(90, nodes);
+    runFor(29);
+    expect(served(HOST)).toEqual([HOST]);
+  });
+
+  it("refuses its address after 30 minutes, says to start it, and serves it once it is heard", () => {
+    const nodes = [nodeAt(2)];
+    const { gatekeeper, machine, served, runFor } = setUp({ nodes });
+    runFor(31);
+    expect([served(HOST), served(HOST)]).toEqual([[], []]);
+    const text = expect.stringMatching(/absent for over 30 minutes.* start node 2$/);
+    expect(gatekeeper.check(clientAt(HOST), READ)).toMatchObject({ text });
+    Object.assign(nodes[0]!, { lastContactMs: machine.nowMs + 1 });
+    expect(served(HOST)).toEqual([HOST]);
+  });
+
+  it("keeps serving a program there that sends any request every 29 minutes", () => {
+    const { gatekeeper, served, runFor } = setUp({ nodes: [nodeAt(2)] });
+    for (let count = 0; count < 4; count++) {
+      runFor(29);
+      gatekeeper.check(clientAt(HOST), { type: "leader" });
+    }
+    expect(served(HOST)).toEqual([HOST]);
+  });
+
+  it.each([
+    ["missing", undefined],
+    ["in the future", 2e12],
+  ])("counts from its first start if the saved time is %s, and not from the next", (_, savedMs) => {
+    const contactTimes = new Map(savedMs === undefined ? [] : [[2, savedMs]]);
+    const start = (minutes: number) => {
+      const node = setUp({ rememberedHost: HOST, contactTimes: new Map(contactTimes) });
+      node.machine.wallMs += minutes * 60_000;
+      return node;
+    };
+    setUp({ rememberedHost: HOST, contactTimes }).gatekeeper.tick();
+    expect([start(29).served(HOST), start(31).served(HOST)]).toEqual([[HOST], []]);
+  });
+
+  it("counts the time for which its own machine has slept", () => {
+    const nodes = [nodeAt(2)];
+    const { gatekeeper, machine, served, runFor } = setUp({ nodes });
+    runFor(1, nodes);
+    Object.assign(nodes[0]!, { lastContactMs: machine.nowMs + 10 });
+    Object.assign(machine, { nowMs: machine.nowMs + 20, wallMs: machine.wallMs + 86_400_000 });
+    gatekeeper.tick();
+    expect(served(HOST)).toEqual([]);
   });
 });
 

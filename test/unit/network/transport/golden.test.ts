@@ -127,6 +127,7 @@ const identity: Identity = {
   port: 7_402,
   requiresKey: true,
   isLocal: undefined,
+  contacts: undefined,
   lastUsedMs: 1_700_000_000_001,
 };
 
