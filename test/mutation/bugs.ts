@@ -667,7 +667,7 @@ export const BUGS: readonly Bug[] = [
     name: "removed-machine-administers",
     description: "Without a key, the machine of a removed node may still stop the other nodes.",
     file: "src/node/member-machines.ts",
-    find: "if (members !== undefined)",
+    find: "if (core() !== undefined)",
     replace: "if (members?.some(({ id }) => this.#hostsOf(id).includes(host)) === true)",
     detectedBy: ["test/unit/node/gatekeeper.test.ts"],
   },
