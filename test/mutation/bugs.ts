@@ -668,7 +668,7 @@ export const BUGS: readonly Bug[] = [
     description: "Without a key, the machine of a removed node may still stop the other nodes.",
     file: "src/node/member-machines.ts",
     find: "if (core() !== undefined)",
-    replace: "if (members?.some(({ id }) => this.#hostsOf(id).includes(host)) === true)",
+    replace: "if (this.#membersAt(host).length > 0)",
     detectedBy: ["test/unit/node/gatekeeper.test.ts"],
   },
   {
