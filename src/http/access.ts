@@ -64,6 +64,7 @@ export function checkAccess(
  * @throws {Problem} 403 if one of them may not use the path.
  */
 export async function checkUser(
+  method: string,
   path: string,
   users: LocalUsers,
   findOwners: () => Promise<readonly SocketOwner[]>,
@@ -71,7 +72,9 @@ export async function checkUser(
   if (STATUS_PATHS.includes(path) || !users.isRestricted) return;
   for (const owner of await findOwners()) {
     const denial = users.findDenial(owner, USER_ADVICE);
-    if (denial !== null) throw new Problem(403, denial);
+    if (denial === null) continue;
+    if (await users.isOpenToAll(method === "POST" && path === "/log" ? "append" : "data")) return;
+    throw new Problem(403, denial);
   }
 }
 

@@ -115,7 +115,7 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       isActive: () => server.requestIP(request) !== null,
       setIdleTimeout: (seconds) => server.timeout(request, seconds),
       certified: certified ?? undefined,
-      checkUser: hasCredential ? undefined : () => checkUser(path, users, findOwners),
+      checkUser: hasCredential ? undefined : () => checkUser(request.method, path, users, findOwners),
     });
   };
   const server = listen(TITLE, { host, port }, () =>

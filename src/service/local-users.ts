@@ -3,7 +3,7 @@
  * The service itself has the cluster's trust, so it must not lend that to every account.
  */
 
-import { type AccessPolicy, dependsOnUser, findRefusal } from "../base/access.ts";
+import { type AccessPolicy, dependsOnUser, findRefusal, type Operation } from "../base/access.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { type SocketOwner, toLocalUser } from "../base/os/posix/socket-owner.ts";
 
@@ -20,6 +20,8 @@ export interface LocalUsersOptions {
   readonly userHost: string;
   /** True for a `raft http` that no node has started, to which `--insecure` does not apply. */
   readonly isStandalone?: boolean;
+  /** Implements {@link LocalUsers.isOpenToAll}. */
+  readonly isOpenToAll: (operation: Operation) => Promise<boolean>;
   readonly clock: Pick<Clock, "monotonicMs">;
 }
 
@@ -36,6 +38,14 @@ export class LocalUsers {
   /** Whether some accounts are refused now. If not, a port need not look up its clients. */
   get isRestricted(): boolean {
     return dependsOnUser(this.#options.policy());
+  }
+
+  /**
+   * Reports whether a separate gateway serves an operation to the accounts that `findDenial`
+   * rejects, because the cluster does not require its first key yet. It may ask the nodes.
+   */
+  isOpenToAll(operation: Operation): Promise<boolean> {
+    return this.#options.isOpenToAll(operation);
   }
 
   /**

@@ -1,6 +1,6 @@
 /** Tells the etcd port and the HTTP port which accounts of this machine they may serve. */
 
-import type { AccessPolicy } from "../../base/access.ts";
+import { type AccessPolicy, dependsOnUser, type Operation } from "../../base/access.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { userAtHost } from "../../base/os/host.ts";
 import { mayRead } from "../../base/os/posix/file-readers.ts";
@@ -18,13 +18,14 @@ const KEY_RELOAD_INTERVAL_MS = 500;
  * Creates the check of local accounts for a service of `target`.
  *
  * @param demo - Returns the parts of the policy that do not depend on the key.
- * @param isStandalone - True for a `raft http` that no node has started.
+ * @param isKeyOptional - Asks the nodes whether an operation needs no key yet. Only a `raft http`
+ *   that no node has started passes it.
  */
 export function createLocalUsers(
   target: ClusterTarget,
   demo: () => Omit<AccessPolicy, "hasKey">,
   { machine, clock }: CommandContext,
-  isStandalone = false,
+  isKeyOptional: ((operation: Operation) => Promise<boolean>) | null = null,
 ): LocalUsers {
   testSocketOwners();
   let { key } = target;
@@ -34,9 +35,11 @@ export function createLocalUsers(
     reloadAtMs = clock.monotonicMs() + KEY_RELOAD_INTERVAL_MS;
     return (key = target.reloadKey() ?? key);
   };
-  // A first key counts from the start of its rotation, because the service uses it from then on,
-  // and its own key file may be the last to learn of the end.
-  const hasKey = (): boolean => currentKey().auth === "key" || key.previous !== null;
+  // A node's service learns from its node when the rotation to a first key ends. A separate gateway
+  // does not, so it checks from the start, except while the nodes say that the key is optional.
+  const isStandalone = isKeyOptional !== null;
+  const hasKey = (): boolean =>
+    currentKey().auth === "key" || (isStandalone && key.previous !== null);
   // Check the content too, because any user may be able to create a file at one of the paths.
   const holdsKey = (path: string): boolean => {
     const found = orNull(() => findKey(path, machine));
@@ -51,6 +54,8 @@ export function createLocalUsers(
     mayReadKey: (uid) => keyPaths().some((path) => mayRead(uid, path) && holdsKey(path)),
     userHost: userAtHost(),
     isStandalone,
+    isOpenToAll: async (operation) =>
+      isStandalone && !dependsOnUser({ ...demo(), hasKey: false }) && isKeyOptional(operation),
     clock,
   });
 }

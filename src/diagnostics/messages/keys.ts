@@ -167,7 +167,7 @@ function formatNextStep(
   if (step === "finish")
     return advice(
       isFirstKey({ nodes })
-        ? `Next, give every client the key, or a certificate to use from the next step on. Then run this on the machine of node ${source.id}:`
+        ? `Next, give every client the key, or a certificate to use from the next step on. That includes the programs of other local users. Then run this on the machine of node ${source.id}:`
         : `Next, make sure that every client has the new key or a certificate from it. Then run this on the machine of node ${source.id}:`,
       suggestions.command("key rotate --finish"),
     );

@@ -11,6 +11,7 @@ import {
 import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../gateway.ts";
+import { KeyRequirement } from "../key-requirement.ts";
 import type { ParentNode, ParentStatus } from "../parent-node.ts";
 import { Problem } from "../problem.ts";
 import { localHosts } from "../../base/os/host.ts";
@@ -81,7 +82,9 @@ export const httpCommand = defineRaftCommand({
         client.pollRevocations(known),
       );
       const demo = parent === null ? watchForDemo(cluster, client, machine) : () => parent.policy;
-      const users = createLocalUsers(target, demo, context, parent === null);
+      const requirement = new KeyRequirement(client, () => localHosts("both"), clock);
+      const isKeyOptional = parent === null ? requirement.isOptionalFor.bind(requirement) : null;
+      const users = createLocalUsers(target, demo, context, isKeyOptional);
       const gateway = await openGateway(address, {
         client,
         kv: servesStore ? client.kv : null,

@@ -96,6 +96,8 @@ export function formatRotationSteps(
           : "Give each client that has a certificate from the previous key three new files. Repeat its --prefix, --read-only and --lifetime, because a new certificate inherits no limits:",
         command("key cert NAME --out DIR"),
       ),
+      isFirstKey &&
+        "If programs of other users, such as Patroni, use a loopback etcd port or an HTTP port without a token, step 3 cuts them off. To keep them, give them a certificate or a token, or let their group read the key file. See 'raft help operations local-users'.",
     ),
     advice(
       isFirstKey

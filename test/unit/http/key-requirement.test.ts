@@ -1,0 +1,55 @@
+/** Tests for what a separate gateway serves every user during the rotation to a first key. */
+
+import { describe, expect, it } from "vitest";
+import { RaftError } from "../../../src/client/errors.ts";
+import type { ClusterStatus } from "../../../src/client/types.ts";
+import { KeyRequirement } from "../../../src/http/key-requirement.ts";
+import { stub } from "../../support/stub.ts";
+
+type Reports = readonly { readonly auth: "none" | "key"; readonly isInsecure?: boolean }[];
+
+/**
+ * Returns a function that lists the operations that need no key on the machine `host`, after the
+ * nodes have sent these reports, or none. A member has 10.0.0.1, and a non-member has 10.0.0.5.
+ */
+function setUp(host: string): (reports: Reports | null) => Promise<readonly string[]> {
+  const nodes = [
+    { member: "voter", address: { host: "10.0.0.1" } },
+    { member: "none", address: { host: "10.0.0.5" } },
+  ] as const;
+  let reports: Reports | null = null;
+  let nowMs = 0;
+  const status = (): Promise<ClusterStatus> =>
+    reports === null
+      ? Promise.reject(new RaftError("NO_RESPONSE", "no node responds"))
+      : Promise.resolve(stub<ClusterStatus>({ nodes, reports }));
+  const requirement = new KeyRequirement({ status }, () => [host], { monotonicMs: () => nowMs });
+  return async (next) => {
+    reports = next;
+    nowMs += 2_000;
+    const operations = ["append", "data"] as const;
+    const results = await Promise.all(operations.map((each) => requirement.isOptionalFor(each)));
+    return operations.filter((_, at) => results[at]);
+  };
+}
+
+describe("KeyRequirement", () => {
+  it("opens a member's machine only while the nodes answer that they need no key", async () => {
+    const optionalAfter = setUp("10.0.0.1");
+    expect(await optionalAfter(null)).toEqual([]);
+    expect(await optionalAfter([{ auth: "none" }])).toEqual(["append", "data"]);
+    expect(await optionalAfter(null)).toEqual([]);
+  });
+
+  it("stays closed once any node has required the key", async () => {
+    const optionalAfter = setUp("10.0.0.1");
+    expect(await optionalAfter([{ auth: "none" }, { auth: "key" }])).toEqual([]);
+    expect(await optionalAfter([{ auth: "none" }])).toEqual([]);
+  });
+
+  it("opens only appends on a machine without a member, unless a node has --insecure", async () => {
+    const optionalAfter = setUp("10.0.0.5");
+    expect(await optionalAfter([{ auth: "none" }])).toEqual(["append"]);
+    expect(await optionalAfter([{ auth: "none", isInsecure: true }])).toEqual(["append", "data"]);
+  });
+});
