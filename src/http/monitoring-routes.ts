@@ -6,6 +6,8 @@
  */
 
 import { isRaftError } from "../client/errors.ts";
+import { rejectionOf } from "../client/failures.ts";
+import { FOREIGN_MACHINE_DETAIL } from "../formats/responses.ts";
 import { asParagraph } from "../diagnostics/format.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { coalesce } from "./concurrency.ts";
@@ -35,17 +37,26 @@ const SNAPSHOT_TIMEOUT_MS = 2_000;
 /** Registers the handlers of the monitoring paths on `app`. */
 export function addMonitoringRoutes(
   app: HttpRouter,
-  { client, node, version, clock, tls }: RouteDependencies,
+  { client, kv, node, version, clock, tls }: RouteDependencies,
 ): void {
   const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));
-  const checkReady = coalesce(clock, async () => {
+  /** Resolves with the reason if the cluster accepts only appends from this machine, or else
+   *  null. */
+  const checkReady = coalesce(clock, async (): Promise<string | null> => {
     // Read past the end of the log. The read returns no entries, but it succeeds only if a quorum
     // confirms that the node is up to date.
     const options = { from: MAX_INDEX, node: node?.id, timeoutMs: READINESS_TIMEOUT_MS };
     try {
       for await (const _ of client.pages(options)) break;
+      return null;
     } catch (error) {
-      throw isRaftError(error, "NOT_A_MEMBER") ? nonMemberProblem(error.summary) : error;
+      if (isRaftError(error, "NOT_A_MEMBER")) throw nonMemberProblem(error.summary);
+      if (!isRaftError(error, "PERMISSION_DENIED")) throw error;
+      const reason = asParagraph(error.summary);
+      if (rejectionOf(error)?.number !== FOREIGN_MACHINE_DETAIL) throw new Problem(503, reason);
+      // An append needs only a leader, which steps down if it loses its quorum.
+      await client.leader({ timeoutMs: READINESS_TIMEOUT_MS });
+      return reason;
     }
   });
   const getMetrics = coalesce(clock, async () => {
@@ -68,8 +79,13 @@ export function addMonitoringRoutes(
     if (exclusion !== undefined) throw nonMemberProblem(exclusion);
   };
   const handleReadiness = async ({ req }: RouteContext): Promise<Response> => {
-    await Promise.all([checkReady(), checkMembership()]);
+    const [refusal] = await Promise.all([checkReady(), checkMembership()]);
     if (req.query("exclude") === "services") return jsonResponse({ ready: true });
+    if (refusal !== null) {
+      const text = `This gateway serves only appends. ${refusal}`;
+      if (kv !== null) throw new Problem(503, text);
+      return jsonResponse({ ready: true, warnings: [text] });
+    }
     const { failures, warnings } = await checkServices();
     const fields = warnings.length === 0 ? {} : { warnings };
     if (failures.length > 0)
