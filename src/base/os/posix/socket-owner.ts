@@ -116,14 +116,13 @@ export type AcceptedHosts = (peer: Address) => readonly string[];
  * because the clients of two users can have the same address and port if they use different ones.
  */
 export function listAcceptedHosts(listening: Address): AcceptedHosts {
-  if (libcProblem() !== null)
-    return (peer) =>
-      readTables("tcp")
-        .filter(
-          ({ local, remote }) =>
-            remote === toTableAddress(peer) && portOf(local) === listening.port,
-        )
-        .map(({ local }) => formatHost(Buffer.from(local.split(":")[0]!, "hex").swap32()));
+  const fromTables: AcceptedHosts = (peer) => {
+    const from = toTableAddress(peer);
+    return readTables("tcp")
+      .filter(({ local, remote }) => remote === from && portOf(local) === listening.port)
+      .map(({ local }) => formatHost(Buffer.from(local.split(":")[0]!, "hex").swap32()));
+  };
+  if (!canQueryKernel("tcp")) return fromTables;
   const { getsockname, getsockopt } = libc();
   const layout = SOCKADDR[familyOf(listening.host)];
   const address = Buffer.alloc(layout.bytes);
@@ -136,6 +135,8 @@ export function listAcceptedHosts(listening: Address): AcceptedHosts {
   const host = (): string => formatHost(address.subarray(...layout.host));
   const port = (): number => address.readUInt16BE(SOCKADDR_PORT);
   const byPeerPort = Map.groupBy(openDescriptors(), (each) => (readPeer(each) ? port() : null));
+  // A sandbox such as gVisor lacks the option, so no descriptor seems to be connected.
+  if (byPeerPort.keys().every((key) => key === null)) return fromTables;
   return (peer) =>
     (byPeerPort.get(peer.port) ?? []).flatMap((descriptor) => {
       const isPeer = readPeer(descriptor) && host() === formatHost(Buffer.from(ipBytes(peer.host)));
