@@ -9,7 +9,7 @@ import type { RaftClient } from "../client/client.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
 import { orNull } from "../base/os/disk.ts";
 import { localHosts } from "../base/os/host.ts";
-import type { SocketOwner } from "../base/os/posix/socket-owner.ts";
+import { type SocketOwner, tellsSocketOwners } from "../base/os/posix/socket-owner.ts";
 import { DescriptorGuard } from "../service/descriptors.ts";
 import { findAddressProblems } from "../service/endpoint.ts";
 import { listen } from "../service/listen.ts";
@@ -23,13 +23,13 @@ import {
   checkUser,
   PUBLIC_PATHS,
 } from "./access.ts";
-import { ClientOwners } from "./client-owners.ts";
 import { coalesce } from "./concurrency.ts";
+import { openListeners, type Serve } from "./listeners.ts";
 import { Problem, toProblem } from "./problem.ts";
-import { checkRawPath, createSegmentRoutes } from "./raw-path.ts";
+import { checkRawPath } from "./raw-path.ts";
 import type { RouteDependencies } from "./route-context.ts";
 import { createRouter, pathOf } from "./routes.ts";
-import { type HttpExchange, IDLE_TIMEOUT_S, TransferBudget } from "./transfer-budget.ts";
+import { type HttpExchange, TransferBudget } from "./transfer-budget.ts";
 
 const TITLE = "the HTTP gateway";
 const CLUSTER_ID_HEADER = "raft-cluster-id";
@@ -50,9 +50,6 @@ const FLUSH_TIMEOUT_MS = 250;
  */
 export const MAX_MEMORY_BYTES = 1 << 30;
 const MEMORY_CHECK_INTERVAL_MS = 500;
-
-/** A request from `Bun.serve`. It has `params` if it has matched one of the `routes`. */
-type RoutedRequest = Request & { readonly params?: Readonly<Record<string, string>> };
 
 /** The dependencies and settings of a gateway. */
 export interface GatewayOptions extends RouteDependencies {
@@ -91,7 +88,8 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
   const budget = new TransferBudget();
   const stopping = new AbortController();
   const handle = createHandler(options, budget, stopping.signal);
-  const serve = (request: RoutedRequest, server: Bun.Server<undefined>): Promise<Response> => {
+  const hasCredential = Boolean(tls) || token !== null;
+  const serve: Serve = (request, server, clientOwners) => {
     const path = pathOf(request);
     const peer = tls && server.requestIP(request);
     const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
@@ -110,39 +108,25 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
     const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
     let owners: Promise<readonly SocketOwner[]> | undefined;
     const findOwners = () => (owners ??= clientOwners.find(request));
-    const hasCredential = Boolean(tls) || token !== null;
     return handle(request, unmapIpv4(remoteHost), {
       isActive: () => server.requestIP(request) !== null,
       setIdleTimeout: (seconds) => server.timeout(request, seconds),
       certified: certified ?? undefined,
-      checkUser: hasCredential ? undefined : () => checkUser(request.method, path, users, findOwners),
+      checkUser: hasCredential
+        ? undefined
+        : () => checkUser(request.method, path, users, findOwners),
     });
   };
-  const server = listen(TITLE, { host, port }, () =>
-    Bun.serve({
-      hostname: host,
-      port,
-      development: false,
-      // With port reuse, two gateways of different clusters could share a port, and each would
-      // receive half of the requests.
-      reusePort: false,
-      idleTimeout: IDLE_TIMEOUT_S,
-      // Bun would reject a large body without an explanation, so body.ts enforces the limit.
-      maxRequestBodySize: Number.MAX_SAFE_INTEGER,
-      routes: createSegmentRoutes(serve),
-      fetch: serve,
-      // Without this handler, Bun prints a stack trace.
-      error: (error) => toProblem(error).response(),
-    }),
+  const listeners = listen(TITLE, { host, port }, () =>
+    openListeners({ host, port }, !hasCredential && tellsSocketOwners(), serve, clock),
   );
-  const clientOwners: ClientOwners = new ClientOwners(server, { host, port: server.port! }, clock);
-  const guard: DescriptorGuard = new DescriptorGuard(server, clock);
+  const guard: DescriptorGuard = new DescriptorGuard(listeners, clock);
   try {
-    const target = { host, port: server.port! };
+    const target = { host, port: listeners.port };
     if (tls) relay = await openRelay(TITLE, address, tls, target, () => guard.makeRoom());
   } catch (error) {
     guard.close();
-    void server.stop(true);
+    void listeners.stop(true);
     throw error;
   }
   const memory = monitorMemory(budget, clock);
@@ -160,14 +144,14 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       tls?.close();
       // Stop listening. Bun closes idle connections now, and each busy connection after its
       // response.
-      const drained = server.stop();
+      const drained = listeners.stop(false);
       stopping.abort();
       await Promise.race([drained, sleep(clock, DRAIN_TIMEOUT_MS)]);
       // Closing the Raft client fails the remaining calls, so that their HTTP clients get 503 or
       // 504.
       await client.close();
       await Promise.race([drained, sleep(clock, FLUSH_TIMEOUT_MS)]);
-      void server.stop(true);
+      void listeners.stop(true);
     },
   };
 }

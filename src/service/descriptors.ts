@@ -17,7 +17,7 @@ const SHORTAGE_MEMORY_MS = 60_000;
 /** The interval of a guard's checks, and the time that a client gets to send its first byte. */
 const CHECK_INTERVAL_MS = 1_000;
 
-type GuardedServer = Pick<Bun.Server<undefined>, "port" | "closeIdleConnections">;
+type GuardedServer = Pick<Bun.Server<undefined>, "port"> & { closeIdleConnections(): void };
 
 /** The advice for a port whose connections are limited by the descriptors of its process. */
 export const RAISE_LIMIT_ADVICE =

@@ -14,7 +14,7 @@ const root = join(import.meta.dirname, "../..");
 /** For each kind of side effect, a file that may have it, and a line of code that has it. */
 const SIDE_EFFECTS = [
   ["src/network/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
-  ["src/http/gateway.ts", 'import { createServer } from "node:http";'],
+  ["src/http/listeners.ts", 'import { createServer } from "node:http";'],
   ["src/base/os/a.ts", 'import { readFileSync } from "node:fs";'],
   ["src/base/os/a.ts", 'import { dlopen } from "bun:ffi";'],
   ["src/base/os/clock.ts", "const nowMs = Date.now();"],

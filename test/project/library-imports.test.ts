@@ -31,6 +31,6 @@ describe("the search for uses of Bun", () => {
   it("finds the modules and globals that the executable uses", async () => {
     const uses = (await findUsesOfBun("src/main/main.ts")).join("\n");
     expect(uses).toContain("lock.ts uses bun:sqlite");
-    expect(uses).toContain("gateway.ts uses Bun.serve");
+    expect(uses).toContain("listeners.ts uses Bun.serve");
   });
 });
