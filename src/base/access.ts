@@ -33,9 +33,11 @@ export type Operation = "monitor" | "append" | "data" | "admin";
  * - "owner": Root, or the account that runs the node.
  * - "key reader": Another account that may read the key file.
  * - "other": Any other account.
+ * - "unidentified": The system tells owners, but not this one. A Windows program that reaches WSL,
+ *   for example, has no socket in Linux.
  * - "unknown": The system does not tell, or the socket is on another machine.
  */
-export type LocalUser = "owner" | "key reader" | "other" | "unknown";
+export type LocalUser = "owner" | "key reader" | "other" | "unidentified" | "unknown";
 
 /** What a port knows about the sender of a request. */
 export interface Sender {
@@ -53,9 +55,15 @@ export interface Sender {
  * - "needs cluster key": The sender's credential allows only the use of the data.
  * - "needs credential": The cluster has a key, which the sender's account may not read.
  * - "foreign demo": The demo belongs to another account.
+ * - "unidentified user": The demo cannot tell whether the sender's account is its own.
  * - "foreign machine": The cluster has no key, and the sender's machine has no member.
  */
-export type Refusal = "needs cluster key" | "needs credential" | "foreign demo" | "foreign machine";
+export type Refusal =
+  | "needs cluster key"
+  | "needs credential"
+  | "foreign demo"
+  | "unidentified user"
+  | "foreign machine";
 
 /** Returns the reason why `sender` may not perform an operation, or null if it may. */
 export function findRefusal(
@@ -65,8 +73,10 @@ export function findRefusal(
 ): Refusal | null {
   if (operation === "monitor" || credential === "cluster key") return null;
   if (credential !== "none") return operation === "admin" ? "needs cluster key" : null;
-  if (user === "other" && dependsOnUser(policy))
-    return policy.hasKey ? "needs credential" : "foreign demo";
+  if ((user === "other" || user === "unidentified") && dependsOnUser(policy)) {
+    if (policy.hasKey) return "needs credential";
+    return user === "other" ? "foreign demo" : "unidentified user";
+  }
   if (isOnMemberMachine || operation === "append") return null;
   return policy.isInsecure && operation === "data" ? null : "foreign machine";
 }

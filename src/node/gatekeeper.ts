@@ -158,6 +158,11 @@ export class Gatekeeper {
           "forbidden",
           `this demo belongs to ${this.#deps.userHost}; to start your own, choose a name for it: raft up --local 3 --cluster NAME`,
         );
+      case "unidentified user":
+        return rejection(
+          "forbidden",
+          `this demo serves only root and ${this.#deps.userHost}, and cannot identify the client's user; to serve every user, restart the demo with --insecure`,
+        );
       case "foreign machine":
         return rejection(
           "forbidden",

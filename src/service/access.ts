@@ -5,8 +5,9 @@
 
 import { isIpv4, isLoopback } from "../base/hosts.ts";
 
-const REMOTE_DENIAL =
-  "Access is denied, because this server accepts only clients on its own machine, and the request comes from another machine, directly or through a proxy.";
+const LOOPBACK_ONLY =
+  "Access is denied, because this server accepts requests only from a loopback address";
+const PROXY_DENIAL = `${LOOPBACK_ONLY}, and a proxy has forwarded this one from another address.`;
 const CROSS_SITE_DENIAL =
   "Access is denied, because the request comes from a web page on another site. Cross-origin requests are not allowed.";
 
@@ -34,9 +35,12 @@ export function checkLocalRequest(
   hostname: string,
   remoteHost = "127.0.0.1",
 ): string | null {
-  if (!isLoopback(remoteHost) || isForwardedForRemoteClient(headers)) return REMOTE_DENIAL;
+  const loopback = isIpv4(remoteHost) ? "127.0.0.1" : "[::1]";
+  if (!isLoopback(remoteHost))
+    return `${LOOPBACK_ONLY}, and this one comes from ${remoteHost}. On the server's own machine, use ${loopback} in the URL. The server must listen on that address, or on all addresses.`;
+  if (isForwardedForRemoteClient(headers)) return PROXY_DENIAL;
   if (!namesThisMachine(headers.get("host"), hostname))
-    return `Access is denied, because the Host header does not name the server's machine. This check prevents DNS rebinding attacks by web pages. Use ${isIpv4(remoteHost) ? "127.0.0.1" : "[::1]"} or localhost in the URL.`;
+    return `Access is denied, because the Host header does not name the server's machine. This check prevents DNS rebinding attacks by web pages. Use ${loopback} or localhost in the URL.`;
   return isFromAnotherSite(headers, "http") ? CROSS_SITE_DENIAL : null;
 }
 
@@ -51,7 +55,7 @@ export type AccessCheck = (headers: RequestHeaders) => string | null;
  */
 export function allowOnlyPrograms(host: string): AccessCheck {
   return (headers) => {
-    if (isLoopback(host) && isForwardedForRemoteClient(headers)) return REMOTE_DENIAL;
+    if (isLoopback(host) && isForwardedForRemoteClient(headers)) return PROXY_DENIAL;
     if (headers.get("origin") === null && headers.get("sec-fetch-site") === null) return null;
     return "Access is denied, because the request has an Origin or Sec-Fetch-Site header. Web pages may not use this server.";
   };

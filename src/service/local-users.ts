@@ -62,6 +62,8 @@ export class LocalUsers {
     const refusal = findRefusal(policy, sender, "data");
     if (refusal === null) return null;
     const { userHost, isStandalone = false } = this.#options;
+    if (refusal === "unidentified user")
+      return `Access is denied, because this demo serves only root and ${userHost}, and cannot identify the client's user. That happens if a Windows program reaches a demo in WSL. To serve every user, ${isStandalone ? "use the demo's own --http port, and " : ""}restart the demo with --insecure.`;
     if (refusal === "foreign demo" && isStandalone)
       return `Access is denied, because this demo belongs to ${userHost}, whose separate 'raft http' serves other users only with --http-token-file. If the demo runs with --insecure, start your own 'raft http' on another port. Otherwise, start your own demo: raft up --local 3 --cluster NAME.`;
     if (refusal === "foreign demo")

@@ -81,7 +81,7 @@ describe.skipIf(skipReason !== null)("ports on IPv6", () => {
       curl(from, `http://${host}:8080${path}`, ...args);
     await expect.poll(() => get(server, "[::1]", "/log"), POLL).toMatch(/^200 /);
     expect(await get(server, "127.0.0.1", "/log")).toMatch(/^200 /);
-    const remote = /^403 .*comes from another machine/;
+    const remote = /^403 .*only from a loopback address/;
     for (const host of ["[fd00:77::1]", server.address]) {
       expect(await get(client, host, "/metrics")).toMatch(/^200 /);
       expect(await get(client, host, "/log", "-H", "Host: [::1]:8080")).toMatch(remote);

@@ -1,6 +1,6 @@
 /** Tests which accounts of a node's machine its ports serve, with a cluster key and in a demo. */
 import { spawnSync } from "node:child_process";
-import { chmodSync, chownSync, existsSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { type Account, hasAccounts, UIDS } from "../support/e2e/accounts.ts";
@@ -124,21 +124,30 @@ sys.stdin.read()`;
     expect(await readKey(ben)).toMatch(NO_KEY);
   });
 
-  it("refuse other users, and end their streams, when the cluster gets its first key", async () => {
-    const { fixture, ana, ben, http, etcd, spare, readLog, readKey, start } = await createMachine();
-    await start(ONE_NODE);
+  it("refuse other users, and end their streams, only when the cluster requires its first key", async () => {
+    const { fixture, ana, ben, http, etcd, spare, keyFile, readLog, readKey, start } =
+      await createMachine();
+    const node = await start(ONE_NODE);
     await fixture.start(["http", String(spare)], ana).waitForLine(/http\.listening/);
     const stream = (account: Account, ...args: string[]) =>
       fixture.start(["-sN", ...args], { ...account, program: "curl" });
     const follow = `127.0.0.1:${http}/log?follow=1`;
     const [ownFollower, follower] = [stream(ana, follow), stream(ben, follow)];
-    const poll = stream(ben, `127.0.0.1:${http}/log?from=1000&wait=8s`);
+    const poll = stream(ben, `127.0.0.1:${http}/log?from=1000&wait=15s`);
     const watch = stream(ben, "-d", `{"create_request":${COLOR}}`, `127.0.0.1:${etcd}/v3/watch`);
     await Promise.all([ownFollower, follower].map((each) => each.waitForLine(/secret/)));
     await watch.waitForLine(/"created":true/);
     expect(await readLog(ben, "127.0.0.1", spare)).toContain("secret");
 
-    await fixture.mustRun(["key", "rotate", "--key-file", join(ana.cwd, "raft", "raft.key")], ana);
+    const steps = await fixture.run(["key", "rotate", "--key-file", keyFile], ana);
+    expect(steps.stderr).toMatch(/other\s+users[^]*local-users[^]*--finish/);
+    await node.waitForLine(/loaded the new cluster key/);
+    // Keep asking for longer than the ports need to notice the key.
+    for (const endMs = performance.now() + 3_000; performance.now() < endMs;) {
+      for (const port of [http, spare])
+        expect(await readLog(ben, "127.0.0.1", port)).toContain("secret");
+      expect(await readKey(ben)).toContain(btoa("blue"));
+    }
     await fixture.mustRun(["key", "rotate", "--finish"], ana);
     await watch.waitForLine(NO_KEY);
     for (const port of [http, spare]) {
@@ -151,6 +160,64 @@ sys.stdin.read()`;
     await Promise.all([follower, poll].map((each) => each.waitForLine(NO_KEY)));
     expect(follower.lines.join()).not.toContain("later");
   });
+
+  it("refuse other users at a separate gateway that never gets the finished key file", async () => {
+    const { fixture, ana, ben, spare, keyFile, readLog, start } = await createMachine();
+    const node = await start(ONE_NODE);
+    await fixture.mustRun(["key", "rotate", "--key-file", keyFile], ana);
+    await node.waitForLine(/loaded the new cluster key/);
+    const copy = join(ana.cwd, "copy.key");
+    await fixture.mustRun([keyFile, copy], { ...ana, program: "cp" });
+    const serve = () => fixture.start(["http", String(spare), "--key-file", copy], ana);
+    const read = (account: Account) => readLog(account, "127.0.0.1", spare);
+    const gateway = serve();
+    await gateway.waitForLine(/http\.listening/);
+    expect(await read(ben)).toContain("secret");
+
+    await fixture.mustRun(["key", "rotate", "--finish"], ana);
+    await until("ben is refused", async () => NO_KEY.test(await read(ben)));
+    expect(await read(ana)).toContain("secret");
+    await Promise.all([gateway.stop(), node.stop()]);
+    await serve().waitForLine(/http\.listening/);
+    expect(await read(ben)).toMatch(NO_KEY);
+  });
+
+  it.skipIf(Bun.which("strace") === null)(
+    "tell the users apart on all addresses in a sandbox without SO_PEERNAME, such as gVisor",
+    async () => {
+      const { fixture, ana, ben, spare, readLog, start } = await createMachineWithKey();
+      await start(ONE_NODE);
+      const strace =
+        "strace -D -f -o /dev/null -e getsockopt -e inject=getsockopt:error=ENOPROTOOPT";
+      const wrapper = [...ana.wrapper, ...strace.split(" ")];
+      await fixture
+        .start(["http", `0.0.0.0:${spare}`], { ...ana, wrapper })
+        .waitForLine(/http\.listening/);
+      for (const host of ["127.0.0.1", "127.0.1.1"]) {
+        expect(await readLog(ana, host, spare), host).toContain("secret");
+        expect(await readLog(ben, host, spare), host).toMatch(NO_KEY);
+      }
+    },
+  );
+
+  it.skipIf(Bun.which("strace") === null)(
+    "examine no other connection for a request to 127.0.0.1 on all addresses",
+    async () => {
+      const { fixture, ana, spare, readLog, start } = await createMachineWithKey();
+      await start(ONE_NODE);
+      const calls = join(ana.cwd, "calls");
+      const wrapper = [...ana.wrapper, "strace", "-D", "-f", "-o", calls, "-e", "getsockopt"];
+      await fixture
+        .start(["http", `0.0.0.0:${spare}`], { ...ana, wrapper })
+        .waitForLine(/http\.listening/);
+      for (const host of ["127.0.0.1", "127.0.1.1"]) {
+        expect(await readLog(ana, host, spare)).toContain("secret");
+        expect(readFileSync(calls, "utf8").includes("SO_PEERNAME")).toBe(host !== "127.0.0.1");
+      }
+      for (const host of ["0.0.0.0", "127.0.0.1"])
+        await expectFailure(fixture, ["http", `${host}:${spare}`], 8, /EADDRINUSE/, ana);
+    },
+  );
 
   it("serve everyone with --etcd-insecure", async () => {
     const { ben, etcd, keyFile, readKey, start } = await createMachineWithKey();
@@ -217,6 +284,17 @@ describe.skipIf(!hasAccounts)("a demo without a key", () => {
     );
     expect(node.lines.join()).not.toMatch(/node 2\b/i);
     expect(await readLog(ben)).toMatch(FOREIGN_DEMO);
+  });
+
+  it("says so if it cannot identify a client, as for a Windows program that reaches WSL", async () => {
+    const { fixture, ana, ben, readLog, readKey, start } = await createMachine();
+    const wrapper = [...ana.wrapper, "unshare", "--map-root-user"];
+    await start(["--local", "1"], { ...ana, wrapper });
+    const unidentified = /cannot identify the client's user[^]*--insecure/;
+    expect(await readLog(ben)).toMatch(unidentified);
+    expect(await readKey(ben)).toMatch(unidentified);
+    await expectFailure(fixture, ["log"], 8, unidentified, ben);
+    expect(await readLog(ana)).toContain("secret");
   });
 
   it("serves every user with --insecure", async () => {

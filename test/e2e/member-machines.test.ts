@@ -21,6 +21,13 @@ const REFUSAL =
 
 type FourHosts = [LanHost, LanHost, LanHost, LanHost];
 
+const POLL = { timeout: 20_000 };
+
+/** Returns the body of an HTTP response, followed by its status. */
+async function curl(host: LanHost, url: string): Promise<string> {
+  return (await host.run(["-s", "-w", " %{http_code}", url], { program: "curl" })).stdout.trimEnd();
+}
+
 /** Uses the store, the log and a lock from `host`. */
 async function useData(host: LanHost, ...flags: string[]): Promise<void> {
   await host.mustRun(["kv", "put", "color", `blue ${host.id}`, ...flags]);
@@ -97,6 +104,29 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
       await useData(last);
     },
   );
+
+  it("is ready at another machine's gateway, unless that offers the store or there is no leader", async () => {
+    const [member, outsider] = createLan(2) as [LanHost, LanHost];
+    await member.up(1, "--size", "1").ready();
+    await outsider.start(["http", "8080"]).waitForLine(/http\.listening/);
+    await outsider.start(["http", "8081", "--http-kv"]).waitForLine(/http\.listening/);
+    const get = (path: string) => () => curl(outsider, `127.0.0.1:${path}`);
+    await expect.poll(get("8080/readyz"), POLL).toMatch(/"ready":true.*only appends.* 200$/s);
+    expect(await get("8080/log")()).toMatch(/ 403$/);
+    await expect.poll(get("8081/readyz"), POLL).toMatch(/machines of its members.* 503$/s);
+    await expect.poll(get("8081/readyz?exclude=services"), POLL).toMatch(/ 200$/);
+    await member.node(1).stop();
+    expect(await get("8080/readyz")()).toMatch(/ 503$/);
+  });
+
+  it("names loopback to a client that uses the gateway's address on the network", async () => {
+    const [member] = createLan(1) as [LanHost];
+    await member.up(1, "--size", "1", "--http", "0.0.0.0:8080").ready();
+    await expect.poll(() => curl(member, "127.0.0.1:8080/log"), POLL).toMatch(/ 200$/);
+    const refusal = await curl(member, `${member.address}:8080/log`);
+    expect(refusal).toContain(`comes from ${member.address}.`);
+    expect(refusal).toMatch(/use 127\.0\.0\.1.* 403$/s);
+  });
 
   it("shows the refusal on the page of another machine, and no entry", async () => {
     const [member, outsider] = createLan(2) as [LanHost, LanHost];

@@ -51,5 +51,7 @@ export async function checkNoForeignDemo(
 function isForeign(address: Address): boolean {
   const owner = findSocketOwner("udp", address, { host: LOOPBACK_HOST, port: 0 });
   if (typeof owner === "number") return owner !== process.geteuid?.();
-  return owner !== "none" && toLocalUser(owner, { hasKey: false }) === "other";
+  return (
+    owner !== "none" && ["other", "unidentified"].includes(toLocalUser(owner, { hasKey: false }))
+  );
 }

@@ -82,7 +82,8 @@ export function toLocalUser(
   if (owner === 0 || owner === ownUid) return "owner";
   // If this process has that ID too, the nodes of a demo could not even recognize each other.
   const isIndistinct = owner === "unmapped" && ownUid === unmappedUid() && !hasKey;
-  return owner === "unknown" || isIndistinct ? "unknown" : "other";
+  if (owner === "unknown" || isIndistinct) return "unknown";
+  return typeof owner === "number" ? "other" : "unidentified";
 }
 
 let isTelling = IS_LINUX;

@@ -52,7 +52,7 @@ describe.skipIf(process.platform !== "linux").each([
     client.destroy();
     await once(accepted, "end");
     expect(findSocketOwner("tcp", peer, own)).toBe("none");
-    expect(toLocalUser("none", { hasKey: false })).toBe("other");
+    expect(toLocalUser("none", { hasKey: false })).toBe("unidentified");
   });
 
   it("does not take a server on the client's port for the client", async () => {
