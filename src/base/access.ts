@@ -68,11 +68,18 @@ export type Refusal =
 /** Returns the reason why `sender` may not perform an operation, or null if it may. */
 export function findRefusal(
   policy: AccessPolicy,
-  { credential, isOnMemberMachine, user }: Sender,
+  sender: Sender,
   operation: Operation,
 ): Refusal | null {
+  const { credential, isOnMemberMachine, user } = sender;
   if (operation === "monitor" || credential === "cluster key") return null;
-  if (credential !== "none") return operation === "admin" ? "needs cluster key" : null;
+  if (credential === "client key") {
+    if (operation !== "admin") return null;
+    // Until a first key is required, its holder keeps the rights that it had without that key.
+    const withoutKey: Sender = { ...sender, credential: "none" };
+    const isAdmin = !policy.hasKey && findRefusal(policy, withoutKey, operation) === null;
+    return isAdmin ? null : "needs cluster key";
+  }
   if ((user === "other" || user === "unidentified") && dependsOnUser(policy)) {
     if (policy.hasKey) return "needs credential";
     return user === "other" ? "foreign demo" : "unidentified user";

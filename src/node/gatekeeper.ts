@@ -111,13 +111,13 @@ export class Gatekeeper {
 
   #senderOf(from: Connection): Sender {
     const { remote } = from;
-    // Without a cluster key, anyone can derive the keys of both roles from the cluster's name.
-    if (this.#deps.options.key.auth === "none") {
-      const isOnMemberMachine = this.#deps.machines.includes(from);
-      return { credential: "none", isOnMemberMachine, user: this.#userOf(from) };
-    }
-    const credential = remote.kind === "node" || remote.hasNodeKey ? "cluster key" : "client key";
-    return { credential, isOnMemberMachine: false, user: "unknown" };
+    const role = remote.kind === "node" || remote.hasNodeKey ? "cluster key" : "client key";
+    if (this.#policy.hasKey) return { credential: role, isOnMemberMachine: false, user: "unknown" };
+    // Anyone can derive the keys of both roles from the cluster's name. A role therefore counts
+    // only under the new key of a first rotation, and adds to the rights of the sender's machine.
+    const credential = from.hasSecretKey ? role : "none";
+    const isOnMemberMachine = this.#deps.machines.includes(from);
+    return { credential, isOnMemberMachine, user: this.#userOf(from) };
   }
 
   #userOf(from: Connection): LocalUser {
@@ -173,13 +173,15 @@ export class Gatekeeper {
   }
 
   #formatRemedy({ remote: { address } }: Connection): string {
-    const { userHost, peers, machines } = this.#deps;
+    const { userHost, peers, machines, options } = this.#deps;
+    const keyAdvice =
+      options.key.previous === null ? "set up a cluster key" : "use the cluster's new key";
     const { host } = splitUserHost(userHost);
     const absentId = machines.memberAt(address.host);
     const finding =
       absentId === undefined
         ? "which it does not know as a member's address. If containers are involved, use a key, or run the command in a node's container"
         : `the address of node ${absentId}, which has been absent for over ${MAX_ABSENCE_MS / 60_000} minutes. If this is that node's machine, start node ${absentId}`;
-    return `run the command on ${host} (${peers.localAddress().host}), or set up a cluster key. The node got this request from ${address.host}, ${finding}`;
+    return `run the command on ${host} (${peers.localAddress().host}), or ${keyAdvice}. The node got this request from ${address.host}, ${finding}`;
   }
 }

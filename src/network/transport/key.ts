@@ -98,12 +98,18 @@ export function isSameKey(a: ClusterKey | null, b: ClusterKey | null): boolean {
   return isSameRole && hasSameSecret(a, b) && isSameKey(a.previous, b.previous);
 }
 
+/** Reports whether a key is a secret, unlike the one that anyone can derive from the cluster
+ *  name. */
+export function isSecretKey(key: ClusterKey): boolean {
+  return key.auth === "key" || key.previous !== null;
+}
+
 /**
  * Returns the eight hexadecimal digits by which users tell keys apart, or "none" for the key of an
  * unauthenticated cluster. It ignores the previous key, and reveals nothing that a beacon does not.
  */
 export function fingerprintOf(key: ClusterKey): string {
-  if (key.auth === "none" && key.previous === null) return NO_KEY_FINGERPRINT;
+  if (!isSecretKey(key)) return NO_KEY_FINGERPRINT;
   return formatKeyTag(tagOf(key.client));
 }
 

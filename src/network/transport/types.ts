@@ -24,6 +24,8 @@ export type Remote =
  */
 export interface Connection {
   readonly remote: Remote;
+  /** Whether the current session was made with a secret key. It can change during a rotation. */
+  readonly hasSecretKey: boolean;
   /** The smoothed round-trip time, or null before the first measurement. */
   readonly rttMs: number | null;
   /**

@@ -261,5 +261,5 @@ function connectionTo(id: number): Connection {
   const identity = identityOf(id);
   const address = { host: `10.0.0.${id}`, port: 7_400 + id };
   const remote = { kind: "node" as const, identity, hello: helloOf(identity), address };
-  return { remote, rttMs: 1, lastContactMs: 0, unansweredSinceMs: Infinity };
+  return { remote, hasSecretKey: false, rttMs: 1, lastContactMs: 0, unansweredSinceMs: Infinity };
 }

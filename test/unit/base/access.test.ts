@@ -30,6 +30,7 @@ const SENDERS = {
   "an unidentified client": { ...LOCAL, user: "unidentified" },
   "another machine": REMOTE,
   "a client key": { ...REMOTE, credential: "client key" },
+  "a local client key": { ...LOCAL, credential: "client key" },
   "the cluster key": { ...REMOTE, credential: "cluster key" },
 } satisfies Record<string, Sender>;
 
@@ -42,6 +43,11 @@ const TABLE: readonly [keyof typeof POLICIES, keyof typeof SENDERS, Operation, R
   ["default", "another local user", "admin", null],
   ["default", "an unknown account", "admin", null],
   ["default", "another machine", "append", "foreign machine"],
+  ["default", "the cluster key", "admin", null],
+  ["default", "a client key", "data", "needs cluster key"],
+  ["default", "a local client key", "admin", null],
+  ["demo", "a local client key", "data", "needs cluster key"],
+  ["key", "a local client key", "data", "needs cluster key"],
   ["--insecure", "another machine", "data", "foreign machine"],
   ["demo", "the node's user", "admin", null],
   ["demo", "an unknown account", "admin", null],

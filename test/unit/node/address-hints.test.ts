@@ -24,6 +24,7 @@ function connectionOf(
   const remote = { kind: "node", identity: hello, hello, address: { host, port: observedPort } };
   return {
     remote,
+    hasSecretKey: false,
     rttMs: 0.2,
     lastContactMs: NOW_MS,
     unansweredSinceMs: Infinity,

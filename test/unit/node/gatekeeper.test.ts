@@ -34,7 +34,13 @@ function nodeAt(
 ): NodeConnection {
   const hello = helloOf({ id, ...changes });
   const remote = { kind: "node", identity: hello, hello, address: { host, port: 7_400 + id } };
-  return { remote, rttMs: 0.2, lastContactMs: 0, unansweredSinceMs: Infinity } as NodeConnection;
+  return {
+    remote,
+    hasSecretKey: false,
+    rttMs: 0.2,
+    lastContactMs: 0,
+    unansweredSinceMs: Infinity,
+  } as NodeConnection;
 }
 
 interface Options {
@@ -94,7 +100,7 @@ function setUp(options: Options = {}) {
   );
   const gatekeeper = new Gatekeeper(
     stub<GatekeeperDependencies>({
-      options: { key: { auth }, isInsecure: options.isInsecure ?? false },
+      options: { key: { auth, previous: null }, isInsecure: options.isInsecure ?? false },
       userHost: "ana@lab-a",
       machines,
       peers: { localAddress: () => ({ host: "10.0.0.1", port: 7_401 }) },

@@ -22,6 +22,7 @@ function connectionOf(
   const remote = { kind: "node", identity: hello, hello, address: { host, port: 7_400 + id } };
   return {
     remote,
+    hasSecretKey: false,
     rttMs: 0.2,
     lastContactMs,
     unansweredSinceMs: Infinity,
