@@ -84,7 +84,7 @@ describe("the README", () => {
   it("names npm scripts that exist", () => {
     const code = [...codeBlocks.flatMap(({ lines }) => lines), ...codeSpans].join("\n");
     const names = [...code.matchAll(/npm (?:run )?([\w:]+)/g)].map((match) => match[1]);
-    expect(["ci", "install", "pack", ...Object.keys(manifest.scripts)]).toEqual(
+    expect(["ci", "install", "pack", "pkg", ...Object.keys(manifest.scripts)]).toEqual(
       expect.arrayContaining(names),
     );
   });
