@@ -93,6 +93,9 @@ export function dependsOnUser({ hasKey, isInsecure, isDemo }: AccessPolicy): boo
   return hasKey || (isDemo && !isInsecure);
 }
 
+/** The default name of a cluster. Unrelated groups on one network may all use it. */
+export const DEFAULT_CLUSTER = "raft";
+
 /** What a node without data knows about the group with which its user means to bootstrap. */
 export interface BootstrapGroup {
   /** True if the user has chosen a cluster name, a key or peers, which tell groups apart. */

@@ -5,6 +5,8 @@
  */
 
 import { formatNodes } from "../base/lists.ts";
+import type { NodeId } from "../base/types.ts";
+import type { PeerName } from "./format.ts";
 import type { MessageTable, MessageContext } from "./message-context.ts";
 import { AVAILABILITY_MESSAGES, type AvailabilityDiagnostic } from "./messages/availability.ts";
 import { BOOTSTRAP_MESSAGES, type BootstrapDiagnostic } from "./messages/bootstrap.ts";
@@ -15,6 +17,7 @@ import { SERVICE_MESSAGES, type ServiceDiagnostic } from "./messages/services.ts
 import { STORAGE_MESSAGES, type StorageDiagnostic } from "./messages/storage.ts";
 import { SUCCESSOR_MESSAGES, type SuccessorDiagnostic } from "./messages/successor.ts";
 import { TIME_MESSAGES, type TimeDiagnostic } from "./messages/time.ts";
+import { formatOtherAccounts, type OtherAccounts } from "./other-accounts.ts";
 
 /**
  * A condition of a cluster, a node or the network that a user may need to act on. The field `type`
@@ -66,7 +69,30 @@ export function formatDiagnostic(
     context: MessageContext,
     seconds: number,
   ) => string;
-  return format(diagnostic, context, durationSeconds);
+  const message = format(diagnostic, context, durationSeconds);
+  if (!("otherAccounts" in diagnostic) || diagnostic.otherAccounts === undefined) return message;
+  const warning = `${formatOtherAccounts(diagnostic.otherAccounts)} The rest of this message applies only within one group.`;
+  return message.split("\n").toSpliced(1, 0, warning).join("\n");
+}
+
+/** Adds those of `nodes` to a diagnostic that it is about, so that its message warns of them. */
+export function withOtherAccounts(diagnostic: Diagnostic, nodes: readonly PeerName[]): Diagnostic {
+  const among = (ids: readonly NodeId[]): OtherAccounts => {
+    const otherAccounts = nodes.filter(({ id }) => ids.includes(id));
+    return otherAccounts.length === 0 ? {} : { otherAccounts };
+  };
+  switch (diagnostic.type) {
+    case "data mismatch":
+    case "non-member":
+      return { ...diagnostic, ...among(diagnostic.ids) };
+    case "older cluster":
+      return { ...diagnostic, ...among(diagnostic.emptyIds) };
+    case "duplicate id":
+    case "id in use":
+      return { ...diagnostic, ...among([diagnostic.peer.id]) };
+    default:
+      return diagnostic;
+  }
 }
 
 /** Formats the message that a problem has ended. Returns null if the type has no such message. */

@@ -3,6 +3,8 @@
  * shutdown, a leader first transfers its leadership.
  */
 
+import { withOtherAccounts } from "../diagnostics/diagnostics.ts";
+import { findOtherAccounts } from "../diagnostics/other-accounts.ts";
 import { InvariantError } from "../base/assert.ts";
 import type { Address } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
@@ -39,7 +41,7 @@ const TRANSFER_POLL_INTERVAL_MS = 5;
 
 /** The dependencies of `Shutdown`. */
 export interface ShutdownDependencies {
-  readonly options: Pick<NodeOptions, "dataDir" | "beforeStop">;
+  readonly options: Pick<NodeOptions, "dataDir" | "beforeStop" | "key">;
   readonly clock: Clock;
   readonly socket: Pick<UdpSocket, "close">;
   readonly endpoint: Pick<Endpoint, "connections" | "send" | "flush">;
@@ -134,13 +136,20 @@ export class Shutdown {
 
   #resolveIdConflict(remote: NodeHello, address: Address, keepsId: boolean): void {
     if (this.isClosed) return;
-    const { clock, description, directory, peers, emit } = this.#deps;
+    const { options, clock, description, directory, peers, emit } = this.#deps;
     const { id, userHost } = remote;
     const peer: PeerName = { id, userHost, address };
+    const own = description.hello();
+    const both = [own, remote];
+    const others = findOtherAccounts(
+      options.key,
+      both.filter(({ bootstrapRecord }) => bootstrapRecord === null),
+      both.filter(({ hasJoined }) => hasJoined),
+    ).map((hello) => ({ id, userHost: hello.userHost, address: null }));
     if (keepsId)
       return emit({
         type: "diagnostic",
-        diagnostic: { type: "duplicate id", peer },
+        diagnostic: withOtherAccounts({ type: "duplicate id", peer }, others),
         durationSeconds: 0,
       });
     const sinceMs = clock.wallMs() - remote.uptimeMs;
@@ -149,9 +158,13 @@ export class Shutdown {
       peer,
       sinceMs,
       hasOtherLog: directory.identity.member && peers.isForeign(remote),
-      replacement: judgeReplacement(description.hello(), remote),
+      replacement: judgeReplacement(own, remote),
     } as const;
-    emit({ type: "diagnostic", diagnostic, durationSeconds: 0 });
+    emit({
+      type: "diagnostic",
+      diagnostic: withOtherAccounts(diagnostic, others),
+      durationSeconds: 0,
+    });
     this.isShuttingDown = true;
     this.#notifyPeers("id in use");
     void this.close({ type: "id in use", text: `${userHost} ${address.host}` });

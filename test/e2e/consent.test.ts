@@ -134,3 +134,98 @@ describe("a node beside another account's node", () => {
     expect(fixture.formatNodeOutput()).not.toContain("cannot ask");
   });
 });
+
+describe.skipIf(process.platform === "win32")("an empty node beside a cluster of ana", () => {
+  const warning = (id: number): string =>
+    `Node ${id} \\(dan@\\S+\\) runs under another account.*--cluster NAME`;
+
+  async function startCluster(size: number, RAFT_CLUSTER = ""): Promise<ProcessFixture> {
+    const fixture = createFixture({ env: { RAFT_CLUSTER, USER: "ana" } });
+    for (let id = 1; id <= size; id++) fixture.up(id, "--size", `${size}`);
+    await fixture.ready();
+    return fixture;
+  }
+
+  /** Starts a node with a home directory of its own. */
+  function startAs(fixture: ProcessFixture, USER: string, id: number, ...flags: string[]) {
+    const XDG_STATE_HOME = `${fixture.directory}/${USER}-${id}`;
+    return fixture.start(["up", "--id", `${id}`, ...flags], { env: { USER, XDG_STATE_HOME } });
+  }
+
+  it("joins without a warning or a question if it has her account", async () => {
+    const fixture = await startCluster(3);
+    await fixture.node(3).kill();
+    for (const [action, id] of [
+      ["replace", 3],
+      ["add", 4],
+    ] as const) {
+      const node = startAs(fixture, "ANA", id);
+      await node.waitForLine(new RegExp(`members ${action} ${id}`));
+      expect(node.lines.join() + (await fixture.run(["status"])).stdout).not.toContain("account");
+      await fixture.mustRun(["members", action, `${id}`]);
+    }
+  });
+
+  it("joins without a question if the cluster has a name", async () => {
+    const fixture = await startCluster(1, "anas-group");
+    await startAs(fixture, "dan", 4).waitForLine(/members add 4/);
+    await fixture.mustRun(["members", "add", "4"]);
+  });
+
+  it("is awaited by members add, which asks once a node of another account has answered", async () => {
+    const fixture = await startCluster(1);
+    const missing = await fixture.run(["members", "add", "4", "--timeout", "1s"]);
+    expect([missing.code, missing.stderr]).toEqual([4, expect.stringContaining("not connected")]);
+    const adding = fixture.run(["members", "add", "4", "5", "--timeout", "30s"]);
+    await startAs(fixture, "ana", 4).ready();
+    startAs(fixture, "dan", 5);
+    const { code, stderr } = await adding;
+    expect(stderr).toMatch(new RegExp(`Added node 4.*${warning(5)}.* --yes`, "s"));
+    expect(code).toBe(2);
+    await waitForStatus(fixture, new RegExp(`${warning(5)}.*members add 5`));
+    await fixture.mustRun(["members", "add", "5", "--yes"]);
+    // The account is now a member's.
+    await startAs(fixture, "dan", 6).waitForLine(/members add 6/);
+    await fixture.mustRun(["members", "add", "6"]);
+  });
+
+  it("replaces a member only after a warning and a yes if it has another account", async () => {
+    const fixture = await startCluster(3);
+    const third = fixture.node(3);
+    const duplicate = startAs(fixture, "dan", 3);
+    await duplicate.exited;
+    expect(duplicate.lines.join(" ")).toMatch(new RegExp(`${warning(3)}.*an --id`));
+    await third.waitForLine(new RegExp(warning(3)));
+    await third.kill();
+    const dan = startAs(fixture, "dan", 3);
+    await dan.waitForLine(/members replace 3/);
+    const advice = new RegExp(`${warning(3)}.*members replace 3`);
+    expect(dan.lines.join(" ")).toMatch(advice);
+    await waitForStatus(fixture, advice);
+    for (const [answer, result] of [
+      ["n", /has not joined.*exit 4/],
+      ["y", /Replaced node 3.*exit 0/],
+    ] as const) {
+      const ana = openTerminal(
+        fixture,
+        "ana",
+        '"$RAFT" members replace 3 --cluster raft; echo "exit $?"',
+      );
+      await ana.waitFor(/Make node 3 \(dan@\S+\) a member.*\[y\/N\]/);
+      ana.type(`${answer}\n`);
+      await ana.waitFor(result);
+    }
+  });
+
+  it("is named before the advice to delete her data if it has another account", async () => {
+    const fixture = await startCluster(2);
+    await fixture.node(2).stop();
+    const dan = startAs(fixture, "dan", 2, "--size", "2");
+    const advice = new RegExp(`${warning(2)}.*permanently delete`);
+    for (const node of [fixture.node(1), dan]) {
+      await node.waitForLine(/permanently delete/);
+      expect(node.lines.join(" ")).toMatch(advice);
+    }
+    await waitForStatus(fixture, advice);
+  });
+});

@@ -1,5 +1,6 @@
 /** `raft restore` creates a new one-node cluster from a backup or from a stopped node's log. */
 
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import type { IpFamily } from "../../base/hosts.ts";
 import { formatList } from "../../base/lists.ts";
 import { printable } from "../../base/text.ts";
@@ -9,7 +10,7 @@ import { formatKeyLocation } from "../../diagnostics/command-suggestions.ts";
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { installedClusters } from "../../client/lookup/key-file.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
-import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { isRegularFile } from "../../base/os/file-system.ts";
 import { connectedInterfaces, describeMissingNetwork } from "../../base/os/host.ts";

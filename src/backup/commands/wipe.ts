@@ -4,6 +4,7 @@
  */
 
 import { dirname } from "node:path";
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -13,7 +14,7 @@ import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
 import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
-import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
 import { DiskFailure } from "../../base/os/disk.ts";
 import { checkAccess, listNames } from "../../base/os/file-system.ts";

@@ -4,13 +4,13 @@
  */
 
 import type { ArgDef } from "citty";
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import {
   CLUSTER_VARIABLE,
   KEY_FILE_VARIABLE,
   PEERS_VARIABLE,
-  DEFAULT_CLUSTER,
 } from "../../client/lookup/variables.ts";
 
 /** An option, declared as a citty argument. Values remain text until a command reads them. */

@@ -1,11 +1,11 @@
 /** `raft clusters` lists all clusters that respond to discovery on this network. */
 
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { formatAddress } from "../../base/hosts.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { DiscoveredCluster } from "../../client/types.ts";
 import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { labeled, shortId } from "../../diagnostics/format.ts";
-import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { customFlag, FLAGS } from "../args/options.ts";
 import { CLIENT_FLAGS, type CommandClient, withClient } from "../cluster/with-client.ts";
 import { defineRaftCommand } from "../command.ts";

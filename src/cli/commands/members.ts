@@ -2,11 +2,16 @@
  * `raft members` lists the members of the cluster, or changes one member at a time (thesis §4.1).
  */
 
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { formatAddress } from "../../base/hosts.ts";
 import { MAX_MEMBERS } from "../../base/limits.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
-import { ADD_MEMBER_TIMEOUT_MS, JOIN_STALL_TIMEOUT_MS } from "../../client/admin/members.ts";
+import {
+  ADD_MEMBER_TIMEOUT_MS,
+  JOIN_STALL_TIMEOUT_MS,
+  type JoinCheck,
+} from "../../client/admin/members.ts";
 import { RaftError, reworded } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
@@ -16,6 +21,7 @@ import { memberOf } from "../../raft/membership.ts";
 import type { Configuration, Member } from "../../raft/types.ts";
 import { customFlag, FLAGS, booleanFlag } from "../args/options.ts";
 import { parseNodeId } from "../args/values.ts";
+import { joinWithConsent } from "../cluster/join-consent.ts";
 import { earlySuggestions } from "../cluster/target.ts";
 import {
   CHANGE_TIMEOUT_TEXT,
@@ -41,6 +47,7 @@ export const membersCommand = defineRaftCommand({
     "`members promote ID` turns a learner into a voter.",
     "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
     "`members replace ID` lets a node rejoin after its data directory was lost, wiped or moved. First start the node with its old ID.",
+    "Under the default cluster name, without a key or --peers, `members add` and `members replace` ask first if the node runs under an account that no known member has.",
     "If you interrupt the command while a node catches up, the node still joins. To resume waiting, run the command again.",
   ],
   positionals: {
@@ -53,6 +60,7 @@ export const membersCommand = defineRaftCommand({
     learner: booleanFlag(
       "For `members add`: add the node as a learner, which replicates the log but does not vote until you promote it",
     ),
+    yes: FLAGS.yes,
     json: FLAGS.json,
     ...CLIENT_FLAGS,
     timeout: customFlag(
@@ -71,10 +79,14 @@ export const membersCommand = defineRaftCommand({
   },
   subcommands: [
     { usage: "list", summary: "List the members (the default)" },
-    { usage: "add ID...", summary: "Add running nodes", options: ["learner"] },
+    { usage: "add ID...", summary: "Add running nodes", options: ["learner", "yes"] },
     { usage: "promote ID", summary: "Turn a learner into a voter" },
     { usage: "remove ID", summary: "Remove a node from the cluster" },
-    { usage: "replace ID", summary: "Let a node rejoin after its data was lost, wiped or moved" },
+    {
+      usage: "replace ID",
+      summary: "Let a node rejoin after its data was lost, wiped or moved",
+      options: ["yes"],
+    },
   ],
   commonOptions: ["json", "cluster"],
   examples: [
@@ -110,13 +122,19 @@ export const membersCommand = defineRaftCommand({
     if (args.isEnabled("learner") && action !== "add")
       args.problems.push("--learner can be used only with 'members add'");
     return withClient(args, context, async (commandClient) => {
+      // Unlike for `raft up`, `--cluster raft` identifies no group: every suggested command has it.
+      const isIdentified =
+        commandClient.cluster !== DEFAULT_CLUSTER ||
+        commandClient.auth === "key" ||
+        args.text("peers") !== null;
+      const mayAsk = !isIdentified && !args.isEnabled("yes");
       for (const [position, id] of ids.entries()) {
         const before = await findMember(commandClient, action as MemberAction, id);
         const configuration = await changeMembership(
           commandClient,
           action as MemberAction,
           id,
-          args.isEnabled("learner"),
+          { learner: args.isEnabled("learner"), mayAsk },
           context,
         ).catch((error: unknown) => Promise.reject(afterAdding(ids.slice(0, position), error)));
         if (!args.isEnabled("json"))
@@ -163,12 +181,13 @@ async function findMember(
  * configuration.
  */
 async function changeMembership(
-  { client, timeoutMs, isTimeoutSpecified }: CommandClient,
+  { client, cluster, timeoutMs, isTimeoutSpecified }: CommandClient,
   action: MemberAction,
   id: NodeId,
-  learner: boolean,
-  { terminal, clock, signal }: CommandContext,
+  { learner, mayAsk }: { readonly learner: boolean; readonly mayAsk: boolean },
+  context: CommandContext,
 ): Promise<Configuration> {
+  const { terminal, clock, signal } = context;
   let firstSample: { readonly entries: number; readonly atMs: number } | null = null;
   const onJoining = (progress: JoiningDiagnostic): void => {
     const nowMs = clock.monotonicMs();
@@ -185,9 +204,10 @@ async function changeMembership(
   const options = { onProgress: onJoining, signal, ...(isTimeoutSpecified ? { timeoutMs } : {}) };
   try {
     if (action === "remove") return await client.removeMember(id);
-    if (action === "add") return await client.addMember(id, { learner, ...options });
     if (action === "promote") return await client.promoteMember(id, options);
-    return await client.replaceMember(id, options);
+    const join = (check?: JoinCheck): Promise<Configuration> =>
+      client.joinChecked(learner ? "addLearner" : action, id, options, check);
+    return await (mayAsk ? joinWithConsent(id, cluster, join, context) : join());
   } finally {
     terminal.showProgress("");
   }

@@ -1,13 +1,13 @@
 /** Finds the data directories and backups that a directory argument refers to. */
 
 import { join } from "node:path";
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { formatUnsupportedData } from "../../diagnostics/directory-errors.ts";
 import {
   absolutePath,
   type HostEnvironment,
   findStateDirectory,
 } from "../../client/lookup/paths.ts";
-import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { isDirectory, isRegularFile, listDirectories } from "../../base/os/file-system.ts";
 import { inspect } from "../../storage/offline/real-directory.ts";
 import type { CommandContext } from "../command.ts";

@@ -3,11 +3,10 @@
  * and logging meanwhile, so the question is a line of its own, and the answer is polled.
  */
 
-import type { BootstrapGroup } from "../../base/access.ts";
+import { type BootstrapGroup, DEFAULT_CLUSTER } from "../../base/access.ts";
 import { splitUserHost } from "../../base/hosts.ts";
 import { userAtHost } from "../../base/os/host.ts";
 import type { Keyboard } from "../../base/os/keyboard.ts";
-import { DEFAULT_CLUSTER } from "../../client/lookup/variables.ts";
 import { formatPeers } from "../../diagnostics/messages/bootstrap.ts";
 import type { BootstrapConsent, ConsentAnswer, NodeOptions } from "../../node/types.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";

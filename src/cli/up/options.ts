@@ -1,11 +1,12 @@
 /** Declares the options of `raft up`. */
 
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
 import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
-import { DEFAULT_CLUSTER, OFF } from "../../client/lookup/variables.ts";
+import { OFF } from "../../client/lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../base/os/host.ts";
 import {

@@ -37,7 +37,7 @@ import {
 } from "../validation.ts";
 import { collectStatus } from "../status/collect.ts";
 import { findConfirmedLeader, findLeader, leaderReport } from "./leader.ts";
-import { configurationOf, MembershipChanges } from "./members.ts";
+import { configurationOf, MembershipChanges, type JoinCheck } from "./members.ts";
 import { TimeLimits } from "../time-limits.ts";
 import { transferLeadership } from "./transfer.ts";
 
@@ -342,6 +342,20 @@ export class AdminClient {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, JOIN_OPTION_RULES);
     return this.#membership.join({ type: "replace", id, incarnation: "" }, options);
+  }
+
+  /**
+   * Adds or replaces a member, as `addMember` and `replaceMember` do, unless `check` throws.
+   *
+   * @internal
+   */
+  joinChecked(
+    type: "add" | "addLearner" | "replace",
+    id: NodeId,
+    options: JoinOptions,
+    check?: JoinCheck,
+  ): Promise<Configuration> {
+    return this.#membership.join({ type, id, incarnation: "" }, options, check);
   }
 
   /**

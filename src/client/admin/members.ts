@@ -39,6 +39,12 @@ const LEADER_REPORT_TIMEOUT_MS = 2_000;
 const JOIN_CONTINUES_ADVICE =
   "The membership change was applied, and the node continues to join in the background. It is safe to repeat the request in order to keep waiting.";
 
+/**
+ * Examines the leader's latest report before each attempt to let a node join, and throws to prevent
+ * the attempt.
+ */
+export type JoinCheck = (leader: NodeReport) => void;
+
 /** Carries out the membership changes of one client. `RaftClient.addMember` lists the errors. */
 export class MembershipChanges {
   readonly #rpc: RpcClient;
@@ -60,6 +66,7 @@ export class MembershipChanges {
   async join(
     change: MembershipChange,
     { timeoutMs, onProgress, signal }: JoinOptions,
+    check?: JoinCheck,
   ): Promise<Configuration> {
     const { id } = change;
     let deadlineMs = this.#nowMs + (timeoutMs ?? JOIN_STALL_TIMEOUT_MS);
@@ -67,6 +74,7 @@ export class MembershipChanges {
       change,
       { timeoutMs },
       this.#limits.forCall({ timeoutMs: timeoutMs ?? ADD_MEMBER_TIMEOUT_MS }),
+      check,
     ).catch((error: unknown) => this.#explainRejectedJoin(change, error));
     if (memberOf(changed, id)?.role === "learner") return changed;
     let failure: RaftError = new RaftError(
@@ -152,19 +160,30 @@ export class MembershipChanges {
     change: MembershipChange,
     options: CallOptions,
     callLimit: TimeLimit,
+    check?: JoinCheck,
   ): Promise<Configuration> {
-    const first = configurationOf(await leaderReport(this.#rpc, callLimit));
+    const report = await leaderReport(this.#rpc, callLimit);
+    const first = configurationOf(report);
+    check?.(report);
     const limit = this.#limits.forChange(options, callLimit);
     // The leader is "busy" while the node to add is not running. That must fail soon, whereas the
     // commit of an accepted change gets the longer deadline.
     const awaitsNode = "incarnation" in change && options.timeoutMs === undefined;
-    const traits = awaitsNode ? { busyDeadlineMs: this.#nowMs + ADD_MEMBER_TIMEOUT_MS } : {};
+    const busyDeadlineMs = awaitsNode ? this.#nowMs + ADD_MEMBER_TIMEOUT_MS : Infinity;
+    // A check must see a node that connects meanwhile, so this loop then makes the retries.
+    const traits = { busyDeadlineMs: check === undefined ? busyDeadlineMs : this.#nowMs };
+    const lastRetryMs = Math.min(busyDeadlineMs, limit.deadlineMs - MIN_CHANGE_RETRY_TIME_MS);
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
         const { configuration } = await this.#rpc.request(request, "leader", limit, { traits });
         return configuration ?? configurationOf(await leaderReport(this.#rpc, limit));
       } catch (error) {
+        if (check !== undefined && isRaftError(error, "BUSY") && this.#nowMs < lastRetryMs) {
+          await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
+          check(await leaderReport(this.#rpc, limit));
+          continue;
+        }
         if (rejectionOf(error)?.code !== "configuration changed") throw error;
         const current = await this.#waitForCommittedConfiguration(limit);
         // If the configuration already shows the change, an earlier attempt succeeded and its
@@ -173,6 +192,7 @@ export class MembershipChanges {
         if (callLimit.deadlineMs - this.#nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
         if (current.index === before.index) await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
         before = current;
+        check?.(await leaderReport(this.#rpc, limit));
       }
     }
   }

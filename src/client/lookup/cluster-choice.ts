@@ -1,5 +1,6 @@
 /** Chooses the cluster and its key, from what the user specified and the files on this machine. */
 
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { checkAccess, isReadable } from "../../base/os/file-system.ts";
 import { type ClusterKey, unauthenticatedKey } from "../../network/transport/key.ts";
@@ -12,7 +13,6 @@ import {
 } from "./key-file.ts";
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
-import { DEFAULT_CLUSTER } from "./variables.ts";
 
 /** The default name of a cluster that `up --local N` starts. */
 export const LOCAL_CLUSTER = "local";

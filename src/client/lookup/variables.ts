@@ -9,8 +9,6 @@ type Environment = HostEnvironment["environment"];
 
 /** The environment variable with the name of the cluster. */
 export const CLUSTER_VARIABLE = "RAFT_CLUSTER";
-/** The default name of a cluster. */
-export const DEFAULT_CLUSTER = "raft";
 /** The environment variable with the path of the key file. */
 export const KEY_FILE_VARIABLE = "RAFT_KEY_FILE";
 /** The environment variable with a comma-separated list of nodes to contact. */

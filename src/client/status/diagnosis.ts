@@ -3,6 +3,7 @@
  * library all get their diagnoses here, so they name the same cause. Performs no I/O.
  */
 
+import { DEFAULT_CLUSTER } from "../../base/access.ts";
 import type { NodeId } from "../../base/types.ts";
 import { type Diagnostic, formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
@@ -14,7 +15,6 @@ import {
   rankDiagnostics,
 } from "../../diagnostics/ranking.ts";
 import { majorityOf } from "../../raft/membership.ts";
-import { DEFAULT_CLUSTER } from "../lookup/variables.ts";
 import { diagnoseCluster } from "./diagnostics.ts";
 import { isDependable } from "./quorum.ts";
 import { DEFAULT_CALL_TIMEOUT_MS, MIN_DISCOVERY_MS } from "../timeouts.ts";

@@ -2,6 +2,7 @@
  *  leader. Performs no I/O. */
 
 import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
+import type { PeerName } from "../../diagnostics/format.ts";
 import { isJoinOnly } from "../../formats/hello.ts";
 import type { NodeReport, PeerReport } from "../../formats/status-report.ts";
 
@@ -180,4 +181,18 @@ export function hasNameConflict(reports: readonly NodeReport[]): boolean {
   return memberReports(reports).some(({ warnings }) =>
     warnings.some(({ type }) => type === "two clusters"),
   );
+}
+
+/** Returns the members that a member's report describes, including that member itself. */
+export function knownMembers(report: NodeReport): readonly PeerName[] {
+  return [report, ...report.peers.filter(({ member }) => member)];
+}
+
+/** Returns the non-members with which a node has had recent contact, the latest contact first. */
+export function runningNonMembers({ peers }: NodeReport): readonly PeerReport[] {
+  const contactMs = (peer: PeerReport): number => peer.lastContactMs ?? Infinity;
+  return peers
+    .filter((peer) => !peer.member && !peer.stopped)
+    .filter((peer) => contactMs(peer) < NON_MEMBER_CONTACT_TIMEOUT_MS)
+    .toSorted((a, b) => contactMs(a) - contactMs(b));
 }

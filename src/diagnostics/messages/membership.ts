@@ -8,6 +8,7 @@ import type { NodeId, WallMs } from "../../base/types.ts";
 import { formatHourAndMinute } from "../../base/os/clock.ts";
 import { advice, formatCount, lines, onHost, type PeerName, formatPeer } from "../format.ts";
 import type { MessageContext, MessageTable } from "../message-context.ts";
+import type { OtherAccounts } from "../other-accounts.ts";
 import { formatMachineOf, formatSaveClause, guide, wordsFor } from "../remedies.ts";
 import { formatMemberExists, memberExistsAdvice } from "../request-failures.ts";
 
@@ -61,14 +62,14 @@ export interface MemberTooOldDiagnostic {
 }
 
 /** Reports a second process that uses the node ID of a running member. */
-export interface DuplicateIdDiagnostic {
+export interface DuplicateIdDiagnostic extends OtherAccounts {
   readonly type: "duplicate id";
   /** The second process. */
   readonly peer: PeerName;
 }
 
 /** Reports that the local node is shutting down because another running node has the same ID. */
-export interface IdInUseDiagnostic {
+export interface IdInUseDiagnostic extends OtherAccounts {
   readonly type: "id in use";
   /** The node that was using the ID first. */
   readonly peer: PeerName;
@@ -81,7 +82,7 @@ export interface IdInUseDiagnostic {
 }
 
 /** Reports running nodes that have not been added to the cluster, or that have been removed. */
-export interface NonMemberDiagnostic {
+export interface NonMemberDiagnostic extends OtherAccounts {
   readonly type: "non-member";
   readonly ids: readonly NodeId[];
   /** The IDs of the cluster's current members. */
@@ -111,7 +112,7 @@ export interface StoredNode {
  * Reports nodes that cannot rejoin because the cluster has different data directories on record for
  * their IDs.
  */
-export interface DataMismatchDiagnostic {
+export interface DataMismatchDiagnostic extends OtherAccounts {
   readonly type: "data mismatch";
   readonly ids: readonly NodeId[];
   /** The time at which the cluster was bootstrapped. Null if it is not known. */
@@ -161,10 +162,10 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
       `The node cannot store new entries. Its data is intact. Stop it, replace its executable with the newer one, and start it again.`,
     ),
 
-  "duplicate id": ({ peer }) =>
+  "duplicate id": ({ peer, otherAccounts }) =>
     lines(
       `a second node with ID ${peer.id} was started ${onHost(peer)}`,
-      "Each node needs its own ID, so restart that one with a different --id. If it belongs to another group, each group must instead restart all of its nodes with its own --cluster NAME.",
+      `Each node needs its own ID, so restart that one with a different --id.${otherAccounts === undefined ? " If it belongs to another group, each group must instead restart all of its nodes with its own --cluster NAME." : ""}`,
     ),
 
   "id in use": (diagnostic, context) =>
@@ -219,7 +220,7 @@ export const MEMBERSHIP_MESSAGES: MessageTable<MembershipDiagnostic> = {
 
 // The message suggests no ID, because this node does not know all that are taken.
 function formatIdInUse(
-  { peer, sinceMs, hasOtherLog }: IdInUseDiagnostic,
+  { peer, sinceMs, hasOtherLog, otherAccounts }: IdInUseDiagnostic,
   { cluster }: MessageContext,
 ): string {
   return lines(
@@ -228,7 +229,7 @@ function formatIdInUse(
     // Another ID or cluster name would start an empty node, and leave this node's log behind.
     hasOtherLog
       ? "That node belongs to a different cluster with the same name. To continue with this node's data, stop all nodes of that cluster, and start this node again."
-      : "Start this node with an --id that no other node of yours has. If that node belongs to another group, instead restart all of your nodes with your own --cluster NAME.",
+      : `Start this node with an --id that no other node of yours has.${otherAccounts === undefined ? " If that node belongs to another group, instead restart all of your nodes with your own --cluster NAME." : ""}`,
   );
 }
 

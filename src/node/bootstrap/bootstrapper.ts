@@ -15,8 +15,10 @@ import type {
   WallMs,
   NodeIdentity,
 } from "../../base/types.ts";
-import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
+import { type Diagnostic, withOtherAccounts } from "../../diagnostics/diagnostics.ts";
 import { isNeighbor } from "../../diagnostics/discovery-problems.ts";
+import type { PeerName } from "../../diagnostics/format.ts";
+import { findOtherAccounts } from "../../diagnostics/other-accounts.ts";
 import type { Beacon } from "../../network/discovery/beacon.ts";
 import type { DiscoveredNode } from "../../network/discovery/discovered-nodes.ts";
 import type { DiscoveryReport } from "../../network/discovery/discovery.ts";
@@ -43,7 +45,7 @@ import {
   type ObservedCluster,
 } from "./bootstrap-diagnostics.ts";
 import type { InitialMember } from "./bootstrap-record.ts";
-import type { BootstrapState } from "./bootstrap-state.ts";
+import { type BootstrapState, hasLog } from "./bootstrap-state.ts";
 import {
   type KnownSuccessor,
   mergeSuccessors,
@@ -251,14 +253,14 @@ export class Bootstrapper {
     const { self, options } = this.#deps;
     const { clusterId, members } = this.#latestNotice;
     if (clusterId === null) return null;
-    const hasLog = this.#deps.core() !== undefined;
+    const hasReplica = this.#deps.core() !== undefined;
     const member = members.find(({ id }) => id === self.id);
-    if (hasLog ? this.#removalDiagnostic === null : member?.incarnation === self.incarnation)
+    if (hasReplica ? this.#removalDiagnostic === null : member?.incarnation === self.incarnation)
       return null;
     const cluster = `cluster "${options.key.cluster}"`;
     if (member !== undefined)
       return `node ${self.id} is not a member of ${cluster}, which has another data directory on record for that ID`;
-    return `node ${self.id} ${hasLog ? "was removed from" : "has not been added to"} ${cluster}`;
+    return `node ${self.id} ${hasReplica ? "was removed from" : "has not been added to"} ${cluster}`;
   }
 
   /**
@@ -410,7 +412,10 @@ export class Bootstrapper {
     if (wrongId !== null) return [wrongId];
     const self = peers.nameOf(this.#deps.self.id);
     const consent = diagnoseConsent(bootstrapState, self, this.#answer !== "cannot ask");
-    const diagnostics = [...timings, ...problems, ...consent];
+    const others = this.#otherAccounts(self, cluster);
+    const diagnostics = [...timings, ...problems, ...consent].map((diagnostic) =>
+      withOtherAccounts(diagnostic, others),
+    );
     const removal = this.#removalDiagnostic;
     // Omit the advice to replace this member if another diagnostic already explains the situation,
     // because the notice may come from a cluster that has lost its quorum.
@@ -420,6 +425,19 @@ export class Bootstrapper {
     return removal === null || (removal.type === "data mismatch" && isCovered)
       ? diagnostics
       : [...diagnostics, removal];
+  }
+
+  /** Returns the empty nodes, including this one, whose accounts are no known member's. */
+  #otherAccounts(self: PeerName, cluster: ObservedCluster | null): readonly PeerName[] {
+    const { options, bootstrapState, peers } = this.#deps;
+    const hellos = [...bootstrapState.hellos, ...bootstrapState.disconnectedMembers];
+    const empty = hellos.filter(({ bootstrapRecord }) => bootstrapRecord === null).map(nameOf);
+    const members = hellos.filter(hasLog).map(nameOf);
+    if (bootstrapState.record === null)
+      return findOtherAccounts(options.key, [self, ...empty], members);
+    // A member also remembers the accounts of the members that have stopped.
+    const remembered = cluster?.members.map(({ id }) => peers.nameOf(id)) ?? [];
+    return findOtherAccounts(options.key, empty, [self, ...members, ...remembered]);
   }
 
   #localMembers(): readonly LocalMember[] {

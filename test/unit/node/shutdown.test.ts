@@ -84,7 +84,7 @@ describe("Shutdown of a new node with a duplicate node ID", () => {
     let bootstrapRecord: BootstrapRecord | null = null;
     const local = { id: 2, incarnation: "2a", uptimeMs: 10_000 };
     const deps = stub<ShutdownDependencies>({
-      options: { dataDir: "d2" },
+      options: { dataDir: "d2", key: unauthenticatedKey("test") },
       clock: { monotonicMs: () => time.nowMs, wallMs: () => 0, after: time.after.bind(time) },
       description: { hello: () => helloOf({ ...local, bootstrapRecord }) },
       directory: { identity: { bootstrapRecord: null }, abandon: () => {} },
