@@ -104,3 +104,35 @@ describe.skipIf(noLanReason !== null)("a shared home directory without file lock
     expect(await visitor.mustRun(["log"])).toContain("one");
   });
 });
+
+describe.skipIf(noLanReason !== null)("a shared home directory with file locks", () => {
+  /** Returns a machine, and a function that runs a command line on a second one with its home. */
+  function createMachines() {
+    const [owner, visitor] = createLan(2) as [LanHost, LanHost];
+    const shared = shareHome(owner, visitor);
+    const visit = (line: string, RAFT_CLUSTER = "") =>
+      visitor.run(line.split(" "), { ...shared, env: { ...shared.env, RAFT_CLUSTER } });
+    return { owner, visitor, shared, visit };
+  }
+
+  it("selects the cluster that runs on another machine, and protects its data", async () => {
+    const { owner, visit } = createMachines();
+    await owner.up(1, "--size", "1").ready();
+    expect(await visit("send hello")).toMatchObject({ code: 0 });
+    expect((await visit("wipe all --yes")).stderr).toMatch(IN_USE);
+    expect((await visit("key new")).stderr).toContain("is running without a cluster key");
+  });
+
+  it("lets a demo get in the way only on its own machine", async () => {
+    const { owner, visitor, shared, visit } = createMachines();
+    await owner.start(["up", "--local", "1", "--cluster", "demo"]).ready();
+    const elsewhere = /is running on another machine/;
+    expect((await visit("status --timeout 2s")).stderr).toMatch(elsewhere);
+    expect((await visit("up --local 1 --cluster demo")).stderr).toMatch(elsewhere);
+    expect((await visit("wipe all --cluster demo --yes")).stderr).toMatch(IN_USE);
+    await visitor.start(["up", "--id", "1", "--size", "1"], shared).ready();
+    for (const name of ["", visitor.cluster])
+      expect(await visit("send hello", name)).toMatchObject({ code: 0 });
+    expect((await owner.run(["send", "hello"])).stderr).toContain("needs --cluster");
+  });
+});

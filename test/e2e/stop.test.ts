@@ -1,5 +1,6 @@
 /** Tests that `raft stop` and `raft recover` stop the process that they mean, and no other. */
 
+import { execFileSync } from "node:child_process";
 import { cpSync, linkSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -218,5 +219,21 @@ describe("stopNode", () => {
     controller.abort();
     await expect(stop(() => Promise.reject(error))).rejects.toBe(error);
     await fixture.mustRun(["send", "still running"]);
+  });
+});
+
+describe.skipIf(process.platform !== "linux")("raft stop beside a copy of the node's data", () => {
+  it.each([
+    ["-al", "in the working directory", (): string => "copy"],
+    ["-al", "under the name of another ID", (original: string) => join(original, "../7")],
+    ["-a", "under the name 01", (original: string) => join(original, "../01")],
+  ])("counts the node once after cp %s %s", async (flag, _, pathOf) => {
+    const fixture = await startCluster(1);
+    const original = fixture.dataDirOf(1);
+    execFileSync("cp", [flag, original, pathOf(original)], { cwd: fixture.directory });
+    await fixture.mustRun(["stop", "1"]);
+    // The copy now describes an earlier process.
+    await fixture.restart(1).ready();
+    expect(JSON.parse(await fixture.mustRun(["stop", "--json"]))).toMatchObject({ ids: [1] });
   });
 });

@@ -10,7 +10,6 @@ import { diagnoseCluster } from "../../client/status/diagnostics.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCorruption } from "../../diagnostics/directory-errors.ts";
-import { isOnAnotherMachine } from "../../diagnostics/lock-errors.ts";
 import {
   advice,
   formatDayAndTime,
@@ -217,7 +216,7 @@ function createHost(
     async withStoppedNode(node, status, change) {
       context.signal.throwIfAborted();
       const stopOptions = { commandClient, status, localNodes: [node], context };
-      if (node.lock !== null) await stopNode(node.id, false, stopOptions);
+      if (node.state === "running here") await stopNode(node.id, false, stopOptions);
       await checkNoRemoteHolder([node.directory], "recover");
       const lock = lockDataDirectory(node.directory, clock);
       try {
@@ -262,11 +261,9 @@ async function findSurvivors(
     const data = tryInspect(node.directory);
     const identity = data?.identity ?? null;
     if (data === null || identity === null || identity.bootstrapRecord === null) return [];
-    const holder = node.lock?.holder ?? null;
-    if (holder !== null && isOnAnotherMachine(holder))
-      throw nodeRunningError("recover", node, executable);
+    if (node.state === "running elsewhere") throw nodeRunningError("recover", node, executable);
     const disk = openOfflineDisk(node.directory);
-    return { node, identity, data, disk, isRunning: node.lock !== null };
+    return { node, identity, data, disk, isRunning: node.state === "running here" };
   });
   if (survivors.length === 0)
     for (const { directory } of named)

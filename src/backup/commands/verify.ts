@@ -167,14 +167,14 @@ function reportSkipped(
 
 /** Checks the files of a directory, and then its log if the files are intact and not in use. */
 async function verifyNode(node: LocalNode, context: CommandContext): Promise<Verification> {
-  const { cluster, directory, lock } = node;
+  const { cluster, directory, state } = node;
   const disk = openOfflineDisk(directory);
   const report = await runWithProgress(
-    verifyInSteps(disk, LOG_LIMITS, lock !== null),
+    verifyInSteps(disk, LOG_LIMITS, state !== "stopped"),
     (fraction) => `Checking the files: ${Math.floor(fraction * 100)}%`,
     context,
   );
-  if (!report.ok || lock !== null) return { node, report, contents: null, problems: [] };
+  if (!report.ok || state !== "stopped") return { node, report, contents: null, problems: [] };
   const missingBefore = findMissingCopies(disk);
   const missing =
     missingBefore === null ? [] : [`${formatMissingCopies(missingBefore)}\n${CATCH_UP_ADVICE}`];
@@ -223,7 +223,7 @@ function verificationJson(verification: Verification): object {
   const { node, report, contents, problems } = verification;
   return {
     directory: node.directory,
-    kind: report.isBackup ? "backup" : node.lock === null ? "stopped node" : "running node",
+    kind: report.isBackup ? "backup" : node.state === "stopped" ? "stopped node" : "running node",
     ok: isPassed(verification),
     files: report.files.map(({ file, state, entries, firstIndex, lastIndex, reason }) => ({
       file,
@@ -282,14 +282,14 @@ function formatEntryRange({ firstIndex, lastIndex, entries }: FileReport): strin
  * intact, and a conclusion with advice.
  */
 export function formatDirectoryReport(
-  { id, cluster, directory, lock }: LocalNode,
+  { id, cluster, directory, state }: LocalNode,
   report: DirectoryReport,
   executable: string,
 ): string {
   const { identity, isBackup, files, ok } = report;
-  const state = lock === null ? "" : " (running)";
-  const isKnown = lock !== null || identity !== null;
-  const name = isKnown ? `Node ${id} of cluster "${cluster}"${state}` : "Unidentified node";
+  const suffix = state === "stopped" ? "" : " (running)";
+  const isKnown = state !== "stopped" || identity !== null;
+  const name = isKnown ? `Node ${id} of cluster "${cluster}"${suffix}` : "Unidentified node";
   const heading = `${isBackup ? "Backup" : name} in ${printable(directory)}`;
   if (isNothingChecked(report))
     return `${heading}\nNothing was checked, because the node is still writing to its files. To check them, stop the node first.`;
@@ -300,12 +300,12 @@ export function formatDirectoryReport(
   for (const [status, meaning] of STATUS_LEGEND)
     if (files.some(({ state }) => state === status)) reasons.push(`  ${meaning}`);
   const intactText =
-    lock === null
+    state === "stopped"
       ? "No corruption found."
       : "No corruption found. Files that are in use were not checked.";
   const suggestions = new CommandSuggestions(executable, cluster);
   const corruptText =
-    lock === null
+    state === "stopped"
       ? formatStoppedNodeAdvice(report, suggestions)
       : formatRunningNodeAdvice(id, report, suggestions);
   return [

@@ -12,7 +12,7 @@ import type { NodeOfCluster } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount } from "../../diagnostics/format.ts";
 import { chooseOnlyCluster } from "../../client/lookup/cluster-choice.ts";
 import { forgetCustomDirectory } from "../../client/lookup/custom-directories.ts";
-import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
+import { type NodeDirectory, useOf } from "../../client/lookup/node-directories.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import { OFF } from "../../client/lookup/variables.ts";
 import { awaitedSuccessorOf } from "../../node/recovery/successors.ts";
@@ -119,7 +119,7 @@ export const wipeCommand = defineRaftCommand({
         false,
       );
     checkNoOtherCandidate(nodes, cluster, target, args, context);
-    const running = nodes.find(({ lock }) => lock !== null);
+    const running = nodes.find(({ state }) => state !== "stopped");
     if (running !== undefined) {
       const ids = filterRunningNodes(nodes, running.cluster).map(({ id }) => id);
       if (ids.length < 2) throw nodeRunningError("wipe the data", running, context.executable);
@@ -197,8 +197,8 @@ function findUnreadableNode(directory: string, fallback: NodeOfCluster): LocalNo
   if (!hasOtherNodeFile(directory)) return null;
   const identity = readLocalIdentity(directory);
   const { cluster, id } = identity ?? fallback;
-  const lock = readLockState(directory);
-  return { cluster, id, directory, origin: "path", dataDir: directory, identity, lock };
+  const use = useOf(readLockState(directory));
+  return { cluster, id, directory, origin: "path", dataDir: directory, identity, ...use };
 }
 
 /** Reports whether the inspection of a directory fails with an I/O error. */

@@ -3,6 +3,7 @@
  * that `raft status` would print first.
  */
 
+import { isOutOfReach } from "../../client/lookup/own-nodes.ts";
 import type { IpFamily } from "../../base/hosts.ts";
 import { capitalize } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -125,15 +126,20 @@ function diagnoseSilentNodes(
     wordsFor([...new Set(group.map(({ id }) => id))]);
   const subject = (group: readonly LocalNode[]): string =>
     `${wordsOf(group).nodes} ${wordsOf(group).is}`;
-  const running = nodes.filter(({ lock }) => lock !== null);
+  const running = nodes.filter(({ state }) => state === "running here");
   if (running.length > 0) {
     const message = `${subject(running)} running on this machine, but no response has arrived\nLook for the reason in the output of node ${running[0]!.id}.`;
     diagnoses.push({ type: "local node silent", message });
   }
+  const distant = nodes.filter(isOutOfReach);
+  if (distant.length > 0) {
+    const message = `${subject(distant)} running on another machine, ${distant[0]!.holder?.host}, that shares your home directory\nOnly clients on that machine can reach ${wordsOf(distant).them}. Run this command there, or name another cluster with --cluster NAME.`;
+    diagnoses.push({ type: "local node silent", message });
+  }
   // A node that never joined a bootstrapped cluster has no entries.
   const stopped = nodes.filter(
-    ({ lock, directory }) =>
-      lock === null && (tryInspect(directory)?.identity?.createdAtMs ?? null) !== null,
+    ({ state, directory }) =>
+      state === "stopped" && (tryInspect(directory)?.identity?.createdAtMs ?? null) !== null,
   );
   const [first] = stopped;
   if (first === undefined) return diagnoses;

@@ -6,14 +6,14 @@
 import { orNull } from "../../base/os/disk.ts";
 import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import { findKey } from "../../client/lookup/key-file.ts";
-import { listOwnNodes } from "../../client/lookup/own-nodes.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { CLUSTER_VARIABLE, formatVariable } from "../../client/lookup/variables.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
-import { readLocalIdentity, readLockState } from "../host/node-data.ts";
+import { readOwnNodes } from "../host/local-nodes.ts";
+import { readLocalIdentity } from "../host/node-data.ts";
 import { inheritedLock } from "./inherited-cluster.ts";
 import type { TargetOption } from "./target.ts";
 
@@ -56,8 +56,8 @@ export function checkNotMeantForDemo(
   const { machine, argv } = context;
   const implied = findImpliedName(args, machine);
   if (implied === null) return;
-  const demos = listOwnNodes(machine, () => null)
-    .filter(({ identity, directory }) => identity?.isLocal && readLockState(directory) !== null)
+  const demos = readOwnNodes(machine)
+    .filter(({ identity, state }) => identity?.isLocal && state === "running here")
     .map(({ cluster }) => cluster);
   const [demo] = demos;
   if (demo === undefined || demos.includes(implied.cluster)) return;

@@ -1,5 +1,6 @@
 /** Stops one node, for `raft stop` and `raft recover`. */
 
+import { useOf } from "../../client/lookup/node-directories.ts";
 import { splitUserHost } from "../../base/hosts.ts";
 import { userAtHost } from "../../base/os/host.ts";
 import type { NodeId } from "../../base/types.ts";
@@ -46,8 +47,8 @@ export async function stopNode(
   // Read the locks again, because a node may have restarted while the user was at a prompt.
   const candidates = localNodes
     .filter(({ id }) => id === target)
-    .map((node) => ({ ...node, lock: readLockState(node.directory) }));
-  const running = candidates.filter(({ lock }) => lock !== null);
+    .map((node) => ({ ...node, ...useOf(readLockState(node.directory)) }));
+  const running = candidates.filter(({ state }) => state === "running here");
   if (running.length > 1) throw duplicateIdError(running, kill);
   const local = running[0] ?? candidates[0];
   if (local !== undefined) await stopLocalNode(local, kill, options);
@@ -69,8 +70,8 @@ export async function stopNode(
  * because the user may mean either a superseded node or its successor.
  */
 function duplicateIdError(nodes: readonly LocalNode[], kill: boolean): CommandError {
-  const choices = nodes.map(({ directory, lock }) => {
-    const pid = lock?.holder?.pid ?? null;
+  const choices = nodes.map(({ directory, holder }) => {
+    const pid = holder?.pid ?? null;
     return pid === null
       ? `The PID of the node in ${directory} is unknown. Stop that node where you started it.`
       : advice(`To stop the node in ${directory} (PID ${pid}):`, `kill ${kill ? "-9 " : ""}${pid}`);
@@ -92,7 +93,7 @@ async function stopLocalNode(
   { commandClient: { client, target }, status, context }: StopNodeOptions,
 ): Promise<void> {
   // The node has exited since it was found, so any report under its ID is from another process.
-  if (node.lock === null) return;
+  if (node.state !== "running here") return;
   const report = findReport(node, status);
   try {
     if (report !== undefined && (await client.stopProcess(report, kill))) return;
@@ -104,7 +105,7 @@ async function stopLocalNode(
   }
   // If only the response was lost, a signal could end the process that has been started since.
   if (hasNodeExited(node)) return;
-  const suspended = kill ? null : formatSuspended(node.lock.holder);
+  const suspended = kill ? null : formatSuspended(node.holder);
   if (suspended !== null)
     throw new CommandError(
       `cannot stop node ${node.id} gracefully because it is ${suspended}`,
@@ -115,11 +116,11 @@ async function stopLocalNode(
 
 /** Returns the status report of a local node's process, or undefined if `status` has none. */
 function findReport(
-  { id, lock, directory }: LocalNode,
+  { id, holder, directory }: LocalNode,
   status: ClusterStatus | null,
 ): NodeReport | undefined {
   const reports = status?.reports.filter((report) => report.id === id) ?? [];
-  const bootId = lock?.holder?.node?.bootId;
+  const bootId = holder?.node?.bootId;
   if (bootId !== undefined) return reports.find((report) => report.bootId === bootId);
   // A node that starts on a full disk cannot record its boot ID, nor its identity if it is new. It
   // also cannot be signaled, because its PID is unknown.

@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import type { NodeId } from "../../base/types.ts";
-import { formatSuspended, isOnAnotherMachine } from "../../diagnostics/lock-errors.ts";
+import { formatSuspended } from "../../diagnostics/lock-errors.ts";
 import type { NodeDirectory } from "../../client/lookup/node-directories.ts";
 import {
   type DirectoryReader,
@@ -10,6 +10,7 @@ import {
   type LocalNode,
   scanNodes,
   withDistinctDirectories,
+  withoutLinkedCopies,
 } from "../../client/lookup/node-scan.ts";
 import { listOwnNodes } from "../../client/lookup/own-nodes.ts";
 import {
@@ -54,7 +55,8 @@ export function listDefaultNodes(machine: HostEnvironment): readonly LocalNode[]
         : !services.some((service) => isSameFile(service.directory, directory)),
     )
     .filter(
-      ({ lock, directory }) => lock !== null || orNull(() => hasNoNodeData(directory)) !== true,
+      ({ state, directory }) =>
+        state !== "stopped" || orNull(() => hasNoNodeData(directory)) !== true,
     );
 }
 
@@ -95,11 +97,11 @@ export function findLocalNodes(
   const defaultNodes = listDefaultNodes(machine);
   const paths = [...listNearbyDirectories(machine), ...reportedDirectories];
   const others = scanNodes(machine, [...paths.map((path) => ({ path })), "record"], READER).filter(
-    ({ identity, lock, directory }) =>
-      identity !== null && (lock !== null || isOriginal(directory)),
+    ({ identity, state, directory }) =>
+      identity !== null && (state !== "stopped" || isOriginal(directory)),
   );
   const known = defaultNodes.map(({ directory }) => directory);
-  return [...defaultNodes, ...withDistinctDirectories(others, known)];
+  return withoutLinkedCopies([...defaultNodes, ...withDistinctDirectories(others, known)]);
 }
 
 /** Returns the working directory, its subdirectories, and theirs that are named like a node ID. */
@@ -140,12 +142,7 @@ export function filterRunningNodes(
   nodes: readonly LocalNode[],
   cluster: string,
 ): readonly LocalNode[] {
-  return nodes.filter(
-    ({ lock, cluster: nodeCluster }) =>
-      nodeCluster === cluster &&
-      lock !== null &&
-      (lock.holder === null || !isOnAnotherMachine(lock.holder)),
-  );
+  return nodes.filter((node) => node.cluster === cluster && node.state === "running here");
 }
 
 /**
@@ -157,8 +154,8 @@ export function describeSuspendedNodes(
   cluster: string,
 ): ReadonlyMap<NodeId, string> {
   const found = new Map<NodeId, string>();
-  for (const node of nodes) {
-    const text = node.cluster === cluster ? formatSuspended(node.lock?.holder ?? null) : null;
+  for (const node of filterRunningNodes(nodes, cluster)) {
+    const text = formatSuspended(node.holder);
     if (text !== null) found.set(node.id, text);
   }
   return found;

@@ -2,7 +2,7 @@
 
 import type { NodeId } from "../../base/types.ts";
 import type { NodeOfCluster } from "../../diagnostics/directory-errors.ts";
-import type { LockState } from "../../client/lookup/node-directories.ts";
+import { type LockState, useOf } from "../../client/lookup/node-directories.ts";
 import type { LocalNode } from "../../client/lookup/node-scan.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { openRealDisk } from "../../base/os/real-disk.ts";
@@ -32,7 +32,7 @@ export function readLocalNode(directory: string, fallback: NodeOfCluster): Local
     origin: "path",
     dataDir: directory,
     identity: data.identity,
-    lock,
+    ...useOf(lock),
   };
 }
 

@@ -29,10 +29,10 @@ export function directoryInUseError(
   executable: string,
   { cluster, id }: NodeOfCluster = node,
 ): CommandError {
-  const { directory: path, lock } = node;
+  const { directory: path, holder } = node;
   const suggestions = new CommandSuggestions(executable, cluster);
   return new CommandError(
-    formatDirectoryLocked(lock?.holder ?? null, { path, cluster, id, suggestions }, node),
+    formatDirectoryLocked(holder, { path, cluster, id, suggestions }, node),
     EXIT.rejected,
   );
 }
@@ -47,15 +47,12 @@ export function nodeRunningError(
   node: LocalNode,
   executable: string,
 ): CommandError {
-  const { directory: path, lock, cluster, id } = node;
+  const { directory: path, holder, cluster, id } = node;
   const subject = {
     path,
     cluster,
     id,
     suggestions: new CommandSuggestions(executable, cluster),
   };
-  return new CommandError(
-    formatDirectoryLocked(lock?.holder ?? null, subject, node, action),
-    EXIT.rejected,
-  );
+  return new CommandError(formatDirectoryLocked(holder, subject, node, action), EXIT.rejected);
 }

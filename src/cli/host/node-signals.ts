@@ -61,9 +61,9 @@ export async function waitForNodeExit(
   return false;
 }
 
-/** Reports whether the process that `lock` describes has released the node's data directory. */
-export function hasNodeExited({ lock, directory }: LocalNode): boolean {
+/** Reports whether the process that `holder` describes has released the node's data directory. */
+export function hasNodeExited({ holder, directory }: LocalNode): boolean {
   const now = readLockState(directory);
   // A new holder also means that the node has exited, because a service manager may restart it.
-  return now === null || (now.holder !== null && now.holder.sinceMs !== lock?.holder?.sinceMs);
+  return now === null || (now.holder !== null && now.holder.sinceMs !== holder?.sinceMs);
 }

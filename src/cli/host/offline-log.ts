@@ -64,7 +64,7 @@ export function openOfflineLog(
       false,
     );
   }
-  if (node.lock !== null)
+  if (node.state !== "stopped")
     throw nodeRunningError(`read the log files in ${node.directory}`, node, context.executable);
   const { directory } = node;
   const log = withCorruptionReport(directory, () =>

@@ -32,7 +32,7 @@ export async function checkNoHiddenMember(
   if ((readLocalIdentity(dataDirectory)?.bootstrapRecord ?? null) !== null) return;
   const { machine } = context;
   const candidates = findNodesOfBothUsers(machine)
-    .filter((node) => node.cluster === cluster && node.lock === null)
+    .filter((node) => node.cluster === cluster && node.state === "stopped")
     .filter(({ identity }) => identity?.member === true)
     // A service sees the standard directory of another service, but not the target of a link.
     .filter(({ directory }) => serviceNameOf(realPath(directory) ?? directory) === null)

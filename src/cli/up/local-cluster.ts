@@ -8,6 +8,7 @@
 import type { ChildProcess } from "node:child_process";
 import { dirname } from "node:path";
 import { createInterface } from "node:readline";
+import { useOf } from "../../client/lookup/node-directories.ts";
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
 import { advice } from "../../diagnostics/format.ts";
@@ -16,7 +17,7 @@ import { DETACHED_VARIABLE } from "../../base/os/signals.ts";
 import type { ServiceReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, type ExitCode } from "../exit-codes.ts";
-import { readInitialVoters } from "../host/node-data.ts";
+import { readInitialVoters, readLockState } from "../host/node-data.ts";
 import { EVENT_LEVELS } from "../output/log-events.ts";
 import { type Logger, textOf } from "../output/logger.ts";
 import { KeyWatcher } from "./key-watcher.ts";
@@ -52,6 +53,7 @@ export async function runLocalCluster(
   const { signal, clock } = context;
   const { nodes, suggestions, logLevel } = settings;
   const [{ key }] = nodes;
+  checkNotRunningElsewhere(settings);
   checkClusterSize(settings);
   const processes = new NodeProcesses(nodes, context, log);
   if (processes.listNodes().every(({ isRunning }) => isRunning)) {
@@ -105,6 +107,20 @@ export async function runLocalCluster(
   if (failureCode === undefined || signal.aborted) return 0;
   // The error message is empty because the failed node has already logged the cause.
   throw new CommandError("", failureCode);
+}
+
+/** Refuses a demo whose data another machine is using, through a shared home directory. */
+function checkNotRunningElsewhere({ nodes }: UpSettings): void {
+  for (const { dataDir, key, hasCustomDataDir } of nodes) {
+    const { state, holder } = useOf(readLockState(dataDir));
+    if (state !== "running elsewhere") continue;
+    const directory = hasCustomDataDir ? ", and another directory with --data-dir DIR" : "";
+    throw new CommandError(
+      `cluster "${key.cluster}" is running on another machine, ${holder?.host}, that shares its data directory\n` +
+        `Use it or stop it there. To start a second cluster here, choose another name with --cluster NAME${directory}.`,
+      8,
+    );
+  }
 }
 
 /**

@@ -216,7 +216,7 @@ async function findStoppedNodes(
   const isDemoRunning = filterRunningNodes(all, LOCAL_CLUSTER).length > 0;
   const unlocked = all
     .filter((node) => node.cluster !== LOCAL_CLUSTER || (isDemoRunning && node.id === id))
-    .filter(({ lock, directory }) => lock === null && readInitialVoters(directory) !== null);
+    .filter(({ state, directory }) => state === "stopped" && readInitialVoters(directory) !== null);
   const holders = await Promise.all(unlocked.map(({ directory }) => findRemoteHolder(directory)));
   const rank = (node: LocalNode): number =>
     node.id === id ? 0 : node.cluster === key.cluster ? 1 : 2;
@@ -230,7 +230,8 @@ function mayMeanLocalCluster(
 ): boolean {
   if (key.cluster === LOCAL_CLUSTER || readLocalIdentity(dataDir) !== null) return false;
   return findLocalNodes(machine)
-    .filter((node) => node.cluster === LOCAL_CLUSTER && (node.id === id || node.lock !== null))
+    .filter((node) => node.cluster === LOCAL_CLUSTER)
+    .filter((node) => node.state === "running here" || (node.state === "stopped" && node.id === id))
     .some(({ directory }) => readInitialVoters(directory) !== null);
 }
 

@@ -14,6 +14,7 @@ import {
   hasLocalPid,
   type LockHolder,
   readStoredHolder,
+  isOnAnotherMachine,
 } from "../../storage/directory/lock-holder.ts";
 
 /** The data directory of a node, which may or may not be running. */
@@ -27,6 +28,25 @@ export interface NodeDirectory {
  * A held lock on a data directory. `holder` is null if the process has not recorded its identity.
  */
 export type LockState = { readonly holder: LockHolder | null };
+
+/** Whether a process uses a data directory, and where. */
+export interface DirectoryUse {
+  /**
+   * "running elsewhere" means another machine that shares the directory, as with a network home
+   * directory. A guard that protects the data must treat it like "running here".
+   */
+  readonly state: "stopped" | "running here" | "running elsewhere";
+  /** The process. Null if the node is stopped, or if the process has not recorded its identity. */
+  readonly holder: LockHolder | null;
+}
+
+/** Returns the use of a directory that has this lock. A lock of null means that it is free. */
+export function useOf(lock: LockState | null): DirectoryUse {
+  if (lock === null) return { state: "stopped", holder: null };
+  const { holder } = lock;
+  const isElsewhere = holder !== null && isOnAnotherMachine(holder);
+  return { state: isElsewhere ? "running elsewhere" : "running here", holder };
+}
 
 /**
  * Returns the lock of a data directory if the process that last took it still exists on this

@@ -3,12 +3,20 @@
  * and differ in the places that they search and in how they filter the result.
  */
 
+import { join } from "node:path";
 import { isClusterName, MAX_NODE_ID } from "../../base/limits.ts";
 import { parseInteger } from "../../base/parse.ts";
 import { isSameFile, listDirectories } from "../../base/os/file-system.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
+import { LOCK_FILE } from "../../storage/directory/lock-holder.ts";
 import { listRecords } from "./custom-directories.ts";
-import { type LockState, type NodeDirectory, readStoredIdentity } from "./node-directories.ts";
+import {
+  type LockState,
+  type NodeDirectory,
+  readStoredIdentity,
+  type DirectoryUse,
+  useOf,
+} from "./node-directories.ts";
 import {
   findStateDirectory,
   type HostEnvironment,
@@ -31,14 +39,12 @@ export type Origin = "user" | "service" | "record" | "path";
 export type ScanSource = Exclude<Origin, "path"> | { readonly path: string };
 
 /** A node whose data directory is on this machine, as it was when it was found. */
-export interface LocalNode extends NodeDirectory {
+export interface LocalNode extends NodeDirectory, DirectoryUse {
   readonly origin: Origin;
   /** The value of `--data-dir` that selects the node, or null if the node needs none. */
   readonly dataDir: string | null;
   /** The content of the identity file, or null if it is unreadable or has not been written yet. */
   readonly identity: Identity | null;
-  /** The state of the directory's lock, or null if no process is using the directory. */
-  readonly lock: LockState | null;
 }
 
 /** The functions that read a directory for a scan. Those of the commands do not run on Node.js. */
@@ -63,9 +69,9 @@ export function scanNodes(
     identity: Identity | null,
   ): LocalNode => {
     const dataDir = origin === "user" ? null : directory;
-    return { cluster, id, directory, origin, dataDir, identity, lock: readLock(directory) };
+    return { cluster, id, directory, origin, dataDir, identity, ...useOf(readLock(directory)) };
   };
-  return sources.flatMap((source) => {
+  const nodes = sources.flatMap((source) => {
     if (typeof source === "string")
       return listNodeDirectories(machine, source).map((node) =>
         nodeAt(node, source, readIdentity(node.directory)),
@@ -73,6 +79,29 @@ export function scanNodes(
     const directory = source.path;
     const identity = readIdentity(directory);
     return identity === null ? [] : nodeAt({ ...identity, directory }, "path", identity);
+  });
+  return withoutLinkedCopies(nodes);
+}
+
+/**
+ * Omits the directories that only seem to have a running node, because their lock file is a hard
+ * link to that of another directory, as after `cp -al`.
+ */
+export function withoutLinkedCopies(nodes: readonly LocalNode[]): readonly LocalNode[] {
+  const lockFile = ({ directory }: LocalNode): string => join(directory, LOCK_FILE);
+  const isInOwnPlace = ({ origin, cluster, id, identity }: LocalNode): boolean =>
+    origin !== "path" && identity?.cluster === cluster && identity.id === id;
+  // The original comes first. After a restart of the node, a copy names the earlier process.
+  const running = nodes
+    .filter(({ state }) => state !== "stopped")
+    .toSorted(
+      (a, b) =>
+        (b.holder?.sinceMs ?? 0) - (a.holder?.sinceMs ?? 0) ||
+        Number(isInOwnPlace(b)) - Number(isInOwnPlace(a)),
+    );
+  return nodes.filter((node) => {
+    const original = running.find((other) => isSameFile(lockFile(other), lockFile(node)));
+    return original === undefined || isSameFile(original.directory, node.directory);
   });
 }
 
@@ -97,7 +126,8 @@ export function listNodeDirectories(
       listDirectories(path.join(parent, cluster), isService)
         .flatMap((name) => {
           const id = parseInteger(name, "a node ID", 1, MAX_NODE_ID);
-          return id.ok ? [id.value] : [];
+          // A copy named "01" is not the directory of node 1.
+          return id.ok && name === String(id.value) ? [id.value] : [];
         })
         .toSorted((a, b) => a - b)
         .map((id) => ({ cluster, id, directory: path.join(parent, cluster, String(id)) })),

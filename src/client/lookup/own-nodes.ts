@@ -5,7 +5,7 @@
  */
 
 import { join } from "node:path";
-import { type Address, parseAddress } from "../../base/hosts.ts";
+import { type Address, parseAddress, isLoopback } from "../../base/hosts.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 import { isReadable } from "../../base/os/file-system.ts";
 import { logIdOf } from "../../formats/cluster-id.ts";
@@ -22,15 +22,15 @@ export function listOwnNodes(
 ): readonly LocalNode[] {
   const reader = { readIdentity: readStoredIdentity, readLock };
   return scanNodes(machine, ["user", "service", "record"], reader).filter(
-    ({ lock, directory }) => lock !== null || isReadable(join(directory, IDENTITY_FILE)),
+    ({ state, directory }) => state !== "stopped" || isReadable(join(directory, IDENTITY_FILE)),
   );
 }
 
 /**
- * Returns the names of the clusters that the user may mean: those of the running nodes or, if none
- * runs, those of the stopped nodes together with `alternatives`. A stopped node of the demo, or
- * one that has never been part of a cluster, counts only if it was used last and there are no
- * alternatives.
+ * Returns the names of the clusters that the user may mean: those of the nodes that run on this
+ * machine, or else of those that run on others, or else of the stopped nodes together with
+ * `alternatives`. A stopped node of the demo, or one that has never been part of a cluster, counts
+ * only if it was used last and there are no alternatives. A demo on another machine comes last.
  *
  * @param alternatives - Clusters that this machine uses otherwise, for example through a service.
  */
@@ -38,14 +38,25 @@ export function candidateClusters(
   nodes: readonly LocalNode[],
   alternatives: readonly string[],
 ): readonly string[] {
-  const running = nodes.filter(({ lock }) => lock !== null);
-  if (running.length > 0) return running.map(({ cluster }) => cluster);
+  const reachable = nodes.filter((node) => !isOutOfReach(node));
+  for (const wanted of ["running here", "running elsewhere"] as const) {
+    const running = reachable.filter(({ state }) => state === wanted);
+    if (running.length > 0) return running.map(({ cluster }) => cluster);
+  }
   const lastUsedMs = ({ identity }: LocalNode): number => identity?.lastUsedMs ?? 0;
-  const [latest] = nodes.toSorted((a, b) => lastUsedMs(b) - lastUsedMs(a));
-  const stopped = nodes.filter(
+  const [latest] = reachable.toSorted((a, b) => lastUsedMs(b) - lastUsedMs(a));
+  const stopped = reachable.filter(
     (node) => !isDemoOrUnused(node) || (node === latest && alternatives.length === 0),
   );
-  return [...stopped.map(({ cluster }) => cluster), ...alternatives];
+  const names = [...stopped.map(({ cluster }) => cluster), ...alternatives];
+  return names.length > 0 ? names : nodes.map(({ cluster }) => cluster);
+}
+
+/** Reports whether a node runs on another machine and listens only on loopback, as a demo does. */
+export function isOutOfReach({ state, holder, identity }: LocalNode): boolean {
+  if (state !== "running elsewhere") return false;
+  const address = parseAddress(holder?.address ?? "");
+  return address === null ? identity?.isLocal === true : isLoopback(address.host);
 }
 
 /** Reports whether a node belongs to `raft up --local`, or has never been part of a cluster. */
@@ -56,7 +67,7 @@ export function isDemoOrUnused({ cluster, identity }: LocalNode): boolean {
 /** Returns the IDs of the nodes of `cluster` that are running, or have been part of a cluster. */
 export function ownNodeIds(nodes: readonly LocalNode[], cluster: string): readonly NodeId[] {
   const used = nodes.filter(
-    (node) => node.lock !== null || node.identity?.bootstrapRecord !== null,
+    (node) => node.state !== "stopped" || node.identity?.bootstrapRecord !== null,
   );
   return [...new Set(used.flatMap((node) => (node.cluster === cluster ? node.id : [])))];
 }
@@ -68,7 +79,7 @@ export function ownNodeIds(nodes: readonly LocalNode[], cluster: string): readon
  */
 export function ownLogIds(nodes: readonly LocalNode[], cluster: string): readonly ClusterId[] {
   const named = nodes.filter((node) => node.cluster === cluster);
-  const running = named.filter(({ lock }) => lock !== null);
+  const running = named.filter(({ state }) => state !== "stopped");
   const identities = (running.length > 0 ? running : named).flatMap(
     ({ identity }) => identity ?? [],
   );

@@ -1,5 +1,6 @@
 /** `raft key`: manages the cluster key, and the client keys and certificates derived from it. */
 
+import { type LocalNode } from "../../client/lookup/node-scan.ts";
 import { formatList, formatNodes } from "../../base/lists.ts";
 import {
   type CommandSuggestions,
@@ -19,7 +20,7 @@ import {
   serviceKeyPath,
   defaultKeyPaths,
 } from "../../client/lookup/key-file.ts";
-import { candidateClusters, isDemoOrUnused } from "../../client/lookup/own-nodes.ts";
+import { candidateClusters, isDemoOrUnused, isOutOfReach } from "../../client/lookup/own-nodes.ts";
 import { absolutePath, type HostEnvironment, platformPath } from "../../client/lookup/paths.ts";
 import { DiskFailure } from "../../base/os/disk.ts";
 import { systemEntropy } from "../../base/os/entropy.ts";
@@ -153,7 +154,10 @@ export const keyCommand = defineRaftCommand({
     const specifiedPath = args.text("key-file");
     const findActiveKey = (): FoundKey | null =>
       findClusterKey({ specifiedCluster, specifiedPath, listCandidates: () => [] }, machine).found;
-    const running = findLocalNodes(machine).filter(({ lock }) => lock !== null);
+    // The key also affects commands for the nodes of other machines that share this home directory.
+    const running = findLocalNodes(machine).filter(
+      (node) => node.state !== "stopped" && !isOutOfReach(node),
+    );
     // Find the cluster names that this machine's nodes use, even if they are stopped. Commands
     // prefer the name in a key file, so a key for another name would direct them away from these
     // nodes.
@@ -177,15 +181,7 @@ export const keyCommand = defineRaftCommand({
     // and no other key is in use.
     const becomesActive = specifiedPath === null && findActiveKey() === null;
     if (becomesActive && running.length > 0 && !args.isEnabled("yes")) {
-      const nodes = formatList(
-        [...Map.groupBy(running, (node) => node.cluster)].map(
-          ([name, group]) => `${formatNodes(group.map(({ id }) => id))} of cluster "${name}"`,
-        ),
-      );
-      const warning = advice(
-        `${nodes} ${running.length === 1 ? "is" : "are"} running on this machine without a cluster key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a cluster key while they keep running:`,
-        `${executable} key rotate --cluster ${cluster}`,
-      );
+      const warning = formatKeylessNodes(running, cluster, executable);
       terminal.printMessage(labeled("warning", warning));
       if (
         !(await confirmAction(
@@ -399,4 +395,22 @@ async function showKey(
 function formatFingerprint(key: ClusterKey): string {
   const scope = key.node === null ? ", client key (no administration)" : "";
   return `fingerprint ${fingerprintOf(key)}${scope}`;
+}
+
+/** Warns that a new key would keep commands from the `running` nodes. */
+function formatKeylessNodes(
+  running: readonly LocalNode[],
+  cluster: string,
+  executable: string,
+): string {
+  const nodes = formatList(
+    [...Map.groupBy(running, (node) => node.cluster)].map(
+      ([name, group]) => `${formatNodes(group.map(({ id }) => id))} of cluster "${name}"`,
+    ),
+  );
+  const place = running.every(({ state }) => state === "running here") ? " on this machine" : "";
+  return advice(
+    `${nodes} ${running.length === 1 ? "is" : "are"} running${place} without a cluster key\nOnce the key exists, raft commands will use it and can no longer reach nodes that run without it. Stop those nodes first, or add a cluster key while they keep running:`,
+    `${executable} key rotate --cluster ${cluster}`,
+  );
 }

@@ -23,6 +23,8 @@ import { orNull } from "../../base/os/disk.ts";
 import { readSmallFile } from "../../base/os/file-system.ts";
 import { machineBootId } from "../../base/os/host.ts";
 
+/** The name of the file that the holder locks. */
+export const LOCK_FILE = "lock";
 /** The name of the file that describes the holder. */
 export const HOLDER_FILE = "lock.holder";
 
@@ -70,4 +72,12 @@ export function hasLocalPid(holder: LockHolder): boolean {
   if (process.platform === "linux") return isSameBoot && holder.host === hostname();
   // The host name of a Mac changes with its network, so it counts only if there is no boot ID.
   return holder.machineBootId === null ? holder.host === hostname() : isSameBoot;
+}
+
+/**
+ * Reports whether the process that locked a data directory runs on another machine that shares the
+ * directory.
+ */
+export function isOnAnotherMachine({ machineBootId: holderBootId }: LockHolder): boolean {
+  return holderBootId !== null && holderBootId !== machineBootId();
 }

@@ -29,9 +29,9 @@ import {
   holderFields,
   type LockHolder,
   readStoredHolder,
+  LOCK_FILE,
 } from "./lock-holder.ts";
 
-const LOCK_FILE = "lock";
 /** The lock file stays empty, except that SQLite writes one byte to it on a FAT disk of macOS. */
 const MAX_LOCK_FILE_BYTES = 1;
 

@@ -35,7 +35,7 @@ describe("raft verify", () => {
     dataDir: null,
     identity: null,
   } as const;
-  const running = { ...node, lock: { holder: null } };
+  const running = { ...node, state: "running here" as const, holder: null };
   const failedReport = { identity: null, isBackup: false, problem: null, ok: false };
 
   it("suggests stopping a running node whose identity file is corrupt", () => {
@@ -68,7 +68,7 @@ describe("raft verify", () => {
     const text = (files: readonly FileReport[], hasIdentity = false): string => {
       const identity = hasIdentity ? { ...FRESH_IDENTITY, id: 2, cluster: "g4" } : null;
       return formatDirectoryReport(
-        { ...node, lock: null },
+        { ...node, state: "stopped", holder: null },
         { ...failedReport, identity, files },
         "./raft",
       );

@@ -97,7 +97,8 @@ describe("raft wipe", () => {
       origin: "user",
       dataDir: null,
       identity: null,
-      lock: null,
+      state: "stopped" as const,
+      holder: null,
     } as const;
     const node = (cluster: string, id: number) => ({ cluster, id, ...location });
     const labNodes = [node("lab", 1), node("lab", 2)];

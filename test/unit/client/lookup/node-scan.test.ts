@@ -36,7 +36,7 @@ describe("scanNodes", () => {
       { origin: "user", directory: user, dataDir: null, identity: { id: 1 } },
       { origin: "service", directory: service, dataDir: service, identity: { id: 2 } },
       { origin: "record", directory: recorded, dataDir: recorded, identity: { id: 3 } },
-      { origin: "path", directory: path, dataDir: path, id: 4, lock: { holder: null } },
+      { origin: "path", directory: path, dataDir: path, id: 4, state: "running here" },
     ]);
     expect(scan("user", "service").map(({ id }) => id)).toEqual([1, 2]);
   });
