@@ -34,6 +34,7 @@ describe.each(["the key file", "the environment variable"])("if %s names a clust
     // The name is now the demo's, so no other cluster is at risk.
     await fixture.mustRun(["send", "hello"]);
     await demo.stop();
+    expect(demo.lines.join()).not.toContain("RaftClient");
     await expectAdvice([], cluster);
   });
 
@@ -43,6 +44,7 @@ describe.each(["the key file", "the environment variable"])("if %s names a clust
     const [real, name] = [["--cluster", fixture.cluster], `${fixture.cluster}-demo`];
     const demo = fixture.start(["up", "--local", "1", "--cluster", name]);
     await demo.ready();
+    await demo.waitForLine(new RegExp(`RaftClient\\.connect\\(\\{ cluster: "${name}" \\}\\)`));
     const refusal = new RegExp(`needs --cluster[^]*${source}[^]* --cluster ${name}\\b`);
     for (const line of [
       ...["stop leader --kill", "send x", "kv put a b", "wipe all --yes", "retention 1GB --yes"],
@@ -66,5 +68,15 @@ describe.each(["the key file", "the environment variable"])("if %s names a clust
     await demo.stop();
     await fixture.mustRun(["send", "after"]);
     expect(await fixture.mustRun(["log", "--raw"])).toBe("nested\nafter\n");
+  });
+});
+
+describe("the ready message of a demo", () => {
+  it("names a key file that a program would not find", async () => {
+    const fixture = createFixture();
+    const flags = ["--cluster", fixture.cluster, "--key-file", "demo.key"];
+    await fixture.mustRun(["key", "new", ...flags]);
+    const demo = fixture.start(["up", "--local", "1", ...flags]);
+    await demo.waitForLine(/RaftClient\.connect\(\{ cluster: "\S+", keyFile: "\S+demo\.key" \}\)/);
   });
 });

@@ -308,7 +308,7 @@ describe.each(RUNTIMES)("a program that uses the npm package on %s", (runtime) =
     const fixture = createFixture();
     await fixture.bootstrap(3);
     const [example = ""] = samplesInDocument(readDocument("src/docs/library.md"));
-    project.write("guide", { "hello.ts": example });
+    project.write("guide", { "hello.ts": example.replace('{ cluster: "local" }', "") });
     // On another discovery port, the program can only use the addresses that the nodes have saved.
     const RAFT_MULTICAST_PORT = String(createFixture().multicastPort);
     const env = { ...fixture.env, RAFT_CLUSTER: "", RAFT_MULTICAST_PORT };
@@ -534,7 +534,7 @@ describe("the key-value store", () => {
     const fixture = createFixture();
     await fixture.bootstrap(1);
     const [example = ""] = samplesInDocument(readDocument("src/docs/kv.md"));
-    const patient = example.replace("connect()", "connect({ timeoutMs: 30_000 })");
+    const patient = example.replace('cluster: "local"', "timeoutMs: 30_000");
     project.write("guide", { "store.ts": patient });
     const program = project.start("node", ["guide/store.ts"], fixture.env);
     expect(await outputOf(program)).toBe("red\nworkers/ana ready");

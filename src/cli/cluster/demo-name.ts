@@ -4,18 +4,25 @@
  */
 
 import { orNull } from "../../base/os/disk.ts";
-import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { LOCAL_CLUSTER, findClusterKey } from "../../client/lookup/cluster-choice.ts";
 import { findKey } from "../../client/lookup/key-file.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
-import { CLUSTER_VARIABLE, formatVariable } from "../../client/lookup/variables.ts";
+import {
+  CLUSTER_VARIABLE,
+  formatVariable,
+  isOffValue,
+  KEY_FILE_VARIABLE,
+  readVariable,
+} from "../../client/lookup/variables.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { type CommandContext, formatRetryCommand } from "../command.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 import { readOwnNodes } from "../host/local-nodes.ts";
 import { readLocalIdentity } from "../host/node-data.ts";
+import type { Logger } from "../output/logger.ts";
 import { inheritedLock } from "./inherited-cluster.ts";
-import type { TargetOption } from "./target.ts";
+import { type TargetOption, type ClusterTarget, listOwnClusters } from "./target.ts";
 
 /**
  * Refuses to start a demo under a name from a key file or a variable, because the demo would
@@ -71,6 +78,50 @@ export function checkNotMeantForDemo(
     ),
   );
   throw new CommandError(message, argv[0] === "lock" ? EXIT.lockFailed : EXIT.rejected);
+}
+
+/**
+ * Returns a logger that adds to the ready message of a demo which options a program needs to reach
+ * it. Without them, the program may change a real cluster.
+ */
+export function withProgramOptions(
+  log: Logger,
+  demo: Pick<ClusterTarget, "cluster" | "keyPath">,
+  machine: HostEnvironment,
+): Logger {
+  return (record) => {
+    const options = record.event === "node.ready" ? findProgramOptions(demo, machine) : null;
+    if (options === null) return log(record);
+    const needs = advice(
+      "A program does not find this demo by itself, and may use another cluster. It needs:",
+      `RaftClient.connect({ ${options} })`,
+    );
+    log({ ...record, message: `${record.message}\n${needs}` });
+  };
+}
+
+/** Returns the source text of the options of `connect` for a demo, or null if it needs none. */
+function findProgramOptions(
+  { cluster, keyPath }: Pick<ClusterTarget, "cluster" | "keyPath">,
+  machine: HostEnvironment,
+): string | null {
+  const read = (variable: string): string | null => {
+    const text = readVariable(machine.environment, variable);
+    return text === "" || isOffValue(variable, text) ? null : text;
+  };
+  const search = {
+    specifiedCluster: read(CLUSTER_VARIABLE),
+    specifiedPath: read(KEY_FILE_VARIABLE),
+    listCandidates: () => listOwnClusters(machine),
+  };
+  const chosen = orNull(() => findClusterKey(search, machine));
+  const named = orNull(() => findClusterKey({ ...search, specifiedCluster: cluster }, machine));
+  const name = `cluster: "${cluster}"`;
+  if (named === null || (named.found?.path ?? null) !== keyPath)
+    return keyPath === null
+      ? `key: unauthenticatedKey("${cluster}")`
+      : `${name}, keyFile: ${JSON.stringify(keyPath)}`;
+  return chosen?.cluster === cluster ? null : name;
 }
 
 /** Returns the name that applies without `--cluster`, and its origin. Null if there is none. */

@@ -53,7 +53,7 @@ function formatBalances(state: Bank): string {
   return [...state.balances].map(([account, balance]) => `${account} ${balance}`).join(", ");
 }
 
-await using client = await RaftClient.connect();
+await using client = await RaftClient.connect({ cluster: "local" });
 const bank = await client.replicate("bank", definition);
 
 async function execute(line: string): Promise<string> {

@@ -2,7 +2,7 @@
 
 import { RaftClient } from "raft-lan";
 
-await using client = await RaftClient.connect();
+await using client = await RaftClient.connect({ cluster: "local" });
 const counter = await client.replicate("counter", {
   initial: () => ({ value: 0 }),
   apply: (state, amount: number) => (state.value += amount),

@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline";
 import { isRaftError, RaftClient } from "raft-lan";
 
-await using client = await RaftClient.connect();
+await using client = await RaftClient.connect({ cluster: "local" });
 const counter = await client.replicate("counter", {
   initial: () => ({ value: 0 }),
   apply: (state, amount: number) => (state.value += amount),

@@ -20,7 +20,7 @@ const right: StateMachine<Lottery, number, number> = {
   apply: (state, ticket) => (state.winner = ticket),
 };
 
-await using client = await RaftClient.connect();
+await using client = await RaftClient.connect({ cluster: "local" });
 
 /** Starts two replicas, proposes one command, and prints the winner according to each replica. */
 async function compare<C>(name: string, definition: StateMachine<Lottery, C, number>, command: C) {
