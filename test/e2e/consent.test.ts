@@ -47,6 +47,7 @@ describe.skipIf(process.platform === "win32")("a node without a name, a key or p
     for (const { waitFor, type } of [ben, cy]) {
       await waitFor(QUESTION);
       type("y\n");
+      await waitFor(/Confirmed\./);
     }
     await waitForStatus(fixture, /the user of node 1 \(ana@\S+\) to confirm/);
     for (const answer of ["\n", "n\n", "yesterday\n"]) {

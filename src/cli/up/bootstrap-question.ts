@@ -68,7 +68,10 @@ export class BootstrapQuestion {
       this.#keyboard.discard();
       terminal.printMessage("Nodes of another account may belong to another group.");
     } else if (line !== null) {
-      if (isYes(line)) return this.#close("yes");
+      if (isYes(line)) {
+        terminal.printMessage("Confirmed. The cluster forms as soon as all of its nodes agree.");
+        return this.#close("yes");
+      }
       terminal.printMessage(
         "If those nodes are not your group's, press Ctrl-C, and restart all of yours with a name of their own: --cluster NAME.",
       );
