@@ -21,7 +21,7 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 /** An installation compiles the executable. The limit only ends one that hangs. */
 const INSTALL_TIMEOUT_MS = 600_000;
 const SLOW = { timeout: 2 * INSTALL_TIMEOUT_MS };
-const ADVICE = /installed without its build step[^]*without --ignore-scripts/;
+const ADVICE = /installed without its build step[^]*without --ignore-scripts[^]*allow-git=root/;
 
 const repository = temporaryDirectory("git", afterAll);
 
@@ -43,6 +43,7 @@ function createRepository(): void {
 function installFromGit(...flags: string[]): ProjectFixture {
   const project = new ProjectFixture(temporaryDirectory("git-project"));
   project.write(".", { "package.json": JSON.stringify({ private: true, type: "module" }) });
+  project.write(".", { ".npmrc": "allow-git=root\n" });
   const args = ["install", "--prefer-offline", ...flags, `git+${pathToFileURL(repository).href}`];
   runTool("npm", args, project.directory, {}, INSTALL_TIMEOUT_MS);
   return project;
