@@ -222,6 +222,8 @@ export class DataDirectory {
   #isClosed = false;
   /** Whether the identity in memory has changes that have not been written to disk. */
   #isDirty = false;
+  /** The time at which the times of contact are saved, or null if they have not changed. */
+  #contactsDueMs: MonotonicMs | null = null;
   #isWriting = false;
   /** The address to add to the lock file once the disk has space again, or null. */
   #deferredAddress: Pick<LockHolder, "address" | "node"> | null = null;
@@ -369,8 +371,7 @@ export class DataDirectory {
     const others = this.#identity.contacts?.filter((contact) => contact.id !== id) ?? [];
     const all = [...others, { id, atMs }];
     this.#identity = { ...this.#identity, contacts: all.slice(-MAX_CONTACTS) };
-    const intervalOf = (timeMs: WallMs): number => Math.floor(timeMs / CONTACT_SAVE_INTERVAL_MS);
-    this.#isDirty ||= intervalOf(atMs) !== intervalOf(previousMs);
+    this.#contactsDueMs ??= this.#nextCheckMs + CONTACT_SAVE_INTERVAL_MS;
   }
 
   /**
@@ -438,6 +439,10 @@ export class DataDirectory {
     }
     this.#freeSpace.refresh();
     if (this.#isWriting) return;
+    if (nowMs >= (this.#contactsDueMs ?? Infinity)) {
+      this.#contactsDueMs = null;
+      this.#isDirty = true;
+    }
     if (!this.#isDirty && this.#deferredAddress !== null) {
       this.#lock.updateHolder(this.#deferredAddress);
       this.#deferredAddress = null;

@@ -172,7 +172,7 @@ describe("DataDirectory", () => {
     expect(read).toMatchObject({ ok: true, identity: { addresses: { 2: "10.0.0.9:7402" } } });
   });
 
-  it("saves a time of contact at first, then every two minutes, and at shutdown", async () => {
+  it("saves a time of contact every two minutes, and at shutdown", async () => {
     const disk = new FakeDisk();
     const directory = open(disk);
     const saved = () => {
@@ -186,12 +186,12 @@ describe("DataDirectory", () => {
       return saved();
     };
     for (const [seconds, expected] of [
-      [10, 10],
-      [100, 10],
-      [130, 130],
-      [140, 130],
+      [10, undefined],
+      [100, undefined],
+      [135, [135]],
+      [140, [135]],
     ] as const)
-      expect(await savedAfter(seconds)).toEqual([expected]);
+      expect(await savedAfter(seconds)).toEqual(expected);
     directory.close();
     expect(saved()).toEqual([140]);
   });
