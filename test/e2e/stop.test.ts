@@ -230,7 +230,9 @@ describe.skipIf(process.platform !== "linux")("raft stop beside a copy of the no
   ])("counts the node once after cp %s %s", async (flag, _, pathOf) => {
     const fixture = await startCluster(1);
     const original = fixture.dataDirOf(1);
-    execFileSync("cp", [flag, original, pathOf(original)], { cwd: fixture.directory });
+    execFileSync("cp", [flag, original, pathOf(original)], {
+      cwd: join(fixture.directory, "work"),
+    });
     await fixture.mustRun(["stop", "1"]);
     // The copy now describes an earlier process.
     await fixture.restart(1).ready();
