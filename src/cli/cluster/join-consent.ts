@@ -11,6 +11,9 @@ import type { CommandContext } from "../command.ts";
 import { confirmAction } from "../confirmation.ts";
 import { CommandError, EXIT } from "../exit-codes.ts";
 
+/** A member that the leader has heard this recently counts as running. */
+const RUNNING_CONTACT_MS = 500;
+
 /** Interrupts a membership change, because the user has not confirmed `node`. */
 class UnconfirmedNode extends Error {
   readonly node: PeerReport;
@@ -35,12 +38,13 @@ export async function joinWithConsent(
 ): Promise<Configuration> {
   const confirmed = new Set<Incarnation | null>();
   const check: JoinCheck = (leader) => {
-    // The leader chooses the node with the latest contact too.
-    const latest = runningNonMembers(leader)
-      .filter((peer) => peer.id === id)
-      .slice(0, 1);
-    const [other] = findOtherAccounts(leader, latest, knownMembers(leader));
-    if (other !== undefined && !confirmed.has(other.incarnation)) throw new UnconfirmedNode(other);
+    const candidates = runningNonMembers(leader).filter((peer) => peer.id === id);
+    const others = findOtherAccounts(leader, candidates, knownMembers(leader));
+    const other = others.find(({ incarnation }) => !confirmed.has(incarnation));
+    if (other !== undefined) throw new UnconfirmedNode(other);
+    const isRunningMember = (peer: PeerReport): boolean =>
+      peer.id === id && peer.member && (peer.lastContactMs ?? Infinity) < RUNNING_CONTACT_MS;
+    return candidates.length > 0 || leader.id === id || leader.peers.some(isRunningMember);
   };
   for (;;) {
     try {

@@ -40,10 +40,11 @@ const JOIN_CONTINUES_ADVICE =
   "The membership change was applied, and the node continues to join in the background. It is safe to repeat the request in order to keep waiting.";
 
 /**
- * Examines the leader's latest report before each attempt to let a node join, and throws to prevent
- * the attempt.
+ * Examines the leader's report before an attempt to let a node join, and throws to prevent it.
+ *
+ * @returns False if the report does not show that node yet.
  */
-export type JoinCheck = (leader: NodeReport) => void;
+export type JoinCheck = (leader: NodeReport) => boolean;
 
 /** Carries out the membership changes of one client. `RaftClient.addMember` lists the errors. */
 export class MembershipChanges {
@@ -164,26 +165,26 @@ export class MembershipChanges {
   ): Promise<Configuration> {
     const report = await leaderReport(this.#rpc, callLimit);
     const first = configurationOf(report);
-    check?.(report);
     const limit = this.#limits.forChange(options, callLimit);
     // The leader is "busy" while the node to add is not running. That must fail soon, whereas the
     // commit of an accepted change gets the longer deadline.
     const awaitsNode = "incarnation" in change && options.timeoutMs === undefined;
     const busyDeadlineMs = awaitsNode ? this.#nowMs + ADD_MEMBER_TIMEOUT_MS : Infinity;
-    // A check must see a node that connects meanwhile, so this loop then makes the retries.
-    const traits = { busyDeadlineMs: check === undefined ? busyDeadlineMs : this.#nowMs };
-    const lastRetryMs = Math.min(busyDeadlineMs, limit.deadlineMs - MIN_CHANGE_RETRY_TIME_MS);
+    // The leader would take a node that connects between two attempts, so wait for it here. If none
+    // comes, make only one attempt, whose rejection gives the reason.
+    const lastPollMs = Math.min(busyDeadlineMs, limit.deadlineMs - MIN_CHANGE_RETRY_TIME_MS);
+    let isChecked = check?.(report) ?? true;
+    while (!isChecked && this.#nowMs < lastPollMs) {
+      await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
+      isChecked = check!(await leaderReport(this.#rpc, limit));
+    }
+    const traits = { busyDeadlineMs: isChecked ? busyDeadlineMs : this.#nowMs };
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
       try {
         const { configuration } = await this.#rpc.request(request, "leader", limit, { traits });
         return configuration ?? configurationOf(await leaderReport(this.#rpc, limit));
       } catch (error) {
-        if (check !== undefined && isRaftError(error, "BUSY") && this.#nowMs < lastRetryMs) {
-          await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
-          check(await leaderReport(this.#rpc, limit));
-          continue;
-        }
         if (rejectionOf(error)?.code !== "configuration changed") throw error;
         const current = await this.#waitForCommittedConfiguration(limit);
         // If the configuration already shows the change, an earlier attempt succeeded and its

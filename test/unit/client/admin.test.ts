@@ -5,7 +5,7 @@ import type { RaftClient } from "../../../src/client/client.ts";
 import type { RaftError } from "../../../src/client/errors.ts";
 import type { JoiningDiagnostic } from "../../../src/diagnostics/messages/membership.ts";
 import type { Request } from "../../../src/formats/requests.ts";
-import type { Response } from "../../../src/formats/responses.ts";
+import { FOREIGN_ADMIN_DETAIL, type Response } from "../../../src/formats/responses.ts";
 import type { NodeReport } from "../../../src/formats/status-report.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import type { InterceptedCluster } from "../../support/client/intercepted-cluster.ts";
@@ -347,6 +347,25 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     joiningNode.role = "voter";
     expect(await cluster.settled(adding)).toMatchObject({ index: 7 });
     expect([...progress]).toEqual([0, 0.61]);
+  });
+
+  it("sends no change while a check has not seen the node, which the leader could choose", async () => {
+    const { cluster, client, joiningNode } = await setUpJoiningNode();
+    joiningNode.role = "voter";
+    let isSeen = false;
+    const adding = client.joinChecked("add", 4, {}, () => isSeen);
+    await cluster.runFor(1_000);
+    expect(cluster.requestsOf("members")).toEqual([]);
+    isSeen = true;
+    expect(await cluster.settled(adding)).toMatchObject({ index: 7 });
+  });
+
+  it("reports the refusal of this machine as final after a check", async () => {
+    const { cluster, fail } = await setUp();
+    const refusal = { ...rejectionOf("forbidden", "not here"), number: FOREIGN_ADMIN_DETAIL };
+    cluster.intercept("members", () => refusal);
+    const error = await fail((client) => client.joinChecked("add", 4, {}, () => true));
+    expect(error.code).toBe("PERMISSION_DENIED");
   });
 
   it("fails with JOIN_INCOMPLETE if the new member is still catching up at the timeout", async () => {
