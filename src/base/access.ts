@@ -96,6 +96,9 @@ export function dependsOnUser({ hasKey, isInsecure, isDemo }: AccessPolicy): boo
 /** The default name of a cluster. Unrelated groups on one network may all use it. */
 export const DEFAULT_CLUSTER = "raft";
 
+/** The time after the last contact with a member's machine for which its addresses count. */
+export const MAX_ABSENCE_MS = 30 * 60_000;
+
 /** What a node without data knows about the group with which its user means to bootstrap. */
 export interface BootstrapGroup {
   /** True if the user has chosen a cluster name, a key or peers, which tell groups apart. */

@@ -3,7 +3,7 @@
  * first key, the gateway's own key file cannot tell, because no step gives it the finished one.
  */
 
-import type { Operation } from "../base/access.ts";
+import { MAX_ABSENCE_MS, type Operation } from "../base/access.ts";
 import { isLoopback } from "../base/hosts.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { RaftClient } from "../client/client.ts";
@@ -47,9 +47,10 @@ export class KeyRequirement {
       return true;
     const isLocal = (host: string): boolean =>
       isLoopback(host) || this.#localHosts().includes(host);
-    return status.nodes.some(
-      ({ member, address }) => member !== "none" && address !== null && isLocal(address.host),
-    );
+    return status.nodes
+      .filter(({ member }) => member !== "none")
+      .filter(({ reachable, lastContactMs: ms }) => reachable || (ms ?? Infinity) < MAX_ABSENCE_MS)
+      .some(({ address }) => address !== null && isLocal(address.host));
   }
 
   #fetchStatus(): Promise<ClusterStatus | null> {

@@ -11,6 +11,7 @@ import {
   type LocalUser,
   type Refusal,
   type Sender,
+  MAX_ABSENCE_MS,
 } from "../base/access.ts";
 import { type Address, isSameAddress, splitUserHost } from "../base/hosts.ts";
 import { isAdminRequest, leastOperationOf, permissionOf } from "../formats/permissions.ts";
@@ -23,7 +24,6 @@ import {
 import { isSuccessorOf } from "../formats/successor.ts";
 import type { Connection } from "../network/transport/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
-import { MAX_ABSENCE_MS } from "./member-contacts.ts";
 import type { MemberMachines } from "./member-machines.ts";
 import type { Peers } from "./peers.ts";
 import { rejection } from "./responses.ts";

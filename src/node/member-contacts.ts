@@ -6,13 +6,11 @@
  * sleeps.
  */
 
+import { MAX_ABSENCE_MS } from "../base/access.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { MonotonicMs, NodeId, WallMs } from "../base/types.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { Peers } from "./peers.ts";
-
-/** The time after the last contact with a member's machine for which its addresses count. */
-export const MAX_ABSENCE_MS = 30 * 60_000;
 
 /** The dependencies of `MemberContacts`. */
 export interface MemberContactsDependencies {

@@ -10,12 +10,24 @@ type Reports = readonly { readonly auth: "none" | "key"; readonly isInsecure?: b
 
 /**
  * Returns a function that lists the operations that need no key on the machine `host`, after the
- * nodes have sent these reports, or none. A member has 10.0.0.1, and a non-member has 10.0.0.5.
+ * nodes have sent these reports, or none. Members have 10.0.0.1 to 3, and a non-member 10.0.0.5.
  */
 function setUp(host: string): (reports: Reports | null) => Promise<readonly string[]> {
   const nodes = [
-    { member: "voter", address: { host: "10.0.0.1" } },
-    { member: "none", address: { host: "10.0.0.5" } },
+    { member: "voter", reachable: true, address: { host: "10.0.0.1" } },
+    {
+      member: "voter",
+      reachable: false,
+      lastContactMs: 29 * 60_000,
+      address: { host: "10.0.0.2" },
+    },
+    {
+      member: "voter",
+      reachable: false,
+      lastContactMs: 31 * 60_000,
+      address: { host: "10.0.0.3" },
+    },
+    { member: "none", reachable: true, address: { host: "10.0.0.5" } },
   ] as const;
   let reports: Reports | null = null;
   let nowMs = 0;
@@ -45,6 +57,11 @@ describe("KeyRequirement", () => {
     const optionalAfter = setUp("10.0.0.1");
     expect(await optionalAfter([{ auth: "none" }, { auth: "key" }])).toEqual([]);
     expect(await optionalAfter([{ auth: "none" }])).toEqual([]);
+  });
+
+  it("opens the data on an absent member's machine only for 30 minutes", async () => {
+    expect(await setUp("10.0.0.2")([{ auth: "none" }])).toEqual(["append", "data"]);
+    expect(await setUp("10.0.0.3")([{ auth: "none" }])).toEqual(["append"]);
   });
 
   it("opens only appends on a machine without a member, unless a node has --insecure", async () => {
