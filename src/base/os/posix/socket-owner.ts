@@ -123,7 +123,8 @@ export function listAcceptedHosts(listening: Address): AcceptedHosts {
       .filter(({ local, remote }) => remote === from && portOf(local) === listening.port)
       .map(({ local }) => formatHost(Buffer.from(local.split(":")[0]!, "hex").swap32()));
   };
-  if (!canQueryKernel("tcp")) return fromTables;
+  // The tables are the last resort, because they lose a connection that the client has reset.
+  if (libcProblem() !== null) return fromTables;
   const { getsockname, getsockopt } = libc();
   const layout = SOCKADDR[familyOf(listening.host)];
   const address = Buffer.alloc(layout.bytes);
