@@ -16,7 +16,7 @@ import { type Clock, sleep } from "../../base/os/clock.ts";
 import { DETACHED_VARIABLE } from "../../base/os/signals.ts";
 import type { ServiceReport } from "../../formats/status-report.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandError, type ExitCode } from "../exit-codes.ts";
+import { CommandError, EXIT, type ExitCode } from "../exit-codes.ts";
 import { readInitialVoters, readLockState } from "../host/node-data.ts";
 import { EVENT_LEVELS } from "../output/log-events.ts";
 import { type Logger, textOf } from "../output/logger.ts";
@@ -118,7 +118,7 @@ function checkNotRunningElsewhere({ nodes }: UpSettings): void {
     throw new CommandError(
       `cluster "${key.cluster}" is running on another machine, ${holder?.host}, that shares its data directory\n` +
         `Use it or stop it there. To start a second cluster here, choose another name with --cluster NAME${directory}.`,
-      8,
+      EXIT.rejected,
     );
   }
 }
@@ -208,7 +208,7 @@ function checkClusterSize({ nodes }: UpSettings): void {
     throw new CommandError(
       `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}\n` +
         `To start a second cluster beside it, choose another name with --cluster NAME${directory}.`,
-      8,
+      EXIT.rejected,
     );
   }
 }

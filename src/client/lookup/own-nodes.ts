@@ -64,10 +64,11 @@ export function isDemoOrUnused({ cluster, identity }: LocalNode): boolean {
   return cluster === LOCAL_CLUSTER || identity?.bootstrapRecord === null;
 }
 
-/** Returns the IDs of the nodes of `cluster` that are running, or have been part of a cluster. */
+/** Returns the IDs of the nodes of `cluster` that run here, or are stopped and have been used. */
 export function ownNodeIds(nodes: readonly LocalNode[], cluster: string): readonly NodeId[] {
   const used = nodes.filter(
-    (node) => node.state !== "stopped" || node.identity?.bootstrapRecord !== null,
+    ({ state, identity }) =>
+      state === "running here" || (state === "stopped" && identity?.bootstrapRecord !== null),
   );
   return [...new Set(used.flatMap((node) => (node.cluster === cluster ? node.id : [])))];
 }
