@@ -123,5 +123,5 @@ export class MachineRefusals {
 
 function formatLocalNodeAdvice(ids: readonly NodeId[]): string {
   const id = ids[0]!;
-  return `This machine has the data of ${formatNodes(ids)}. If that is meant to be a member, start node ${id}, and add it if 'raft status' says so.`;
+  return `This machine has the data of ${formatNodes(ids)}. If that is meant to be a member, start node ${id} unless it is running, and do what 'raft status' says.`;
 }

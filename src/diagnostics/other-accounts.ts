@@ -42,5 +42,5 @@ export function findOtherAccounts<Node extends Pick<PeerName, "userHost">>(
 export function formatOtherAccounts(nodes: readonly PeerName[]): string {
   const { s, they } = wordsFor(nodes);
   const names = capitalize(formatList(nodes.map((node) => formatPeer(node))));
-  return `${names} run${s} under another account than the known members. If ${they} belong${s} to another group, that group must restart its nodes with its own --cluster NAME.`;
+  return `${names} run${s} under another account than the running members. If ${they} belong${s} to another group, that group must restart its nodes with its own --cluster NAME.`;
 }

@@ -6,6 +6,7 @@
 import {
   RaftError,
   isClusterReplaced,
+  isRaftError,
   statusOfError,
   type RaftErrorCode,
 } from "../client/errors.ts";
@@ -206,5 +207,15 @@ function formatDetail(error: RaftError): string {
 function formatCause(error: RaftError): string {
   // The further lines of a diagnosis are for the operator, and may contain shell commands.
   const diagnosis = statusOfError(error) === null ? null : error.hint?.split("\n")[0];
-  return lines(asParagraph(error.summary), diagnosis ?? false).replace(/\s*\n\s*/g, " ");
+  const lacksKey =
+    isRaftError(error, "UNREACHABLE") &&
+    error.details.diagnostics.some(
+      (each) => each.type === "key mismatch" && each.cause !== "no remote key",
+    );
+  return lines(
+    asParagraph(error.summary),
+    diagnosis ?? false,
+    lacksKey &&
+      "A node of that name requires a key that this gateway lacks. Give the gateway a client key.",
+  ).replace(/\s*\n\s*/g, " ");
 }

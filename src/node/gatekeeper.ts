@@ -156,7 +156,7 @@ export class Gatekeeper {
       case "foreign demo":
         return rejection(
           "forbidden",
-          `this demo belongs to ${this.#deps.userHost}; to start your own, choose a name for it: raft up --local 3 --cluster NAME`,
+          `this demo belongs to ${this.#deps.userHost}; to start your own, choose a name for it, and give that name to your commands and programs: raft up --local 3 --cluster NAME`,
         );
       case "unidentified user":
         return rejection(

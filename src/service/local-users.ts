@@ -70,7 +70,7 @@ export class LocalUsers {
       return `Access is denied, because this demo belongs to ${userHost}. Start your own with another port and a name of its own: raft up --local 3 --cluster NAME. Its owner can share it with --insecure.`;
     const reason =
       typeof owner === "number"
-        ? `the client's user (ID ${owner}) may not read the cluster's key file`
+        ? `the client's user (ID ${owner}) may not read the cluster's key file, or not enter a directory above it`
         : "the cluster has a key, and the server cannot identify the client's user";
     return `Access is denied, because ${reason}. This port serves only root, ${userHost} and the readers of that file. ${remedy}`;
   }

@@ -131,12 +131,15 @@ export function diagnoseUnreachable(
   // A name or a key is chosen for a particular cluster, which may span several machines. `--local`
   // would take that name, and tie this machine's node to loopback.
   const mayMeanDemo =
-    cluster === DEFAULT_CLUSTER && !suggestions.isClusterNamed && details.auth !== "key";
+    cluster === "local" ||
+    (cluster === DEFAULT_CLUSTER && !suggestions.isClusterNamed && details.auth !== "key");
   // A command finds the user's own demo by itself, so this one probably belongs to another user.
   const isDemoNameTaken = details.discovered.some((each) => each.cluster === "local");
   const message = lines(
     "the cluster is not running, or this machine cannot discover it",
-    formatOtherClusters(details, option("--cluster NAME", "cluster")),
+    // A program for the demo would write its sample data to a real cluster.
+    !(isProgram && cluster === "local") &&
+      formatOtherClusters(details, option("--cluster NAME", "cluster")),
     `If it runs on other machines, ${option("--peers HOST", "peers")} to name one of them.`,
     mayMeanDemo
       ? advice(

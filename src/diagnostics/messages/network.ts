@@ -200,6 +200,8 @@ export const NETWORK_MESSAGES: MessageTable<NetworkDiagnostic> = {
         return lines(
           `${node} requires a cluster key for "${cluster}", but none was found on ${machine}`,
           `Copy raft.key from ${host} to ${machine}${self === 0 ? "" : `, then restart node ${self}`}. ${formatKeyLocation(cluster)}`,
+          self === 0 &&
+            `If you may not read that file, ask its owner for a client key from '${suggestions.executable} key client --cluster ${cluster}', and name your copy in RAFT_KEY_FILE.`,
         );
       case "no remote key":
         return lines(

@@ -3,8 +3,10 @@
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import { outcomeUnknownError } from "../../../src/client/failures.ts";
+import type { UnreachableDetails } from "../../../src/client/types.ts";
 import { toProblem } from "../../../src/http/problem.ts";
 import { clusterStatus } from "../../support/cli/sample-data.ts";
+import { stub } from "../../support/stub.ts";
 
 describe("toProblem (converts an error to an HTTP response)", () => {
   it("suggests an HTTP request instead of a shell command if the requested entries have been trimmed", () => {
@@ -20,6 +22,16 @@ describe("toProblem (converts an error to an HTTP response)", () => {
     expect(toProblem(new RaftError("DISK_FULL", "no space", { details, hint })).message).toBe(
       "No space. Node 2 has a full disk. It is safe to retry.",
     );
+  });
+
+  it("says so if the nodes ignore a gateway because of its key", () => {
+    const diagnostics = [
+      { type: "key mismatch", host: "10.0.0.9", cause: "no local key" },
+    ] as const;
+    const details = stub<UnreachableDetails>({ diagnostics, discovered: [] });
+    expect(
+      toProblem(new RaftError("UNREACHABLE", "no node responded", { details })).message,
+    ).toMatch(/^No node responded\. .* requires a key that this gateway lacks\. .* a client key/);
   });
 
   it.each([

@@ -5,6 +5,7 @@ import { diagnoseUnreachable } from "../../../../src/client/status/diagnosis.ts"
 import type { UnreachableDetails } from "../../../../src/client/types.ts";
 import { type Diagnostic, formatDiagnostic } from "../../../../src/diagnostics/diagnostics.ts";
 import { commandMessageContext } from "../../../../src/diagnostics/message-context.ts";
+import { stub } from "../../../support/stub.ts";
 
 const CONTEXT = commandMessageContext("shop");
 const host = "10.0.0.9";
@@ -45,6 +46,14 @@ describe("diagnoseUnreachable", () => {
     // A complete command may have flags, because the user runs it in a terminal.
     const prose = message.replaceAll(/^ +raft .*$/gm, "");
     expect(prose).not.toMatch(/--\w|executable|raft\.key|the command|restart/);
+  });
+
+  it("tells a program that means the demo to start it, and offers it no real cluster", () => {
+    const discovered = [stub<UnreachableDetails["discovered"][number]>({ cluster: "shop" })];
+    const details = { ...DETAILS, cluster: "local", discovered };
+    const { message } = diagnoseUnreachable(details, commandMessageContext("local"));
+    expect(message).toMatch(/raft up --local 3 --cluster local$/);
+    expect(message).not.toContain("shop");
   });
 
   it.each(PROBLEMS)("gives a command the ordinary message (%j)", (diagnostic) => {
