@@ -1,21 +1,13 @@
 /** Tests nodes whose disk is full, small or read-only. */
 import { spawnSync } from "node:child_process";
-import {
-  cpSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { acquireLock, lockHolder } from "../../src/storage/directory/lock.ts";
 import { preparingName } from "../../src/storage/log/file-names.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { runId, until, createFixture } from "../support/e2e/cluster-fixture.ts";
-import { fillDisk, mountSmallDisk } from "../support/e2e/small-disk.ts";
+import { until, createFixture } from "../support/e2e/cluster-fixture.ts";
+import { canMountTmpfs, fillDisk, mountSmallDisk } from "../support/e2e/small-disk.ts";
 import { canTrace } from "../support/e2e/strace.ts";
 import { freePorts } from "../bench/free-ports.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
@@ -23,16 +15,6 @@ import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 const canMount = canMountTmpfs();
 if (!canMount) console.warn("skipped: a full disk (tmpfs cannot be mounted here)");
 if (!canTrace) console.warn("skipped: a disk quota (needs root and strace)");
-
-function canMountTmpfs(): boolean {
-  if (process.getuid?.() !== 0 || process.platform !== "linux") return false;
-  const directory = `/tmp/raft-try-${runId}`;
-  mkdirSync(directory, { recursive: true });
-  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=1m", "raft-try", directory]);
-  if (status === 0) spawnSync("umount", [directory]);
-  rmSync(directory, { recursive: true });
-  return status === 0;
-}
 
 /**
  * Creates a fixture with a small tmpfs disk. Returns the fixture, the mount point, and the flag

@@ -34,6 +34,7 @@ import {
   runningClusterAdvice,
 } from "../../cli/output/store-in-log.ts";
 import { formatRange } from "../../cli/output/retained-log.ts";
+import { checkMounted, recordMountPoint } from "./destinations.ts";
 
 const NEW_DIRECTORY_ADVICE =
   "Leave the existing directory as it is, and back up to a new, empty directory.";
@@ -55,7 +56,7 @@ export const backupCommand = defineRaftCommand({
     "DIR keeps every user entry, and the complete state of this run and the previous one. Older commands are deleted once they exceed 512 MB, or four times the size of the store if that is more. Copy DIR only while no backup is running.",
     "The command exits with code 7 if the backup lacks a part of the key-value store. It does not read the older files again, and does not load the store. `raft verify DIR` does both.",
     "To drop old user entries, delete the oldest files in DIR. The store and each state machine need the files from their latest snapshots on, so move old files elsewhere and run `raft verify DIR` first.",
-    "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote.",
+    "DIR may be on a network share or an exFAT drive. If that file system does not implement fsync, a power failure can lose or corrupt the files that the last run wrote. If a share or drive that has received one of your backups is not mounted, the command exits with code 4.",
     "DIR belongs to one cluster, so a restored or recovered cluster needs a new directory. Of two simultaneous backups to DIR, one exits with code 4.",
     "After a complete backup, the command appends a small internal entry, from which `raft status` and the metrics show the backup's age. If the cluster cannot store that entry, the command warns, and still exits with 0.",
   ],
@@ -101,6 +102,7 @@ export const backupCommand = defineRaftCommand({
         false,
       );
     const directory = absolutePath(context.machine, path);
+    checkMounted(context.machine, directory);
     checkDataFormat(directory, `back up to ${directory}`, context.executable);
     return withClient(args, context, async (commandClient) => {
       const result = await backUpTo(directory, commandClient, context);
@@ -169,7 +171,7 @@ function resultJson(cluster: string, directory: string, result: BackupResult) {
 async function backUpTo(
   directory: string,
   commandClient: CommandClient,
-  { clock, terminal, signal, executable }: CommandContext,
+  { clock, terminal, signal, executable, machine }: CommandContext,
 ): Promise<BackupResult> {
   let wasCreated: boolean | undefined;
   // Report at once, because the process may exit before a pending request ends.
@@ -188,6 +190,7 @@ async function backUpTo(
       signal,
       openDisk: () => {
         wasCreated = makeDirectory(directory);
+        recordMountPoint(machine, directory);
         return openOfflineDisk(directory);
       },
       onProgress: (fraction, bytes) =>

@@ -1,7 +1,7 @@
 /** Finds the disk that holds a path, and measures its free space. */
 
 import * as fs from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join, relative, resolve, sep } from "node:path";
 import { type DiskSpace, orNull } from "./disk.ts";
 
 /**
@@ -9,6 +9,20 @@ import { type DiskSpace, orNull } from "./disk.ts";
  * That is no safe integer, so it could not be sent to another node or to a client.
  */
 const MAX_DISK_BYTES = 2 ** 50;
+
+/** The number of dangling symbolic links after which a path counts as a loop. */
+const MAX_DANGLING_LINKS = 40;
+
+/** Resolves the symbolic links in an absolute path, even if the path or a link's target is
+ *  missing. */
+export function resolveLinks(path: string, linksLeft = MAX_DANGLING_LINKS): string {
+  const existing = nearestExistingPath(path);
+  const parent = orNull(() => fs.realpathSync(existing)) ?? existing;
+  const [name = "", ...rest] = relative(existing, path).split(sep);
+  const target = linksLeft === 0 ? null : orNull(() => fs.readlinkSync(join(parent, name)));
+  if (target === null) return join(parent, name, ...rest);
+  return resolveLinks(resolve(parent, target, ...rest), linksLeft - 1);
+}
 
 /** Returns `path` if it exists, and otherwise its nearest ancestor that this user can see. */
 export function nearestExistingPath(path: string): string {

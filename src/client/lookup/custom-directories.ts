@@ -50,8 +50,7 @@ export function recordCustomDirectory(machine: HostEnvironment, directory: strin
   const existing = records.find((record) => record.directory === directory);
   if (existing?.cluster === cluster && existing.id === id && existing.mountPoint === mountPoint)
     return;
-  const hash = createHash("sha256").update(directory).digest("hex").slice(0, HASH_DIGITS);
-  const file = existing?.file ?? join(state, FOLDER_NAME, hash + formatSuffix(stableMachineName()));
+  const file = existing?.file ?? join(state, FOLDER_NAME, recordNameOf(directory));
   orNull(() => {
     makeDirectory(join(state, FOLDER_NAME));
     writeFileAtomically(file, Buffer.from(`${cluster} ${id} ${directory}\0${mountPoint}`));
@@ -77,6 +76,12 @@ export function listOwnRecords(machine: HostEnvironment): readonly DirectoryReco
   const isOwn = (suffix: string): boolean =>
     suffix === formatSuffix(hostname()) || suffix === formatSuffix(stableMachineName());
   return listRecords(machine).filter(({ file }) => isOwn(basename(file).slice(HASH_DIGITS)));
+}
+
+/** Returns the file name of this machine's record about `path`. */
+export function recordNameOf(path: string): string {
+  const hash = createHash("sha256").update(path).digest("hex").slice(0, HASH_DIGITS);
+  return hash + formatSuffix(stableMachineName());
 }
 
 function formatSuffix(machineName: string): string {

@@ -1,9 +1,19 @@
 /** Mounts small disks in memory, and fills them. Needs root on Linux. */
 import { spawnSync } from "node:child_process";
-import { appendFileSync, mkdirSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import { mustRun, type ProcessFixture } from "./process-fixture.ts";
+
+/** Reports whether this process may mount a tmpfs. */
+export function canMountTmpfs(): boolean {
+  if (process.getuid?.() !== 0 || process.platform !== "linux") return false;
+  const directory = mkdtempSync("/tmp/raft-try-");
+  const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=1m", "raft-try", directory]);
+  if (status === 0) spawnSync("umount", [directory]);
+  rmSync(directory, { recursive: true });
+  return status === 0;
+}
 
 /**
  * Mounts a tmpfs in the fixture's directory until the test ends, and returns the mount point.
