@@ -169,3 +169,36 @@ describe("raft restore of a corrupt backup", () => {
     expect(onlyFile.restored).toEqual([]);
   });
 });
+
+/** Returns the arguments of each command that a message prints on a line of its own. */
+function printedCommands(text: string): string[][] {
+  return [...text.matchAll(/^ +\S*raft (.+)$/gm)].map(([, args]) => args!.split(" "));
+}
+
+describe("the retention policy of the old cluster", () => {
+  it.each([
+    ["restore backup --id 1 --save-old old", "1234.5MB 36h"],
+    ["recover --yes --timeout 1s", "30GB 30d"],
+  ])("is printed with the command that sets it again (%s)", async (command, limits) => {
+    const fixture = await startClusterWithLongTimeout(1);
+    await fixture.mustRun(["retention", ...limits.split(" "), "--yes"]);
+    const readPolicy = async () => (await fixture.mustRun(["retention"])).split("\n")[0];
+    const policy = await readPolicy();
+    await fixture.mustRun(["backup", "backup"]);
+    await fixture.node(1).stop();
+    const output = await fixture.mustRun(command.split(" "));
+    expect(output).toContain(`had the retention policy "${limits}"`);
+    await fixture.restart(1).ready();
+    expect(await readPolicy()).toContain("unlimited");
+    await fixture.mustRun(printedCommands(output)[0]!);
+    expect(await readPolicy()).toBe(policy);
+  });
+
+  it("is not mentioned if it has been removed", async () => {
+    const fixture = await startClusterWithLongTimeout(1);
+    for (const limit of ["30GB", "unlimited"]) await fixture.mustRun(["retention", limit]);
+    await fixture.node(1).stop();
+    const output = await fixture.mustRun(["recover", "--yes", "--timeout", "1s"]);
+    expect(output).not.toContain("retention");
+  });
+});

@@ -65,7 +65,7 @@ import {
   unclearDirectoryError,
 } from "./other-candidates.ts";
 import { wrongClockError } from "./successor-clock.ts";
-import { formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
+import { formatLostRetention, formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
 import { formatIgnoredNeighbor } from "./neighbors.ts";
 import { formatLostCopies } from "../../cli/output/log-defects.ts";
 import { formatLostRevocations } from "../../cli/output/revocations.ts";
@@ -159,6 +159,7 @@ export async function recoverCluster(
     formatRecovered(outcome.identity),
     ...formatComplete(outcome.stored),
     ...formatLostRevocations(outcome.identity.requiresKey, "this node's log", suggestions),
+    ...formatLostRetention(node.directory, suggestions),
     ...formatSuccessorSteps(toStart, node.directory, context.executable),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);

@@ -34,7 +34,7 @@ import { readLocalIdentity } from "../../cli/host/node-data.ts";
 import { checkDataFormat } from "../../cli/host/node-errors.ts";
 import { readChosenDirectory } from "./other-candidates.ts";
 import { isUserDataDirectory } from "../../cli/host/paths.ts";
-import { formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
+import { formatLostRetention, formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
 import { formatIgnoredNeighbor } from "./neighbors.ts";
 import { formatRestoreLoss } from "./lost-state-machines.ts";
 import { formatLostRevocations } from "../../cli/output/revocations.ts";
@@ -175,6 +175,7 @@ async function restoreCluster(
     ...formatComplete(inspectStore(directory)),
     ...formatLostRevocations(identity.requiresKey, printable(from), suggestions),
     ...formatEtcdUrls(contents.etcdUrls),
+    ...formatLostRetention(paths.source, suggestions),
     ...formatSuccessorSteps(node, absolutePath(machine, from), context.executable),
     ...formatTrialCaution(readOriginalName(absolutePath(machine, from)), cluster),
   ];

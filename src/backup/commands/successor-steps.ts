@@ -1,5 +1,7 @@
 /** Explains what to do next with a cluster that has just been restored or recovered. */
 
+import { formatPolicyArguments } from "../../cli/commands/retention.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatNodeFlags, type NodeData } from "../../diagnostics/directory-errors.ts";
 import { advice, shortId } from "../../diagnostics/format.ts";
 import { orNull } from "../../base/os/disk.ts";
@@ -30,9 +32,7 @@ export function formatSuccessorSteps(
     `Start node ${node.id} on this machine. If it is a service, start the service. Otherwise, start it with its usual options and these:`,
     formatNodeFlags(node),
   );
-  const log = orNull(() => OfflineLog.open(openOfflineDisk(source)));
-  const voters = (log && orNull(() => votersOf(log.configuration()))) ?? [];
-  log?.close();
+  const voters = tryReadLog(source, (log) => votersOf(log.configuration())) ?? [];
   if (voters.length <= 1) return [start];
   return [
     start,
@@ -42,4 +42,32 @@ export function formatSuccessorSteps(
       `${executable} help operations add-the-other-nodes`,
     ),
   ];
+}
+
+/**
+ * Returns the advice to set the old cluster's retention policy again, if it had one. The new
+ * cluster does not inherit it, because it could delete the entries that the user wants to rescue.
+ *
+ * @param source - The directory with the log of the old cluster.
+ */
+export function formatLostRetention(
+  source: string,
+  suggestions: CommandSuggestions,
+): readonly string[] {
+  const limits = tryReadLog(source, (log) => formatPolicyArguments(log.retentionPolicy())) ?? "";
+  if (limits === "") return [];
+  return [
+    advice(
+      `The old cluster had the retention policy "${limits}". The new one has none, so its log can fill the disk. Once the node runs and you have the data that you need, set the policy again, which permanently deletes older entries:`,
+      suggestions.command(`retention ${limits}`),
+    ),
+  ];
+}
+
+/** Reads a value from the log in `directory`. Returns null if that log is empty or unreadable. */
+function tryReadLog<Value>(directory: string, read: (log: OfflineLog) => Value): Value | null {
+  const log = orNull(() => OfflineLog.open(openOfflineDisk(directory)));
+  const value = log && orNull(() => read(log));
+  log?.close();
+  return value;
 }

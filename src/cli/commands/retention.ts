@@ -32,6 +32,8 @@ import {
 const UNLIMITED: RetentionPolicy = { bytes: null, ageMs: null };
 const SIZE_UNIT_BYTES: Readonly<Record<string, number>> = { MB: 1e6, GB: 1e9, TB: 1e12 };
 const AGE_UNIT_MS: Readonly<Record<string, number>> = { H: HOUR_MS, D: DAY_MS };
+/** The largest integer in an argument of `raft retention`. */
+const MAX_LIMIT_NUMBER = 999_999;
 
 /** The declaration of `raft retention`. */
 export const retentionCommand = defineRaftCommand({
@@ -209,6 +211,26 @@ export function parseRetentionLimit(text: string): Parsed<Partial<RetentionPolic
   return parseFailure(
     'expected a size (such as 500MB or 30GB), an age (such as 12h or 30d), or "unlimited"',
   );
+}
+
+/**
+ * Returns the arguments of `raft retention` that set a policy, or "" if it has no limit. A limit
+ * that no argument can express is rounded up, so that the command deletes no more than the policy.
+ */
+export function formatPolicyArguments({ bytes, ageMs }: RetentionPolicy): string {
+  return [
+    ...(bytes === null ? [] : [formatLimit(bytes, SIZE_UNIT_BYTES)]),
+    ...(ageMs === null ? [] : [formatLimit(ageMs, AGE_UNIT_MS).toLowerCase()]),
+  ].join(" ");
+}
+
+/** Formats a limit in the largest unit that divides it, or else in the smallest that fits. */
+function formatLimit(limit: number, units: Readonly<Record<string, number>>): string {
+  const all = Object.entries(units);
+  const fitting = all.filter(([, size]) => limit / size <= MAX_LIMIT_NUMBER);
+  const [unit, size] =
+    fitting.findLast(([, each]) => limit % each === 0) ?? fitting[0] ?? all.at(-1)!;
+  return `${Math.min(MAX_LIMIT_NUMBER, Math.ceil(limit / (size / 1_000)) / 1_000)}${unit}`;
 }
 
 /** Describes a retention policy, and the default size limit if that applies too. */
