@@ -309,14 +309,13 @@ const RESTORE: Readonly<Record<string, Row>> = {
     code: 8,
     prints: /it belongs to node 1 of cluster "shop"/,
   },
-  "ends with a caution about the ports if the new cluster has another name": {
+  "ends with the steps of a trial if the new cluster has another name": {
     data: SOURCE,
     command: "restore source --id 1 --cluster trial",
     changes: [TRIAL],
-    prints:
-      /--id 1 --cluster trial\n[^]*add-the-other-nodes\nCaution: If cluster "shop" .*\n +--port off --http off --etcd off\n$/,
+    prints: / --port off --http off --etcd off\n[^]*\nIf you mean to rename cluster "shop" .*\n$/,
   },
-  "has no such caution if the name stays": {
+  "has no such steps if the name stays": {
     data: SOURCE,
     command: "restore source --id 1",
     changes: [SHOP],
@@ -333,6 +332,12 @@ const RESTORE: Readonly<Record<string, Row>> = {
     command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
     changes: ["disk", "old"],
     prints: /node 1 of cluster "shop"\n +With --save-old, the new cluster "trial" replaces that/,
+  },
+  "prints the usual steps and a caution about the ports after a rename in place": {
+    data: { ...SOURCE, disk: {} },
+    command: "restore source --id 1 --cluster trial --data-dir disk --save-old old",
+    changes: ["disk", "old"],
+    prints: /add-the-other-nodes\nCaution: If cluster "shop" .*\n +--port off --http off/,
   },
   "writes through a recorded link in the default location": {
     data: { ...SOURCE, "disk/1": { isRecorded: false } },

@@ -202,3 +202,21 @@ describe("the retention policy of the old cluster", () => {
     expect(output).not.toContain("retention");
   });
 });
+
+describe("a restore under a new name", () => {
+  it("prints commands that start and delete the trial, and spare the real node", async () => {
+    const fixture = await startClusterWithLongTimeout(1);
+    await fixture.mustRun(["send", "real"]);
+    await fixture.mustRun(["backup", "backup"]);
+    const output = await fixture.mustRun(["restore", "backup", "--id", "1", "--cluster", "trial"]);
+    const commands = printedCommands(output);
+    expect(commands.map(([name]) => name)).toEqual(["up", "stop", "wipe"]);
+    const [up, stop, wipe] = commands;
+    await fixture.start(up!).ready();
+    expect(await fixture.mustRun(["log", "--raw", "--cluster", "trial"])).toBe("real\n");
+    await fixture.mustRun(stop!);
+    await fixture.mustRun([...wipe!, "--yes"]);
+    expect(await fixture.run(["log", "--offline", wipe!.at(-1)!])).not.toMatchObject({ code: 0 });
+    expect(await fixture.mustRun(["log", "--raw"])).toBe("real\n");
+  });
+});

@@ -110,8 +110,8 @@ describe("a trial restore beside a running node whose options are in raft.env", 
     expect(steps.map(([command]) => command).join()).toBe("restore,up,kv,log,stop,wipe");
     const runStep = (step: number, ...flags: string[]) =>
       fixture.mustRun([...steps[step]!, ...flags]);
-    const printed = (await runStep(0)).match(/(?<=^ +)--.*/gm)!.flatMap((line) => line.split(" "));
-    expect(steps[1]).toEqual(["up", ...printed]);
+    const printed = await runStep(0);
+    for (const step of [1, 5]) expect(printed).toContain(` ${steps[step]!.join(" ")}\n`);
     const trial = fixture.start(steps[1]!);
     await trial.ready();
     expect(await runStep(2)).toBe("color\n");

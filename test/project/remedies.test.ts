@@ -214,6 +214,7 @@ function hasPlainWipe(text: string): boolean {
 const FILES_WITH_PLAIN_WIPE: Readonly<Record<string, readonly string[]>> = {
   "the errors of the command itself": ["backup/commands/wipe.ts"],
   "data that cannot be copied": ["backup/commands/old-data.ts"],
+  "the end of a trial": ["backup/commands/successor-steps.ts"],
   "a caution against a wipe": ["backup/commands/restore.ts"],
   "a node without entries, or a log that the user gives up on purpose": [
     "backup/commands/restore-errors.ts",

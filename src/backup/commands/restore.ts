@@ -34,7 +34,12 @@ import { readLocalIdentity } from "../../cli/host/node-data.ts";
 import { checkDataFormat } from "../../cli/host/node-errors.ts";
 import { readChosenDirectory } from "./other-candidates.ts";
 import { isUserDataDirectory } from "../../cli/host/paths.ts";
-import { formatLostRetention, formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
+import {
+  formatLostRetention,
+  formatOnlyMember,
+  formatSuccessorSteps,
+  formatTrialSteps,
+} from "./successor-steps.ts";
 import { formatIgnoredNeighbor } from "./neighbors.ts";
 import { formatRestoreLoss } from "./lost-state-machines.ts";
 import { formatLostRevocations } from "../../cli/output/revocations.ts";
@@ -137,6 +142,11 @@ async function restoreCluster(
   const directory =
     dataDir === null ? defaultDataDirectory(machine, cluster, id) : absolutePath(machine, dataDir);
   checkOwner(directory, cluster, args, context);
+  const original = readOriginalName(absolutePath(machine, from));
+  // A node that replaces one of the original cluster, or that a service will run, is meant to stay.
+  const isPermanent =
+    readLocalIdentity(directory)?.cluster === original || serviceNameOf(directory) !== null;
+  const isTrial = original !== null && original !== cluster && !isPermanent;
   const running = (await client.clusters()).filter((other) => other.cluster === cluster);
   const paths = { source: absolutePath(machine, from), directory, keyPath };
   const sameNameClusters = withoutNeighbors(running, paths, machine);
@@ -176,8 +186,12 @@ async function restoreCluster(
     ...formatLostRevocations(identity.requiresKey, printable(from), suggestions),
     ...formatEtcdUrls(contents.etcdUrls),
     ...formatLostRetention(paths.source, suggestions),
-    ...formatSuccessorSteps(node, absolutePath(machine, from), context.executable),
-    ...formatTrialCaution(readOriginalName(absolutePath(machine, from)), cluster),
+    ...(isTrial
+      ? formatTrialSteps({ ...node, dataDir: directory }, original, suggestions)
+      : [
+          ...formatSuccessorSteps(node, paths.source, context.executable),
+          ...formatRenameCaution(original, cluster),
+        ]),
   ];
   await terminal.writeOutput(`${lines.join("\n")}\n`);
   for (const lost of contents.lostStateMachines)
@@ -262,7 +276,7 @@ function formatEtcdUrls(urls: readonly string[]): readonly string[] {
  *
  * @param original - The name of the source's cluster, or null if the source does not record it.
  */
-function formatTrialCaution(original: string | null, cluster: string): readonly string[] {
+function formatRenameCaution(original: string | null, cluster: string): readonly string[] {
   if (original === null || original === cluster) return [];
   return [
     advice(

@@ -2,8 +2,13 @@
 
 import { formatPolicyArguments } from "../../cli/commands/retention.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { formatNodeFlags, type NodeData } from "../../diagnostics/directory-errors.ts";
-import { advice, shortId } from "../../diagnostics/format.ts";
+import {
+  formatNodeFlags,
+  formatWipeCommand,
+  type NodeData,
+} from "../../diagnostics/directory-errors.ts";
+import { OFF } from "../../client/lookup/variables.ts";
+import { advice, shellQuote, shortId } from "../../diagnostics/format.ts";
 import { orNull } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
 import { clusterIdOf } from "../../formats/cluster-id.ts";
@@ -41,6 +46,33 @@ export function formatSuccessorSteps(
       `The old cluster had ${voters.length} voters. To add the other nodes, which moves their old data aside, follow:`,
       `${executable} help operations add-the-other-nodes`,
     ),
+  ];
+}
+
+/**
+ * Returns the steps that start and delete a trial, which is a restore under a new name. None of
+ * them affects the original cluster, whatever the variables of the user's shell select.
+ *
+ * @param original - The name of the cluster whose log was restored.
+ */
+export function formatTrialSteps(
+  node: NodeData & { readonly dataDir: string },
+  original: string,
+  suggestions: CommandSuggestions,
+): readonly string[] {
+  const { executable } = suggestions;
+  const flags = ` --data-dir ${shellQuote(node.dataDir)} --port ${OFF} --http ${OFF} --etcd ${OFF}`;
+  return [
+    advice(
+      `To try the restored data beside cluster "${original}", start the node without that cluster's ports:`,
+      suggestions.command(`up --id ${node.id}`, flags),
+    ),
+    advice(
+      "To end the trial, stop the node, and permanently delete its data:",
+      suggestions.command(`stop ${node.id}`),
+      formatWipeCommand(node, executable),
+    ),
+    `If you mean to rename cluster "${original}" instead, stop its nodes, start this node with its usual options and ${formatNodeFlags(node)}, and follow '${executable} help operations add-the-other-nodes'.`,
   ];
 }
 
