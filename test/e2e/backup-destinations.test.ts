@@ -3,7 +3,7 @@ import { readdirSync, rmdirSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { startCluster } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { mustRun } from "../support/e2e/process-fixture.ts";
 import { canMountTmpfs, mountSmallDisk } from "../support/e2e/small-disk.ts";
 
@@ -44,5 +44,25 @@ describe.skipIf(!canMount)("raft backup to a share that is no longer mounted", (
     const message = await expectFailure(fixture, backup, 4, "If you have retired it");
     rmSync(/^ +rm '?(.+?)'?$/m.exec(message)![1]!);
     await fixture.mustRun(backup);
+  });
+});
+
+describe.skipIf(!canMount)("raft backup of a cluster with a small disk", () => {
+  it("warns once for each destination that exceeds a third of that disk", async () => {
+    const fixture = createFixture({ env: { RAFT_TIMEOUT: "20s" } });
+    const data = join(mountSmallDisk(fixture, 64), "data");
+    await fixture.up(1, "--size", "1", "--data-dir", data).ready();
+    const backUp = (name: string) => fixture.run(["backup", "-q", join(fixture.directory, name)]);
+    const quiet = { code: 0, stderr: "" };
+    const warning = {
+      code: 0,
+      stderr: expect.stringContaining("more than a third of the smallest"),
+    };
+    expect(await backUp("first")).toMatchObject(quiet);
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    for (let count = 0; count < 26; count += 1) await client.send("x".repeat(900_000));
+    expect(await backUp("first")).toMatchObject(warning);
+    expect(await backUp("first")).toMatchObject(quiet);
+    expect(await backUp("second")).toMatchObject(warning);
   });
 });

@@ -34,7 +34,7 @@ import {
   runningClusterAdvice,
 } from "../../cli/output/store-in-log.ts";
 import { formatRange } from "../../cli/output/retained-log.ts";
-import { checkMounted, recordMountPoint } from "./destinations.ts";
+import { checkMounted, maybeWarnOfSize, recordMountPoint } from "./destinations.ts";
 
 const NEW_DIRECTORY_ADVICE =
   "Leave the existing directory as it is, and back up to a new, empty directory.";
@@ -118,6 +118,7 @@ export const backupCommand = defineRaftCommand({
         );
         throw new CommandError(message, EXIT.corrupt, json);
       }
+      maybeWarnOfSize(directory, result.smallestDiskBytes, args.isEnabled("quiet"), context);
       await reportBackup(result, commandClient, context);
       if (isJson) await context.terminal.writeOutput(`${JSON.stringify(json)}\n`);
       return EXIT.success;

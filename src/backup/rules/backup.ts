@@ -56,6 +56,8 @@ export interface BackupResult {
   readonly source: BackupSource;
   readonly tookMs: number;
   readonly stored: StoreInLog;
+  /** The size of the smallest disk among the reachable members, or Infinity if none reports one. */
+  readonly smallestDiskBytes: number;
 }
 
 /** The reason why a backup cannot be started or extended. It loses nothing that it had. */
@@ -92,7 +94,8 @@ export async function backUp(
 ): Promise<BackupResult | BackupRefusal> {
   // Wait for a leader first. If none is elected, the error from this call explains the cause.
   await client.leader({ wait: true });
-  const sources = chooseSources(await client.status());
+  const status = await client.status();
+  const sources = chooseSources(status);
   const { bootstrapRecord } = client;
   if (bootstrapRecord === null) return { type: "not bootstrapped" };
   const disk = options.openDisk();
@@ -111,11 +114,14 @@ export async function backUp(
   // Record a new key before the entries that it protects, because the run may be interrupted.
   if (previous !== null) saveManifest(disk, { ...previous, requiresKey });
   const outcome = await copyLog(writer, client, sources, options);
-  if (outcome.type === "copied")
-    saveManifest(disk, { cluster: options.cluster, requiresKey, lastIndex: outcome.last, gaps });
-  if (outcome.type === "copied" && isRestorable(writer))
-    await limitHistory(writer, firstNeeded, options);
-  return outcome;
+  if (outcome.type !== "copied") return outcome;
+  saveManifest(disk, { cluster: options.cluster, requiresKey, lastIndex: outcome.last, gaps });
+  if (isRestorable(writer)) await limitHistory(writer, firstNeeded, options);
+  const diskSizes = status.nodes
+    .filter(({ role }) => role !== "non-member")
+    .map((node) => node.disk?.diskBytes ?? 0)
+    .filter((bytes) => bytes > 0);
+  return { ...outcome, smallestDiskBytes: Math.min(...diskSizes) };
 }
 
 /** Cleans the backup before the index `firstNeeded`, as far as its limit requires. */
@@ -147,7 +153,7 @@ async function copyLog(
   client: RaftClient,
   sources: BackupSource[],
   { clock, signal, onProgress }: BackupOptions,
-): Promise<BackupResult | BackupRefusal> {
+): Promise<Omit<BackupResult, "smallestDiskBytes"> | BackupRefusal> {
   const startedMs = clock.monotonicMs();
   const { lastIndex } = writer;
   const isNew = writer.isEmpty;
