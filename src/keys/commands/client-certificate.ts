@@ -19,7 +19,7 @@ import {
   removeFile,
   writeNewFile,
 } from "../../base/os/file-system.ts";
-import { toKeyString } from "../../formats/kv/keys.ts";
+import { fromKeyString, toKeyString } from "../../formats/kv/keys.ts";
 import { authoritySecrets, type Credentials } from "../../service/tls/credentials.ts";
 import { type CredentialPaths, parseCertificates, decodePem } from "../../service/tls/files.ts";
 import type { AccessLimits } from "../../service/tls/limits.ts";
@@ -29,6 +29,7 @@ import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 import { printPaths } from "../../cli/output/terminal.ts";
 import { DEFAULT_ETCD_PORT } from "../../cli/args/values.ts";
+import { chooseTerms, recordCertificate, type RequestedTerms } from "./certificate-terms.ts";
 import type { KeyOption } from "./options.ts";
 
 const MAX_CA_FILE_BYTES = 1 << 20;
@@ -49,12 +50,7 @@ const LIFETIME_UNITS_MS: Readonly<Record<string, number>> = {
 };
 
 /** The arguments of `raft key cert`. */
-export interface CertificateRequest {
-  readonly name: string;
-  /** The prefixes of the keys that the client may use, or none for all keys. */
-  readonly prefixes: readonly string[];
-  readonly isReadOnly: boolean;
-  readonly lifetimeMs: number;
+export interface CertificateRequest extends RequestedTerms {
   readonly directory: string;
   readonly isJson: boolean;
 }
@@ -65,7 +61,7 @@ export function readCertificateRequest(args: ArgumentReader<KeyOption>): Certifi
   if (action !== "cert") {
     if (argument !== undefined && action !== "revoke")
       args.problems.push(`unexpected argument ${quoted(argument)}`);
-    for (const flag of ["prefix", "read-only", "lifetime", "out"] as const)
+    for (const flag of ["prefix", "read-only", "all-keys", "like", "lifetime", "out"] as const)
       if (args.isSpecified(flag)) args.problems.push(`--${flag} applies only to 'key cert'`);
     if (args.isSpecified("json") && action !== "revoke")
       args.problems.push("--json applies only to 'key cert' and 'key revoke'");
@@ -77,11 +73,17 @@ export function readCertificateRequest(args: ArgumentReader<KeyOption>): Certifi
   const prefixes = [...new Set(args.readAll("prefix", parsePrefix))];
   if (prefixes.length > MAX_PREFIXES)
     args.problems.push(`a certificate can have at most ${MAX_PREFIXES} prefixes`);
+  const [isReadOnly, hasAllKeys] = [args.isEnabled("read-only"), args.isEnabled("all-keys")];
+  const statesLimits = prefixes.length > 0 || isReadOnly || hasAllKeys;
+  if (hasAllKeys && prefixes.length > 0)
+    args.problems.push("--all-keys contradicts --prefix, so give only one of them");
+  if (statesLimits && args.isSpecified("like"))
+    args.problems.push("--like copies the limits, so omit --prefix, --read-only and --all-keys");
   return {
     name,
-    prefixes,
-    isReadOnly: args.isEnabled("read-only"),
-    lifetimeMs: args.read("lifetime", parseLifetime, CLIENT_CERTIFICATE_LIFETIME_MS),
+    limits: statesLimits ? limitsOf(prefixes, isReadOnly) : undefined,
+    lifetimeMs: args.read("lifetime", parseLifetime, null),
+    modelPath: args.text("like") ?? null,
     directory: args.text("out") ?? ".",
     isJson: args.isEnabled("json"),
   };
@@ -90,7 +92,7 @@ export function readCertificateRequest(args: ArgumentReader<KeyOption>): Certifi
 function parsePrefix(text: string): Parsed<string> {
   // The likely cause is an unset shell variable.
   if (text === "")
-    return parseFailure("an empty prefix would allow all keys. If you want that, omit --prefix");
+    return parseFailure("an empty prefix would allow all keys. If you want that, use --all-keys");
   if (Buffer.byteLength(text) > MAX_PREFIX_BYTES)
     return parseFailure(`a prefix can have at most ${MAX_PREFIX_BYTES} bytes`);
   return { ok: true, value: text };
@@ -127,7 +129,7 @@ export async function createClientCertificate(
   suggestions: CommandSuggestions,
   { machine, terminal, clock }: CommandContext,
 ): Promise<ExitCode> {
-  const { name, prefixes, isReadOnly, lifetimeMs, directory, isJson } = request;
+  const { name, directory, isJson } = request;
   const [secret] = found === null ? [] : authoritySecrets(found.key);
   if (found === null || secret === undefined) {
     const reason =
@@ -139,13 +141,21 @@ export async function createClientCertificate(
   const { Authority } = await import("../../service/tls/authority.ts");
   const authority = await Authority.derive(secret);
   const nowMs = clock.wallMs();
-  const expiresMs = Math.max(nowMs, EARLIEST_ISSUE_MS) + lifetimeMs;
-  const credentials = await authority.issueClient(name, expiresMs, limitsOf(request));
+  const { cluster } = found.key;
+  const terms = chooseTerms(request, cluster, machine, Math.max(nowMs, EARLIEST_ISSUE_MS));
+  const { expiresMs, lifetimeMs } = terms;
+  const credentials = await authority.issueClient(name, expiresMs, terms.limits, lifetimeMs);
+  const [prefixes, isReadOnly] = [prefixesOf(terms.limits), terms.limits?.isReadOnly ?? false];
   const parent = absolutePath(machine, directory);
   const pathOf = (file: string): string => platformPath(machine).join(parent, file);
   const paths = { ca: pathOf("ca.crt"), cert: pathOf(`${name}.crt`), key: pathOf(`${name}.key`) };
   makeDirectory(parent);
   writeFiles(paths, credentials);
+  const failure = recordCertificate(credentials.cert, name, cluster, machine);
+  if (failure !== null)
+    terminal.printMessage(
+      `This machine cannot remember the certificate's limits and lifetime (${failure}). To keep them, renew it with --like ${name}.crt.`,
+    );
   const { validToDate, serialNumber: serial } = new X509Certificate(credentials.cert);
   const expires = validToDate.toISOString();
   const caFingerprint = authority.fingerprint;
@@ -160,8 +170,9 @@ export async function createClientCertificate(
   const flags = `--cacert ${ca} --cert ${cert} --key ${key}`;
   const url = `https://HOST:${DEFAULT_ETCD_PORT}`;
   const lines = [
-    `Created a client certificate for "${name}" in cluster "${found.key.cluster}" (CA fingerprint ${caFingerprint}).`,
-    ...describeAccess(request),
+    `Created a client certificate for "${name}" in cluster "${cluster}" (CA fingerprint ${caFingerprint}).`,
+    ...describeAccess(prefixes, isReadOnly),
+    ...terms.notes,
     `Keep ${name}.key secret. The certificate has the serial number ${serial}, and expires on ${expires.slice(0, 10)} at ${expires.slice(11, 16)} UTC.`,
     advice(
       "Copy the three files to the client, and use them like this:",
@@ -182,13 +193,19 @@ export async function createClientCertificate(
   return EXIT.success;
 }
 
-function limitsOf({ prefixes, isReadOnly }: CertificateRequest): AccessLimits | null {
+function limitsOf(prefixes: readonly string[], isReadOnly: boolean): AccessLimits | null {
   if (prefixes.length === 0) return isReadOnly ? { prefixes: [""], isReadOnly } : null;
   return { prefixes: prefixes.map((prefix) => toKeyString(Buffer.from(prefix))), isReadOnly };
 }
 
+/** Returns the prefixes as text, or none if all keys are allowed. */
+function prefixesOf(limits: AccessLimits | null): string[] {
+  if (limits === null || limits.prefixes.includes("")) return [];
+  return limits.prefixes.map((prefix) => Buffer.from(fromKeyString(prefix)).toString());
+}
+
 /** Returns the lines that say what a certificate allows. */
-function describeAccess({ prefixes, isReadOnly }: CertificateRequest): string[] {
+function describeAccess(prefixes: readonly string[], isReadOnly: boolean): string[] {
   if (prefixes.length === 0 && !isReadOnly)
     return ["It gives full access to the data. To limit a client, use --prefix or --read-only."];
   const keys =

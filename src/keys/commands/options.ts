@@ -16,15 +16,21 @@ export const KEY_FLAGS = {
     ...valueFlag(
       "PREFIX",
       "For `key cert`: allow only the keys that start with PREFIX. Repeat the option for several prefixes",
-      "all keys",
+      "the limits of the previous certificate for NAME, or all keys",
     ),
     isRepeatable: true,
   },
   "read-only": booleanFlag("For `key cert`: allow reading and watching, but no change"),
+  "all-keys": booleanFlag("For `key cert`: drop the limits of the previous certificate for NAME"),
+  like: valueFlag(
+    "FILE",
+    "For `key cert`: copy the limits and the lifetime of this certificate",
+    "the previous certificate for NAME from this user and machine",
+  ),
   lifetime: valueFlag(
     "AGE",
     "For `key cert`: time until the certificate expires, such as 30m, 12h, 90d or 1y",
-    "10y, which is the maximum",
+    "that of the previous certificate for NAME, or 10y, which is the maximum",
   ),
   out: valueFlag("DIR", "For `key cert`: directory for the three files", "the working directory"),
   undo: booleanFlag(

@@ -12,7 +12,8 @@ import type { ClusterKey } from "../../network/transport/key.ts";
 import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 
-const MAX_FILE_BYTES = 1 << 20;
+/** The maximum size of a certificate file that the user names. */
+export const MAX_CERTIFICATE_FILE_BYTES = 1 << 20;
 /** The extended key usages "clientAuth" and "any" (RFC 5280 §4.2.1.12). */
 const CLIENT_USAGES: ReadonlySet<string> = new Set(["1.3.6.1.5.5.7.3.2", "2.5.29.37.0"]);
 const USAGE_ADVICE = "Give the client's certificate file, such as app.crt, or its serial number.";
@@ -30,7 +31,11 @@ export interface RevocationTarget {
  * @throws {CommandError} If the argument is neither (exit code 2), or is not a client's (8).
  */
 export function readRevocationTarget(argument: string, machine: HostEnvironment): RevocationTarget {
-  const file = readUserFile(quoted(argument), absolutePath(machine, argument), MAX_FILE_BYTES);
+  const file = readUserFile(
+    quoted(argument),
+    absolutePath(machine, argument),
+    MAX_CERTIFICATE_FILE_BYTES,
+  );
   if (file === null) {
     const serial = parseSerial(argument);
     if (serial !== null)
@@ -44,8 +49,6 @@ export function readRevocationTarget(argument: string, machine: HostEnvironment)
     );
   }
   const certificate = parseFile(argument, Buffer.from(file.bytes));
-  // A certificate without a list of usages is valid for all of them.
-  const usages = certificate.keyUsage as readonly string[] | undefined;
   if (certificate.ca && certificate.subject !== certificate.issuer)
     throw new CommandError(
       `${quoted(argument)} is marked as an intermediate CA\nOpenSSL marks a client's certificate in that way by default. To revoke it together with every certificate that it has signed, give its serial number, ${certificate.serialNumber}. If it is in the file of --tls-ca, remove it there instead.`,
@@ -56,7 +59,7 @@ export function readRevocationTarget(argument: string, machine: HostEnvironment)
       `${quoted(argument)} is the certificate of a CA, and not of a client\n${USAGE_ADVICE} To shut out all clients of a CA, rotate the cluster key, or remove your own CA from the file of --tls-ca.`,
       EXIT.rejected,
     );
-  if (usages?.some((usage) => CLIENT_USAGES.has(usage)) === false)
+  if (!isForClients(certificate))
     throw new CommandError(
       `${quoted(argument)} is not a client's certificate, so no port accepts it\nIt lacks the usage clientAuth, as the certificate of a server does. ${USAGE_ADVICE}`,
       EXIT.rejected,
@@ -66,6 +69,12 @@ export function readRevocationTarget(argument: string, machine: HostEnvironment)
     certificate: summarizeCertificate(certificate),
     issuerName: printable(issuer.replaceAll("\n", ", ")),
   };
+}
+
+/** Reports whether a client may use a certificate. One without a list of usages has all of them. */
+export function isForClients(certificate: X509Certificate): boolean {
+  const usages = certificate.keyUsage as readonly string[] | undefined;
+  return usages?.some((usage) => CLIENT_USAGES.has(usage)) ?? true;
 }
 
 function parseFile(name: string, bytes: Buffer): X509Certificate {

@@ -35,6 +35,8 @@ interface Template {
   readonly name: string;
   readonly publicKey: CryptoKey;
   readonly notAfter: Date;
+  /** The lifetime to state in the serial number, if any. */
+  readonly lifetimeMs?: number | null;
   readonly extensions: readonly x509.Extension[];
 }
 
@@ -76,10 +78,16 @@ export class Authority {
    *
    * @param expiresMs - The end of its validity, as Unix time. It is rounded down to a second.
    * @param limits - Null for full access to the data.
+   * @param lifetimeMs - The time from its issue to `expiresMs`, or null to leave that unstated.
    */
-  issueClient(name: string, expiresMs: number, limits: AccessLimits | null): Promise<Credentials> {
+  issueClient(
+    name: string,
+    expiresMs: number,
+    limits: AccessLimits | null,
+    lifetimeMs: number | null = null,
+  ): Promise<Credentials> {
     const uris = limits === null ? [] : [formatLimitsUri(limits)];
-    return this.#issue(name, new Date(expiresMs), [
+    return this.#issue({ name, notAfter: new Date(expiresMs), lifetimeMs }, [
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth]),
       ...uris.map((value) => new x509.SubjectAlternativeNameExtension([{ type: "url", value }])),
     ]);
@@ -96,7 +104,7 @@ export class Authority {
    *   know only the previous CA also accept it.
    */
   async issueServer(hosts: readonly string[], previous: Authority | null): Promise<Credentials> {
-    const own = await this.#issue("raft server", NO_EXPIRATION, [
+    const own = await this.#issue({ name: "raft server", notAfter: NO_EXPIRATION }, [
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
       new x509.SubjectAlternativeNameExtension(
         hosts.map((value) => ({ type: isIP(value) === 0 ? "dns" : "ip", value })),
@@ -116,8 +124,7 @@ export class Authority {
   }
 
   async #issue(
-    name: string,
-    notAfter: Date,
+    fields: Omit<Template, "publicKey" | "extensions">,
     extensions: readonly x509.Extension[],
   ): Promise<Credentials> {
     const { publicKey, privateKey } = await crypto.subtle.generateKey(ALGORITHM, true, [
@@ -125,9 +132,8 @@ export class Authority {
       "verify",
     ]);
     const cert = await this.#sign({
-      name,
+      ...fields,
       publicKey,
-      notAfter,
       extensions: [
         new x509.BasicConstraintsExtension(false, undefined, true),
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
@@ -152,10 +158,10 @@ export class Authority {
     });
   }
 
-  async #sign({ name, extensions, ...fields }: Template): Promise<string> {
+  async #sign({ name, extensions, lifetimeMs, ...fields }: Template): Promise<string> {
     const certificate = await x509.X509CertificateGenerator.create({
       ...fields,
-      serialNumber: createSerial(systemEntropy),
+      serialNumber: createSerial(systemEntropy, lifetimeMs),
       notBefore: NOT_BEFORE,
       subject: [{ CN: [name] }],
       issuer: [{ CN: [this.#name] }],
