@@ -61,6 +61,9 @@ export const MIN_TTL_MS = 5_000;
 /** The longest time to live of a lock. */
 export const MAX_TTL_MS = 600_000;
 
+/** The time before its expiry from which a certificate is reported. docs/alerts.yml repeats it. */
+export const EXPIRY_WARNING_MS = 30 * 86_400_000;
+
 /** The default and maximum lifetime of a certificate from `raft key cert`, which is ten years. */
 export const CLIENT_CERTIFICATE_LIFETIME_MS = 3_653 * 86_400_000;
 

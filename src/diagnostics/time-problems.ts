@@ -3,13 +3,10 @@
  * log and `raft status` both use these rules. Performs no I/O.
  */
 
+import { EXPIRY_WARNING_MS } from "../base/limits.ts";
 import type { WallMs } from "../base/types.ts";
 import type { CertificateReport, NodeReport } from "../formats/status-report.ts";
-import { DAY_MS } from "./durations.ts";
 import type { CertificateDiagnostic, ClockSetbackDiagnostic } from "./messages/time.ts";
-
-/** The time before its expiry from which a certificate is reported. docs/alerts.yml repeats it. */
-const EXPIRY_WARNING_MS = 30 * DAY_MS;
 
 /** Returns a diagnostic if the clock of any of the nodes is earlier than its log. */
 export function diagnoseClockSetback(

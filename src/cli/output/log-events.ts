@@ -159,6 +159,7 @@ export const EVENT_LEVELS = {
   "certificate.revocation_undone": "info",
   "tls.required": "warn",
   "tls.certificate_dates": "warn",
+  "tls.client_expiring": "warn",
 
   "ui.listening": "info",
   "ui.continuing": "info",

@@ -110,6 +110,17 @@ function formatEvent(event: TlsEvent, port: PortSettings, target: ClusterTarget)
       const message = `${event.message}\nUntil this is corrected, ${title} ${effect}. No restart is needed.`;
       return { event: "tls.load_failed", message, fields: { address } };
     }
+    case "client expiring": {
+      const { type: _type, message: text, ...fields } = event;
+      const message =
+        port.files === null
+          ? advice(
+              `${text}\nRenew it with the same limits, and add --lifetime if it is from raft 3.0.0:`,
+              target.suggestions.command("key cert NAME --like OLD.crt --out DIR"),
+            )
+          : withAdvice(text);
+      return { event: "tls.client_expiring", message, fields: { address, ...fields } };
+    }
     case "call": {
       const { type: _type, outcome, message, ...fields } = event;
       const name = outcome === "refused" ? "tls.call_denied" : "tls.destructive_call";

@@ -3,7 +3,6 @@
 import type { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { messageOf } from "../../base/text.ts";
-import type { WallMs } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { MAX_NAMED_CLIENTS, type TlsReport } from "../../formats/status-report.ts";
 import { type Finding, FINDING_MEMORY_MS } from "../service.ts";
@@ -15,6 +14,12 @@ import {
   type ServerCredentials,
 } from "./credentials.ts";
 import { quoteName } from "./diagnosis.ts";
+import {
+  type ClientCertificate,
+  ExpiringClients,
+  type ExpiryWarning,
+  toClientCertificate,
+} from "./expiring-clients.ts";
 import { CertificateDates } from "./expiry.ts";
 import { parseCertificates } from "./files.ts";
 import { HandshakeBudget } from "./handshake-budget.ts";
@@ -45,13 +50,8 @@ export type TlsEvent =
   | { readonly type: "load failed"; readonly message: string; readonly isServing: boolean }
   | RevocationEvent
   | ({ readonly type: "rejected" } & TlsRejection)
+  | ({ readonly type: "client expiring" } & ExpiryWarning)
   | ({ readonly type: "call" } & CallReport);
-
-/** A client's certificate, and the end of its validity, which is slow to read from it. */
-interface ClientCertificate {
-  readonly certificate: X509Certificate;
-  readonly expiresMs: WallMs;
-}
 
 /** The credentials in use. */
 interface Loaded {
@@ -71,6 +71,7 @@ export class TlsTerminator {
   readonly #onEvent: (event: TlsEvent) => void;
   readonly #rejections: RejectionLog;
   readonly #calls: CallLog;
+  readonly #expiring: ExpiringClients;
   readonly #budget: HandshakeBudget;
   /** The admitted connections with their clients' certificates. A plain one has none. */
   readonly #connections = new Map<Socket, ClientCertificate | undefined>();
@@ -99,6 +100,9 @@ export class TlsTerminator {
     this.#onEvent = onEvent;
     this.#budget = new HandshakeBudget(clock);
     this.#calls = new CallLog(clock, (report) => onEvent({ type: "call", ...report }));
+    this.#expiring = new ExpiringClients((warning) =>
+      onEvent({ type: "client expiring", ...warning }),
+    );
     this.#rejections = new RejectionLog(clock, (rejection) => {
       const { reason, client } = rejection;
       if (reason === "expired" || reason === "premature")
@@ -162,6 +166,8 @@ export class TlsTerminator {
         `it has rejected a client at ${rejection.client}, because the client's certificate or its CA ${defect}\nThe server's clock shows the date ${date}. Correct that clock if it is wrong, and otherwise replace the certificate.`,
       );
     }
+    const expiring = this.#expiring.describe();
+    if (expiring !== null) texts.push(expiring);
     return texts.map((text) => ({ isFailure: false, text }));
   }
 
@@ -210,7 +216,7 @@ export class TlsTerminator {
   accept(socket: Socket, serve: (socket: Socket, client: CertifiedClient | null) => void): void {
     socket.on("error", () => undefined);
     const admit = (connection: Socket, certificate?: X509Certificate): void => {
-      const client = certificate && { certificate, expiresMs: certificate.validToDate.getTime() };
+      const client = certificate && toClientCertificate(certificate);
       // A resumed TLS session has no new check of the dates.
       if (this.#closeIfExpired(connection, client)) return;
       this.#connections.set(connection, client);
@@ -222,6 +228,7 @@ export class TlsTerminator {
         if (certificate) this.#maybeRememberUse(certificate);
       });
       const address = connection.remoteAddress ?? "an unknown address";
+      if (client) this.#expiring.handleConnection(client, address, this.#clock.wallMs());
       serve(connection, certificate ? this.#calls.identify(certificate, address) : null);
     };
     if (this.#isPlain) return admit(socket);
@@ -270,7 +277,11 @@ export class TlsTerminator {
     } catch (error) {
       this.#handleFailure(error);
     }
-    for (const [socket, client] of this.#connections) this.#closeIfExpired(socket, client);
+    const nowMs = this.#clock.wallMs();
+    for (const [socket, client] of this.#connections)
+      if (!this.#closeIfExpired(socket, client) && client !== undefined)
+        this.#expiring.handleUse(client, socket.remoteAddress ?? "an unknown address", nowMs);
+    this.#expiring.prune(nowMs);
     this.#rejections.flush();
     this.#calls.flush();
     this.#clock.after(REFRESH_INTERVAL_MS, () => void this.#refresh());
