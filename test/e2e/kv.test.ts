@@ -294,6 +294,17 @@ describe("raft kv", () => {
     expect(await mustKv("get", "--prefix", "")).toBe("");
   });
 
+  it("refuses a lone en dash, unless it is marked as text", async () => {
+    await put("dash", "old");
+    await expectFailure(fixture, ["kv", "put", "dash", "–"], 2, /typographic dash/);
+    await expectFailure(fixture, ["backup", "–"], 2, /typographic dash/);
+    expect(await mustKv("get", "dash")).toBe("old\n");
+    for (const args of [["--", "–"], ["--if-value=–", "—"], ["9 – 17"]]) {
+      await mustKv("put", "dash", ...args);
+      expect(await mustKv("get", "dash")).toBe(`${args.at(-1)}\n`);
+    }
+  });
+
   it("writes a snapshot with defrag", async () => {
     await mustKv("defrag");
     const row = await (await fixture.client()).storeState();

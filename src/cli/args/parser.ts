@@ -46,6 +46,8 @@ const LITERAL_PREFIX = "\0";
 const NEGATIVE_NUMBER = /^-\.?\d/;
 /** Matches the dashes and the minus sign with which word processors replace hyphens. */
 const TYPOGRAPHIC_DASH = /[\u2010-\u2015\u2212]/g;
+/** The en dash, with which word processors replace a hyphen between two spaces. */
+const EN_DASH = "\u2013";
 const HELP_OPTION = { help: { type: "boolean", alias: "h", description: "" } } as const;
 
 /**
@@ -169,9 +171,12 @@ export async function runStrictly<T>(
 
 /**
  * Returns a problem if an argument is an option whose hyphens a word processor has replaced, such
- * as `—cluster`. A command would otherwise take it for an entry, a key or a path.
+ * as `—cluster`, or is a lone en dash in place of `-`. A command would otherwise take it for an
+ * entry, a key or a path.
  */
 function checkDashes(text: string, options: CommandSyntax["args"]): string | null {
+  if (text === EN_DASH)
+    return `${quoted(text)} is a typographic dash, which a word processor may have inserted\nType it again as - or --. If you mean this character, put "--" before it, or join it to its option with "=".`;
   if (!text.slice(0, 2).match(TYPOGRAPHIC_DASH)) return null;
   const [, word] = /^--?([\w-]+)(=|$)/.exec(text.replace(TYPOGRAPHIC_DASH, "-")) ?? [];
   if (word === undefined) return null;
