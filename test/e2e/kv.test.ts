@@ -294,6 +294,16 @@ describe("raft kv", () => {
     expect(await mustKv("get", "--prefix", "")).toBe("");
   });
 
+  it("deletes the snapshots of all state machines only after confirmation", async () => {
+    await put("settings", "x");
+    expect(await json("delete", "--prefix", "s")).toMatchObject({ deleted: 1 });
+    for (const key of ["settings", "snapshots/a/0/0", "snapshots/b/0/0"]) await put(key, "x");
+    for (const prefix of ["s", "snapshots/"])
+      await expectFailure(fixture, ["kv", "delete", "--prefix", prefix], 2, /your state machines/);
+    for (const args of [["se"], ["snapshots/a/"], ["s", "--yes"]])
+      expect(await json("delete", "--prefix", ...args)).toMatchObject({ deleted: 1 });
+  });
+
   it("refuses a lone en dash, unless it is marked as text", async () => {
     await put("dash", "old");
     await expectFailure(fixture, ["kv", "put", "dash", "–"], 2, /typographic dash/);

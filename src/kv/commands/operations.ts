@@ -7,6 +7,7 @@ import type { HeldLock } from "../../client/lock/keys.ts";
 import { advice, formatCount, labeled } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { MAX_REQUEST_BYTES } from "../../formats/kv/limits.ts";
+import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
 import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { confirmAction, reportCluster } from "../../cli/confirmation.ts";
@@ -135,13 +136,18 @@ export async function deleteKeys(
   lock: HeldLock | undefined,
 ): Promise<ExitCode> {
   const { key, isPrefix, isConfirmed, condition } = request;
-  if (isPrefix && !isConfirmed && DANGEROUS_PREFIXES.includes(key)) {
+  const mayAsk = isPrefix && !isConfirmed;
+  const deletesSnapshots =
+    mayAsk &&
+    SNAPSHOTS_PREFIX.startsWith(key) &&
+    (key === "" || (await kv.list({ prefix: SNAPSHOTS_PREFIX }, { limit: 0 })).count > 0);
+  if (deletesSnapshots || (mayAsk && DANGEROUS_PREFIXES.includes(key))) {
     const { count } = await kv.list({ prefix: key }, { limit: 0 });
     const scope = key === "" ? "" : ` that starts with ${quoted(key)}`;
     context.terminal.printMessage(
       `This will permanently delete every key${scope} in the store of cluster "${cluster}" (${formatCount(count, "key")}).`,
     );
-    if (key === "") context.terminal.printMessage(STATE_MACHINES_WARNING);
+    if (deletesSnapshots) context.terminal.printMessage(STATE_MACHINES_WARNING);
     if (!(await confirmAction("Continue?", "Nothing was changed.", cluster, context)))
       return EXIT.notApplied;
   }
