@@ -1,4 +1,4 @@
-/** Tests that the leader does not change when followers are stopped, killed or suspended. */
+/** Tests which node leads, and is named as the leader, after nodes are stopped or suspended. */
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { startCluster, sleep } from "../support/e2e/cluster-fixture.ts";
@@ -11,6 +11,24 @@ const ELECTION_FLAGS = ["--election-timeout", "1s"];
 const SUSPENDED_MS = 2_000;
 
 describe("a three-node cluster", () => {
+  it("neither names nor tries to stop a leader that has just been killed", async () => {
+    const fixture = await startCluster(3, "--election-timeout", "3s");
+    const [dead] = await fixture.roles();
+    await fixture.node(dead).kill();
+    const [plain, waiting] = await Promise.all([
+      fixture.run(["leader"]),
+      fixture.run(["leader", "--wait"]),
+    ]);
+    expect(plain.stdout).not.toMatch(new RegExp(`^${dead} `));
+    expect(waiting.stdout).toMatch(new RegExp(`^[^${dead}]  term`));
+
+    await fixture.up(dead, "--election-timeout", "3s").ready();
+    const second = Number(waiting.stdout[0]);
+    await fixture.node(second).kill();
+    const { stderr } = await fixture.run(["stop", "leader", "--kill", "--timeout", "30s"]);
+    expect(stderr).toMatch(new RegExp(`Killed node [^${second}] `));
+  });
+
   it("keeps its leader when one follower at a time is stopped or killed", async () => {
     const fixture = await startCluster(3, ...ELECTION_FLAGS);
     const before = await fixture.leader();

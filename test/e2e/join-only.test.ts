@@ -19,6 +19,15 @@ describe("raft up --join-only", () => {
     expect(await fixture.mustRun(["log", "--raw", "--node", "1"])).toBe("precious\n");
   });
 
+  it("is advised by members add only for a node that lacks it", async () => {
+    const fixture = createFixture();
+    await fixture.up(1, "--size", "1").ready();
+    for (const node of [fixture.up(4, "--join-only"), fixture.up(5)])
+      await node.waitForLine(/members add/);
+    const { stderr } = await fixture.run(["members", "add", "4", "5", "--timeout", "30s"]);
+    expect(stderr).toContain("start node 5 with --join-only");
+  });
+
   it("is named as the reason why nodes without the option cannot bootstrap", async () => {
     const fixture = createFixture();
     const reason = /node 3 has no data, and --join-only keeps it from bootstrapping/i;

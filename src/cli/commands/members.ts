@@ -15,7 +15,7 @@ import {
 import { RaftError, reworded } from "../../client/errors.ts";
 import type { ClusterStatus } from "../../client/types.ts";
 import { formatDuration } from "../../diagnostics/durations.ts";
-import { advice, formatEntryCount } from "../../diagnostics/format.ts";
+import { advice, formatEntryCount, labeled } from "../../diagnostics/format.ts";
 import type { JoiningDiagnostic } from "../../diagnostics/messages/membership.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration, Member } from "../../raft/types.ts";
@@ -144,6 +144,14 @@ export const membersCommand = defineRaftCommand({
       }
       const status = await commandClient.client.status();
       const isJson = args.isEnabled("json");
+      const unguarded = ids.filter((id) => commandClient.client.isJoinOnly(id) === false);
+      if (action === "add" && !isJson && unguarded.length > 0)
+        context.terminal.printMessage(
+          labeled(
+            "note",
+            `from now on, start ${formatNodes(unguarded)} with --join-only, so that empty nodes cannot bootstrap a second cluster`,
+          ),
+        );
       const removed = action === "remove" ? ids[0] : null;
       const format = args.isEnabled("verbose") ? "verbose" : "brief";
       const text = isJson

@@ -36,7 +36,8 @@ import {
   type Rules,
 } from "../validation.ts";
 import { collectStatus } from "../status/collect.ts";
-import { findConfirmedLeader, findLeader, leaderReport } from "./leader.ts";
+import { isJoinOnly } from "../../formats/hello.ts";
+import { findConfirmedLeader, findLeader, findRespondingLeader, leaderReport } from "./leader.ts";
 import { configurationOf, MembershipChanges, type JoinCheck } from "./members.ts";
 import { TimeLimits } from "../time-limits.ts";
 import { transferLeadership } from "./transfer.ts";
@@ -81,8 +82,9 @@ export class AdminClient {
   }
 
   /**
-   * Returns the current leader according to the reachable nodes. Leadership can change at any time,
-   * so use the returned term as a fencing token if you act on the result.
+   * Returns the leader, once that node has responded itself. If it is silent, the call waits up to
+   * a second for an election. Leadership can change at any time, so use the returned term as a
+   * fencing token if you act on the result.
    *
    * @throws {RaftError} `NO_LEADER` or `NOT_BOOTSTRAPPED` if there is no leader. With `wait`, the
    *   call fails only after the timeout.
@@ -93,7 +95,7 @@ export class AdminClient {
   async leader(options: LeaderOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, { ...CALL_OPTION_RULES, wait: RULES.boolean, waitedMs: RULES.duration });
     const startedMs = this.rpc.clock.monotonicMs() - (options.waitedMs ?? 0);
-    return findLeader(
+    return findRespondingLeader(
       this.rpc,
       { ...this.timeLimits.forCall(options), startedMs },
       options.wait === true,
@@ -113,7 +115,7 @@ export class AdminClient {
   async stopLeader(options: StopOptions = {}): Promise<LeaderInfo> {
     checkOptions(options, STOP_OPTION_RULES);
     const limit = this.timeLimits.forCall(options);
-    const leader = await findLeader(this.rpc, limit);
+    const leader = await findRespondingLeader(this.rpc, limit);
     await this.#stop(leader.id, options, limit, true);
     return leader;
   }
@@ -342,6 +344,16 @@ export class AdminClient {
     checkArgument("id", id, RULES.nodeId);
     checkOptions(options, JOIN_OPTION_RULES);
     return this.#membership.join({ type: "replace", id, incarnation: "" }, options);
+  }
+
+  /**
+   * Reports whether node `id` was started with `--join-only`, or null if it is not connected.
+   *
+   * @internal
+   */
+  isJoinOnly(id: NodeId): boolean | null {
+    const hello = this.rpc.tracker.connection(id)?.remote.hello;
+    return hello === undefined ? null : isJoinOnly(hello);
   }
 
   /**

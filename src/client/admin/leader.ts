@@ -6,7 +6,7 @@ import { sleep } from "../../base/os/clock.ts";
 import type { LeaderHint } from "../../formats/responses.ts";
 import type { NodeReport } from "../../formats/status-report.ts";
 import type { TimeLimit } from "../call.ts";
-import { RaftError, SAFE_TO_RETRY } from "../errors.ts";
+import { isRaftError, RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import type { RpcClient } from "../rpc.ts";
 import { STATUS_RELAY_DELAY_MS } from "../status/collect.ts";
 import type { LeaderInfo } from "../types.ts";
@@ -35,6 +35,8 @@ const LEADERLESS_ROUNDS = 4;
 const LEADER_RECHECK_INTERVAL_MS = 100;
 /** The time for which the client waits for one node to relay the leader's status report. */
 const RELAY_TIMEOUT_MS = 1_000;
+/** The time for which a call without `wait` waits for a silent leader, or for its successor. */
+const ELECTION_WAIT_MS = 1_000;
 
 /**
  * Returns the leader that two nodes name, or else the one with the highest term that any node
@@ -87,6 +89,38 @@ export async function findLeader(
     pollMs = Math.min(MAX_LEADER_POLL_INTERVAL_MS, pollMs * 2);
   }
   throw rpc.limitError(limit);
+}
+
+/**
+ * Works like {@link findLeader}, but returns only a node that itself says that it leads, directly
+ * or by relay. Unlike {@link findConfirmedLeader}, it needs no access to the data.
+ *
+ * @param shouldWait - False to wait only briefly for the successor of a leader that is silent.
+ */
+export async function findRespondingLeader(
+  rpc: RpcClient,
+  limit: TimeLimit,
+  shouldWait = true,
+): Promise<LeaderInfo> {
+  let leader = await findLeader(rpc, limit, shouldWait);
+  const briefDeadlineMs = Math.min(limit.deadlineMs, rpc.clock.monotonicMs() + ELECTION_WAIT_MS);
+  const rest = shouldWait ? limit : { ...limit, deadlineMs: briefDeadlineMs };
+  for (;;) {
+    const report = await requestReportWhileLeader(rpc, leader.id, rest).catch((error: unknown) => {
+      if (!isRaftError(error, "NO_RESPONSE")) throw error;
+      return null;
+    });
+    if (report?.role === "leader") return { ...leader, term: report.term };
+    rpc.throwIfAborted(limit);
+    if (rpc.clock.monotonicMs() >= rest.deadlineMs)
+      throw new RaftError(
+        "NO_LEADER",
+        `node ${leader.id} does not respond as the leader, and no other node has been elected yet`,
+        { details: { status: null }, advice: SAFE_TO_RETRY },
+      );
+    await sleep(rpc.clock, MIN_LEADER_POLL_INTERVAL_MS);
+    leader = await findLeader(rpc, rest);
+  }
 }
 
 /**

@@ -442,6 +442,15 @@ describe("RaftClient.leader", () => {
     expect(await succeed((client) => client.leader())).toEqual({ id: 3, term: 2, address });
   });
 
+  it("fails within about a second instead of naming a leader that has died", async () => {
+    const { cluster, fail } = await setUp();
+    await cluster.runFor(20);
+    for (const id of [1, 2]) cluster.machine(id).kill();
+    const startMs = cluster.nowMs;
+    expect((await fail((client) => client.leader())).code).toBe("NO_LEADER");
+    expect(cluster.nowMs - startMs).toBeLessThan(1_500);
+  });
+
   it("finds the leader while waiting, even if every response takes a second", async () => {
     const { cluster, succeed } = await setUp();
     cluster.setClientLinks({ minDelayMs: 400, maxDelayMs: 800 });
