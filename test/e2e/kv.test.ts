@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import type { KvClient } from "../../src/index.ts";
 import { childPids, noProcReason } from "../bench/process-use.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { createFixture, ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, ProcessFixture, sleep, until } from "../support/e2e/cluster-fixture.ts";
 import { canTrace, injectSyscallFault } from "../support/e2e/strace.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
 
@@ -61,9 +61,9 @@ describe("raft kv", () => {
   });
 
   /** Stores 40 keys that fill many pages and any pipe, and returns them in order. */
-  async function putLargeKeys(prefix: string) {
+  async function putLargeKeys(prefix: string, bytes = 100_000) {
     const keys = Array.from({ length: 40 }, (_, i) => `${prefix}${10 + i}`);
-    await Promise.all(keys.map((key) => put(key, "x".repeat(100_000))));
+    for (const key of keys) await put(key, "x".repeat(bytes));
     onTestFinished(async () => void (await store.delete({ prefix })));
     return keys;
   }
@@ -88,12 +88,22 @@ describe("raft kv", () => {
     expect(JSON.parse(stdout)).toMatchObject({ keys: keys.map((key) => ({ key })) });
   });
 
-  it("fails after the first pages of a list if its revision is compacted meanwhile", async () => {
-    await putLargeKeys("cut/");
+  it("prints a small list whole for a slow reader, although its revision is compacted", async () => {
+    const keys = await putLargeKeys("ahead/");
+    const { stdout, stderr } = await listSlowly("ahead/", async () => {
+      // Nothing shows from outside when the command has fetched the last page.
+      await sleep(3_000);
+      await store.compact(await put("ahead-later", "x"));
+    });
+    expect([stdout.split("\n").length - 1, stderr]).toEqual([keys.length, "exit code 0\n"]);
+  });
+
+  it("fails after the first pages of a large list if its revision is compacted meanwhile", async () => {
+    await putLargeKeys("cut/", 1_000_000);
     const compact = async () => store.compact(await put("cut-later", "x"));
     const text = await listSlowly("cut/", compact);
     const count = text.stdout.split("\n").length - 1;
-    expect(text.stderr).toContain(`warning: the list is incomplete, and ends after ${count} keys`);
+    expect(text.stderr).toContain(`warning: the list is incomplete, and ends after ${count} key`);
     expect(text.stderr).toMatch(/compacted[^]*Run the command again[^]*exit code 8\n$/);
     const { stdout, stderr } = await listSlowly("cut/ --json", compact);
     const [list, error] = stdout.split("\n");

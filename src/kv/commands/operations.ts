@@ -14,6 +14,7 @@ import { confirmAction, reportCluster } from "../../cli/confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
 import { formatBytes } from "../../cli/output/entries.ts";
 import { formatListedValue } from "./keys.ts";
+import { readAhead } from "./read-ahead.ts";
 import {
   formatPrefixHint,
   formatRangeOptions,
@@ -49,15 +50,17 @@ export async function getKeys(
   context: CommandContext,
 ): Promise<ExitCode> {
   const { key, isPrefix } = request;
-  if (isPrefix)
-    return printKeys(request, kv.listPages({ prefix: key }, listOptionsOf(request)), context);
+  if (isPrefix) {
+    const pages = kv.listPages({ prefix: key }, listOptionsOf(request));
+    return printKeys(request, readAhead(pages), context);
+  }
   const entry = await kv.get(key, { revision: request.revision ?? undefined });
   if (entry === null) throw keyNotFoundError(request);
   return printValue(request, entry, context);
 }
 
 /**
- * Prints the result of `list`, or of `get` with --prefix, and holds only one page at a time. If a
+ * Prints the result of `list`, or of `get` with --prefix, page by page. If a
  * later page fails, the JSON stays unclosed, so that no program mistakes it for the whole list.
  */
 export async function printKeys(

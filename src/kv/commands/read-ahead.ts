@@ -1,0 +1,33 @@
+/**
+ * Fetches the pages of a list before a slow reader asks for them. Their revision could otherwise be
+ * compacted meanwhile, or the cluster stop.
+ */
+
+import type { KvList } from "../../client/kv/types.ts";
+
+/** The size of the pages that may wait for the reader. */
+const READ_AHEAD_BYTES = 32_000_000;
+/** An estimate of the memory that a key needs besides its bytes. */
+const ENTRY_OVERHEAD_BYTES = 100;
+
+/** Returns the same pages. If one fails, those that are still waiting are dropped. */
+export function readAhead(pages: AsyncIterable<KvList>): AsyncIterable<KvList> {
+  const iterator = pages[Symbol.asyncIterator]();
+  return new ReadableStream<KvList>(
+    {
+      async pull(controller) {
+        const next = await iterator.next();
+        if (next.done === true) controller.close();
+        else controller.enqueue(next.value);
+      },
+    },
+    { highWaterMark: READ_AHEAD_BYTES, size: (page) => sizeOf(page!) },
+  );
+}
+
+function sizeOf({ entries }: KvList): number {
+  return entries.reduce(
+    (sum, entry) => sum + entry.keyBytes.length + entry.valueBytes.length + ENTRY_OVERHEAD_BYTES,
+    0,
+  );
+}
