@@ -85,7 +85,7 @@ export interface LogPage {
   readonly next: LogIndex;
   /**
    * True if the node that served this page has not learned the commit index from a leader, as after
-   * a restart without a quorum. A stale read may then return none of the node's entries.
+   * a restart without a quorum. A stale read may then lack the node's latest entries.
    */
   readonly isCommitUnknown?: boolean;
   /** Returns copies of the entries in this page. The result may be empty. */

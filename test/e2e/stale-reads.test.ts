@@ -1,42 +1,43 @@
 /** Tests what `raft log --stale` says on a node that has restarted without a quorum. */
 
-import { readdirSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { type ProcessFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
-const PROBLEM =
-  /^error: node 1 has entries up to index \d+,[^]* hears from a leader[^]* stop the node[^]* log --offline (\S+)\n$/;
-
-/** Stops all nodes once node 1 has the entry "hello", and starts only node 1 again. */
-async function restartAlone(fixture: ProcessFixture): Promise<void> {
+/**
+ * Stops all nodes once node 1 has the entry "hello", and starts only node 1 again.
+ *
+ * @param losesCommit - True to delete the node's record of what is committed.
+ */
+async function restartAlone(fixture: ProcessFixture, losesCommit = false): Promise<void> {
   await fixture.runUntil(["log", "--stale", "--node", "1", "--tail", "1"], /hello/);
   await fixture.mustRun(["stop", "all"]);
   await Promise.all([1, 2, 3].map((id) => fixture.node(id).exited));
+  if (losesCommit) rmSync(join(fixture.dataDirOf(1), ".commit"));
   await fixture.up(1).waitForLine(/quorum/);
 }
 
+/** Checks that a follower from the end, which starts without a quorum, gets only new entries. */
+async function expectOnlyNewEntries(fixture: ProcessFixture): Promise<void> {
+  const flags = ["--stale", "--follow", "--tail", "0", "--node", "1"];
+  const follower = fixture.start(["log", ...flags]);
+  await fixture.run(["status"]);
+  fixture.up(2);
+  await until("a new entry arrives", async () => {
+    await fixture.run(["send", "new"]);
+    return follower.lines.some((line) => line.endsWith("new"));
+  });
+  expect(follower.lines.join()).not.toContain("hello");
+}
+
 describe("raft log --stale on a node that has restarted without a quorum", () => {
-  it("exits with code 4 in every format, and says how to read the node's entries", async () => {
+  it("returns the committed entries, and takes none of them for new", async () => {
     const fixture = await startCluster(3);
     await fixture.mustRun(["send", "hello"]);
     await restartAlone(fixture);
-    const failure = { code: 4, stdout: "", stderr: expect.stringMatching(PROBLEM) };
-    const selections = [
-      [],
-      ["--node", "1"],
-      ["--all"],
-      ["-n", "5"],
-      ["--raw"],
-      ["--from", "2", "--raw"],
-    ];
-    for (const flags of selections)
-      expect(await fixture.run(["log", "--stale", ...flags]), flags.join(" ")).toMatchObject(
-        failure,
-      );
-    for (const flags of [[], ["--from", "2"]]) {
-      const { code, stdout } = await fixture.run(["log", "--stale", "--json", ...flags]);
-      expect([code, stdout]).toEqual([4, expect.stringContaining("which are committed")]);
-    }
+    for (const flags of [[], ["--node", "1"], ["-n", "5"], ["--from", "2"]])
+      expect(await fixture.mustRun(["log", "--stale", "--raw", ...flags])).toBe("hello\n");
     for (const flags of [
       ["--from", "1000"],
       ["-n", "0"],
@@ -46,18 +47,22 @@ describe("raft log --stale on a node that has restarted without a quorum", () =>
         stdout: "",
         stderr: "",
       });
+    await expectOnlyNewEntries(fixture);
+  });
 
-    const [, directory = ""] = PROBLEM.exec((await fixture.run(["log", "--stale"])).stderr) ?? [];
-    await fixture.node(1).stop();
-    expect(await fixture.mustRun(["log", "--offline", directory, "--raw"])).toBe("hello\n");
-
-    await fixture.up(1).waitForLine(/quorum/);
-    const follower = fixture.start(["log", "--stale", "--follow", "--node", "1"]);
-    await follower.waitForLine(/^note: node 1 has entries/);
-    fixture.up(2);
-    await follower.waitForLine(/hello$/);
-    const withLeader = await fixture.run(["log", "--stale", "--node", "1", "--raw"]);
-    expect(withLeader).toMatchObject({ code: 0, stdout: "hello\n", stderr: "" });
+  it("fails, and lets a follower wait, if the node has no record of what is committed", async () => {
+    const fixture = await startCluster(3);
+    await fixture.mustRun(["send", "hello"]);
+    await restartAlone(fixture, true);
+    const client = await fixture.client({ timeoutMs: 2_000 });
+    await expect(Array.fromAsync(client.log({ stale: true }))).rejects.toThrow(/are committed/);
+    for (const flags of [[], ["-n", "5", "--raw"]])
+      expect(await fixture.run(["log", "--stale", "--timeout", "2s", ...flags])).toMatchObject({
+        code: 4,
+        stdout: "",
+        stderr: expect.stringMatching(/are committed[^]*--offline/),
+      });
+    await expectOnlyNewEntries(fixture);
   });
 
   it("does not blame the store if a trim has left the node a commit index", async () => {
@@ -74,11 +79,11 @@ describe("raft log --stale on a node that has restarted without a quorum", () =>
     await client.send("hello");
     await client.trim(index + 1);
     await until("the file is gone", () => !readdirSync(fixture.dataDirOf(1)).includes(oldestFile!));
-    await restartAlone(fixture);
+    await restartAlone(fixture, true);
     const { nodes } = JSON.parse((await fixture.run(["status", "--json"])).stdout);
     expect(nodes[0].commitIndex).toBeGreaterThan(0);
     const { code, stdout, stderr } = await fixture.run(["log", "--stale"]);
     expect({ code, stdout }).toEqual({ code: 4, stdout: "" });
-    expect(stderr).toMatch(PROBLEM);
+    expect(stderr).toContain("which of its entries are committed");
   });
 });

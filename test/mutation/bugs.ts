@@ -6,13 +6,12 @@
 import { RULES } from "../../src/teaching/playground/rules.ts";
 import { type Bug, withoutAssertion } from "./bug.ts";
 import { CLEANING_BUGS } from "./cleaning-bugs.ts";
+import { READ_BUGS } from "./read-bugs.ts";
 import { STORE_BUGS } from "./store-bugs.ts";
 
 const RANDOM_RAFT_TEST = "test/simulation/raft-random.test.ts";
 const INTERRUPTED_FLUSH_TEST = "test/simulation/scenarios-interrupted-flush.test.ts";
 const SIMULATOR = "simulator";
-/** The simulator with many clients, for bugs that appear only under load. */
-const SIMULATOR_UNDER_LOAD = "simulator under load";
 /** The simulator with replicas of state machines in every run, and with more frequent faults. */
 const SIMULATOR_WITH_REPLICAS = "simulator with replicas";
 const SIMULATOR_WITH_SNAPSHOTS = "simulator with snapshots";
@@ -122,32 +121,6 @@ export const BUGS: readonly Bug[] = [
       },
     ],
     detectedBy: [RANDOM_RAFT_TEST],
-  },
-  {
-    name: "follower-read-too-early",
-    description: "A node serves a read before its commit index has reached the read index.",
-    file: "src/node/replica/read-queue.ts",
-    find: "    if (core.commitIndex < index) {\n",
-    replace: "    if (index === Infinity) {\n",
-    extraEdits: [
-      withoutAssertion("src/node/replica/read-queue.ts", "index <= this.#deps.core.commitIndex"),
-    ],
-    detectedBy: [SIMULATOR_UNDER_LOAD, "linearizable"],
-  },
-  {
-    name: "entry-read-before-commit",
-    description: "A read of several entries by index returns one that is not committed.",
-    file: "src/node/replica/read-queue.ts",
-    find: "if (index > core.commitIndex) payloads.push(null);",
-    replace: "if (index > core.commitIndex && !log.readRetained(index, 0)) payloads.push(null);",
-    extraEdits: [
-      {
-        file: "src/node/replica/read-queue.ts",
-        find: "committedPrefix(read, core.commitIndex)",
-        replace: "committedPrefix(read, read.lastIndex)",
-      },
-    ],
-    detectedBy: ["test/unit/node/replica/read-queue.test.ts"],
   },
   {
     name: "ack-before-commit",
@@ -590,6 +563,7 @@ export const BUGS: readonly Bug[] = [
   },
   ...STORE_BUGS,
   ...CLEANING_BUGS,
+  ...READ_BUGS,
   {
     name: "command-outlives-lost-lock",
     description: "A command is not stopped when the cluster reports that its lock is lost.",
@@ -708,5 +682,6 @@ export const BUGS: readonly Bug[] = [
 /** Returns the path of the file that defines a bug, relative to the root of the repository. */
 export function fileOfBug(bug: Bug): string {
   if (STORE_BUGS.includes(bug)) return "test/mutation/store-bugs.ts";
+  if (READ_BUGS.includes(bug)) return "test/mutation/read-bugs.ts";
   return CLEANING_BUGS.includes(bug) ? "test/mutation/cleaning-bugs.ts" : "test/mutation/bugs.ts";
 }

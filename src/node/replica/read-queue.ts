@@ -2,7 +2,8 @@
  * Serves linearizable reads, stale reads and long polls (§8, thesis §6.4). A read has three steps:
  *
  *     1. Obtain a read index. The leader confirms its commit index with a quorum after the read has
- *        arrived. A follower asks the leader to do so. A stale read uses the local commit index.
+ *        arrived. A follower asks the leader to do so. A stale read uses the local commit index,
+ *        or after a restart the one that the node has stored.
  *     2. Wait until the local commit index reaches the read index.
  *     3. Respond with committed records. If there are none yet, a long poll first waits for a
  *        commit or for its timeout.
@@ -64,6 +65,9 @@ const RETRY_DELAY_MS = 1;
 export const DIVERGED_REASON =
   "the log of the node that received the read differs from the leader's log";
 
+const UNKNOWN_COMMIT_REASON =
+  "the node that received the read cannot tell which of its entries are committed until it hears from a leader; without a quorum, stop it and read its directory with --offline";
+
 /**
  * Identifies the sender of a read, so that each sender gets a fair share of the read queue. It is
  * the client's connection. All other requests that need a read index share the value null.
@@ -101,6 +105,8 @@ export interface ReadQueueDependencies {
     | "readRetained"
     | "isRetainedReadPending"
     | "state"
+    | "lastIndex"
+    | "storedCommitIndex"
   >;
   readonly peers: Pick<Peers, "leaderConnection">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
@@ -118,6 +124,8 @@ export class ReadQueue {
   readonly #pendingCounts = new Map<Reader, number>();
   /** The time for the responses of one iteration, in which thousands of reads can get ready. */
   readonly #slice: TimeSlice;
+  /** Whether this node has had a commit index from its disk or from a leader, not only a trim's. */
+  #knowsCommit: boolean;
   #nextId = 1;
   #iterationBytes = 0;
   /** The last reader that was served within the limits of an iteration. */
@@ -126,6 +134,7 @@ export class ReadQueue {
   constructor(deps: ReadQueueDependencies) {
     this.#deps = deps;
     this.#slice = new TimeSlice(deps.clock);
+    this.#knowsCommit = deps.log.storedCommitIndex > 0;
   }
 
   /**
@@ -167,6 +176,8 @@ export class ReadQueue {
     reader: Reader = null,
   ): void {
     if (this.#mustRefuse(request)) return respond(rejection("busy", DIVERGED_REASON));
+    if (request?.consistency === "stale" && this.#isCommitUnknown())
+      return respond(rejection("busy", UNKNOWN_COMMIT_REASON));
     const count = this.#pendingCounts.get(reader) ?? 0;
     if (count >= MAX_PENDING_READS - this.#pending.size || buggify("busy read"))
       return respond(rejection("busy", "the node has too many pending reads"));
@@ -340,6 +351,7 @@ export class ReadQueue {
    * method when the commit index advances and at `nextDeadlineMs`.
    */
   processPending(nowMs: MonotonicMs): void {
+    this.#noteCommit();
     for (const [id, pending] of this.#pending) {
       if (pending.index !== null) this.#maybeRespond(id, pending, nowMs);
       else if (nowMs >= Math.max(pending.deadlineMs, pending.pollUntilMs)) {
@@ -377,9 +389,29 @@ export class ReadQueue {
       return this.#finish(id, pending, rejection("busy", text));
     }
     const { request } = pending;
-    if (request !== null && request.from > core.commitIndex && nowMs < pending.pollUntilMs) return;
+    const isAtEnd = request !== null && request.from > this.#readableIndex(request);
+    if (isAtEnd && nowMs < pending.pollUntilMs) return;
     if (this.#slice.isUsedUp) pending.pollUntilMs = nowMs + RETRY_DELAY_MS;
     else this.#slice.run(() => this.#respond(id, pending, index, nowMs));
+  }
+
+  /** Returns the index of the last entry that a read may return. */
+  #readableIndex({ consistency }: ReadRequest): LogIndex {
+    const { core, log } = this.#deps;
+    return Math.max(core.commitIndex, consistency === "stale" ? log.storedCommitIndex : 0);
+  }
+
+  /** Reports whether a stale read would make the node's whole log look uncommitted. */
+  #isCommitUnknown(): boolean {
+    const { core, log } = this.#deps;
+    this.#noteCommit();
+    return !this.#knowsCommit && log.lastIndex > core.commitIndex;
+  }
+
+  #noteCommit(): void {
+    const { role, commitIndex } = this.#deps.core;
+    const hasHadLeader = role === "leader" || this.lastLeaderContactMs !== null;
+    this.#knowsCommit ||= hasHadLeader && commitIndex > 0;
   }
 
   #mustRefuse(request: ReadRequest | null): boolean {
@@ -417,9 +449,10 @@ export class ReadQueue {
   /**
    * Builds the response to a read. Returns null if the log is still locating the records on disk.
    */
-  #readRecords({ from, maxBytes }: ReadRequest, nowMs: MonotonicMs): Response | null {
-    const { core, log } = this.#deps;
-    const commitIndex = core.commitIndex;
+  #readRecords(request: ReadRequest, nowMs: MonotonicMs): Response | null {
+    const { log } = this.#deps;
+    const { from, maxBytes } = request;
+    const commitIndex = this.#readableIndex(request);
     if (from < log.firstReadableIndex && from < log.firstRetainedIndex)
       return this.#rejectOld(from);
     const isEmpty = from > commitIndex;

@@ -5,8 +5,8 @@
  *
  * The file names an entry that was both committed and durable. Such an entry is never truncated, so
  * an outdated file is still true. The file is therefore never synced, and it is ignored if it
- * cannot be read or written. A starting node does not take its commit index from it.
- * [FORMAT.md](../FORMAT.md) has the layout.
+ * cannot be read or written. It also bounds the stale reads of a node that has just started, but
+ * the Raft core never takes its commit index from it. [FORMAT.md](../FORMAT.md) has the layout.
  */
 
 import { type Disk, type DiskFile, orNull } from "../../base/os/disk.ts";
@@ -53,6 +53,11 @@ export class StoredCommit {
     this.#disk = disk;
     this.#seed = crc32(new TextEncoder().encode(owner), 0);
     this.#entry = this.#withFile(false, (file) => this.#decode(file)) ?? NO_ENTRY;
+  }
+
+  /** The stored entry. Its index is 0 if there is none. */
+  get entry(): EntryId {
+    return this.#entry;
   }
 
   /**
