@@ -10,19 +10,22 @@ const READ_AHEAD_BYTES = 32_000_000;
 /** An estimate of the memory that a key needs besides its bytes. */
 const ENTRY_OVERHEAD_BYTES = 100;
 
-/** Returns the same pages. If one fails, those that are still waiting are dropped. */
-export function readAhead(pages: AsyncIterable<KvList>): AsyncIterable<KvList> {
+/** Yields the same pages. If one fails, the error follows the pages before it. */
+export async function* readAhead(pages: AsyncIterable<KvList>): AsyncIterable<KvList> {
   const iterator = pages[Symbol.asyncIterator]();
-  return new ReadableStream<KvList>(
+  let latest: Promise<IteratorResult<KvList>> | undefined;
+  yield* new ReadableStream<KvList>(
     {
       async pull(controller) {
-        const next = await iterator.next();
-        if (next.done === true) controller.close();
+        // A stream that fails drops its queue, so close it instead.
+        const next = await (latest = iterator.next()).catch(() => null);
+        if (next === null || next.done === true) controller.close();
         else controller.enqueue(next.value);
       },
     },
     { highWaterMark: READ_AHEAD_BYTES, size: (page) => sizeOf(page!) },
   );
+  await latest;
 }
 
 function sizeOf({ entries }: KvList): number {
