@@ -196,7 +196,11 @@ export function createHandler(
   const policy: GatewayPolicy = { token, hostname: hostname(), hasTls: Boolean(options.tls) };
   const contactCluster = coalesce(clock, () => client.leader());
   const checkClusterId = async (expected: string): Promise<void> => {
-    if (client.clusterId === null) await contactCluster();
+    // Any node tells the ID, even if the leader has just died.
+    if (client.clusterId === null)
+      await contactCluster().catch((error: unknown) => {
+        if (client.clusterId === null) throw error;
+      });
     const { clusterId } = client;
     // The value of RAFT_CLUSTER_ID has the cluster's name and a colon before the ID.
     if (expected.replace(/^.*:/, "").toLowerCase() === clusterId) return;

@@ -35,6 +35,8 @@ const LEADERLESS_ROUNDS = 4;
 const LEADER_RECHECK_INTERVAL_MS = 100;
 /** The time for which the client waits for one node to relay the leader's status report. */
 const RELAY_TIMEOUT_MS = 1_000;
+/** The time after which the client also asks the next node, because the previous may be dead. */
+const NEXT_RELAY_DELAY_MS = 200;
 /** The time for which a call without `wait` waits for a silent leader, or for its successor. */
 const ELECTION_WAIT_MS = 1_000;
 
@@ -218,17 +220,17 @@ async function requestRelayedReport(
   limit: TimeLimit,
 ): Promise<NodeReport | null> {
   const { clock, tracker } = rpc;
+  const relayed = Promise.withResolvers<{ readonly report: NodeReport }>();
   for (let attempt = 0; ; attempt++) {
-    await sleep(clock, STATUS_RELAY_DELAY_MS, limit.signal);
+    const delayMs = attempt === 0 ? STATUS_RELAY_DELAY_MS : NEXT_RELAY_DELAY_MS;
+    const response = await Promise.race([relayed.promise, sleep(clock, delayMs, limit.signal)]);
+    if (response !== undefined) return response.report;
     if (limit.signal?.aborted === true) return null;
     const others = tracker.nodes(tracker.isOwn).filter(({ remote }) => remote.identity.id !== id);
     const viaId = others[attempt % others.length]?.remote.identity.id;
     if (viaId === undefined) continue;
     const step = { ...limit, deadlineMs: clock.monotonicMs() + RELAY_TIMEOUT_MS };
-    const response = await rpc
-      .request({ type: "status", targetId: id }, viaId, step)
-      .catch(() => null);
-    if (response !== null) return response.report;
+    rpc.request({ type: "status", targetId: id }, viaId, step).then(relayed.resolve, () => {});
   }
 }
 
