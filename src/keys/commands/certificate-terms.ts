@@ -125,9 +125,11 @@ function readRecord(
   machine: HostEnvironment,
 ): X509Certificate | null {
   const path = recordPath(name, cluster, machine);
-  if (path === null || fileIdentity(path) === null) return null;
+  if (path === null || fileIdentity(platformPath(machine).dirname(path)) === null) return null;
   try {
-    return readModel(path);
+    // A record that cannot be read must not count as missing, which would grant full access.
+    const file = readUserFile("the previous certificate", path, MAX_CERTIFICATE_FILE_BYTES);
+    return file === null ? null : readModel(path);
   } catch (error) {
     if (limits !== undefined) return null;
     throw error;

@@ -160,6 +160,7 @@ export async function createClientCertificate(
   const expires = validToDate.toISOString();
   const caFingerprint = authority.fingerprint;
   if (isJson) {
+    for (const note of terms.notes) terminal.printMessage(note);
     const limits = { prefixes: prefixes.length === 0 ? null : prefixes, readOnly: isReadOnly };
     const result = { name, serial, ...limits, ...paths, expires, caFingerprint };
     await terminal.writeOutput(`${JSON.stringify(result)}\n`);
