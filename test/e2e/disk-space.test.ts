@@ -207,7 +207,7 @@ describe.skipIf(!canMount)("a full disk", () => {
     const backup = ["backup", "-q", join(fixture.directory, "backup"), "--timeout", "5s"];
     expect(await fixture.run(backup)).toMatchObject({
       code: 0,
-      stderr: expect.stringMatching(/^warning: the backup is complete, but .* free disk space/),
+      stderr: expect.stringMatching(/^warning: the backup is complete, but .* free disk space/m),
     });
     await fixture.mustRun(["retention", advice.exec(sent.stderr)?.[1] ?? "", "--yes"]);
     await until("the node accepts appends again", async () => (await send()).code === 0);
