@@ -108,7 +108,8 @@ export function recordCertificate(
     writeFileAtomically(path, Buffer.from(pem));
     return null;
   } catch (error) {
-    return messageOf(error);
+    // The further lines are advice, which would not fit into the sentence that quotes the reason.
+    return messageOf(error).split("\n")[0]!;
   }
 }
 
