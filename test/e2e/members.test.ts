@@ -14,7 +14,7 @@ describe("raft members", () => {
       expect(await fixture.mustRun(args)).toMatch(/^ID +ROLE .*\n +1 +leader /);
     await expectFailure(fixture, ["members", "list", "1"], 2, "does not take a node ID");
 
-    fixture.start(["up", "--id", "2", "--size", "1"]);
+    fixture.start(["up", "--id", "2", "--join-only"]);
     await until("node 2 is discovered", async () => (await list("list")).length === 2);
     expect((await list("list"))[1]).toMatchObject({ id: 2, member: "none", role: "non-member" });
     const change = async (...args: string[]): Promise<string> =>
