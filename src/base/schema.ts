@@ -12,7 +12,7 @@
 import { isIp, isIpv4 } from "./hosts.ts";
 import { ID_BYTES, idToBytes, readId } from "./ids.ts";
 import { isClusterName, MAX_NODE_ID } from "./limits.ts";
-import { type MsgpackValue, pack, unpack } from "./msgpack.ts";
+import { type MsgpackValue, pack, packBorrowed, unpack } from "./msgpack.ts";
 import { printable } from "./text.ts";
 
 /** Describes how values of type `T` are encoded, and which values are valid. */
@@ -41,6 +41,11 @@ export type ValueOf<S> = S extends Schema<infer T> ? T : never;
 /** Encodes a value as MessagePack in a new buffer. */
 export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
   return pack(schema.write(value));
+}
+
+/** Encodes a value as MessagePack in a view that is valid only until the next value is encoded. */
+export function encodeBorrowed<T>(schema: Schema<T>, value: T): Uint8Array {
+  return packBorrowed(schema.write(value));
 }
 
 /**

@@ -9,7 +9,7 @@
  */
 
 import { assert } from "../base/assert.ts";
-import { decode, encode } from "../base/schema.ts";
+import { decode, encode, encodeBorrowed } from "../base/schema.ts";
 import type { LogIndex } from "../base/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { Entropy } from "../base/os/entropy.ts";
@@ -135,7 +135,7 @@ export class StoreRunner {
     return { state, problem: null, stoppedAt: null };
   }
 
-  /** Handles a message from the node. The bytes must stay unchanged afterward. */
+  /** Handles a message from the node. The bytes are borrowed. */
   handleMessage(bytes: Uint8Array): void {
     const message = decode(nodeMessages, bytes);
     assert(typeof message !== "string", "the node has sent an invalid message");
@@ -321,6 +321,6 @@ export class StoreRunner {
   }
 
   #send(message: ServiceMessage): void {
-    if (!this.#isClosed) this.#options.pipe.send(encode(serviceMessages, message));
+    if (!this.#isClosed) this.#options.pipe.send(encodeBorrowed(serviceMessages, message));
   }
 }

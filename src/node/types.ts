@@ -119,8 +119,7 @@ export interface NodeServices {
 /** A node's end of the pipe to one process of its store service. */
 export interface StoreConnection {
   /**
-   * Handles a message of the service (formats/kv/pipe-messages.ts). The bytes are
-   * borrowed.
+   * Handles a message of the service (formats/kv/pipe-messages.ts). The bytes are borrowed.
    *
    * @returns The reason why the message is invalid, or null. The caller must then end the service.
    */
@@ -184,7 +183,7 @@ export interface NodeHandle {
   /**
    * Starts to feed a new process of the store service.
    *
-   * @param send - Passes a message to the service, without waiting.
+   * @param send - Passes a message to the service, without waiting. The bytes are borrowed.
    */
   connectStore(send: (message: Uint8Array) => void): StoreConnection;
   /** Returns the counters and latency histograms that this process has collected. */

@@ -10,6 +10,7 @@ import type { LogPoint, RevocationReport } from "../formats/revocations.ts";
 import { parseKeyFile } from "../network/transport/key-file.ts";
 import type { ClusterKey } from "../network/transport/key.ts";
 import { Pipe, type ParentMethods, type ServiceMethods } from "./pipe.ts";
+import { openStreamsToParent } from "./pipe-streams.ts";
 import { PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import type { Service, StorePipe } from "./service.ts";
 
@@ -49,7 +50,7 @@ export async function runService(
   }
 }
 
-/** A service's connection to `raft up`. It owns this process's standard input and output. */
+/** A service's connection to `raft up`. A process can have only one. */
 export class ParentLink implements ParentInfo {
   readonly nodeId: NodeId | null;
   readonly incarnation: Incarnation | null;
@@ -77,8 +78,7 @@ export class ParentLink implements ParentInfo {
     this.#clock = clock;
     const stop = Promise.withResolvers<void>();
     this.#pipe = new Pipe<ServiceMethods, ParentMethods>(
-      process.stdin,
-      process.stdout,
+      ...openStreamsToParent(),
       {
         probe: () => this.#service?.status() ?? null,
         stop: () => stop.resolve(),
@@ -87,7 +87,7 @@ export class ParentLink implements ParentInfo {
       (reason) => assert(false, `the parent has sent an invalid message: ${reason}`),
     );
     this.closed = Promise.race([this.#pipe.closed, stop.promise]);
-    this.#pipe.onStoreMessage = (message) => this.#earlyMessages.push(message);
+    this.#pipe.onStoreMessage = (message) => this.#earlyMessages.push(new Uint8Array(message));
   }
 
   /** The pipe for the messages of a store service. `attach` connects the other direction. */

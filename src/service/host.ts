@@ -1,6 +1,6 @@
 /** Keeps one service of `raft up` running for as long as it is needed, and reports its state. */
 
-import type { ChildProcessWithoutNullStreams } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { messageOf } from "../base/text.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
 import { type ServiceReport, toReportText } from "../formats/status-report.ts";
@@ -25,8 +25,11 @@ export interface HostOptions extends ProcessListener {
   readonly kind: ServiceReport["kind"];
   /** The URL to report while no process runs, or null if it is unknown or there is none. */
   readonly address: string | null;
-  /** Starts a process that calls `runService`. If it throws, the host tries again later. */
-  readonly spawn: () => ChildProcessWithoutNullStreams;
+  /**
+   * Starts a process that calls `runService`, with `SERVICE_STDIO`. If it throws, the host tries
+   * again later.
+   */
+  readonly spawn: () => ChildProcess;
   /** Reports whether the service should run now. By default, it always runs. */
   readonly isNeeded?: (() => boolean) | undefined;
   /**

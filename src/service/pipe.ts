@@ -1,8 +1,11 @@
 /**
- * Carries requests in both directions between `raft up` and one of its services, over the service's
- * standard input and output. A message is a length of four bytes, one byte for its kind, and either
- * a structured clone or the bytes of a store message (formats/kv/pipe-messages.ts). The format may
+ * Carries requests in both directions between `raft up` and one of its services, over the streams
+ * of pipe-streams.ts. A message is a length of four bytes, one byte for its kind, and either a
+ * structured clone or the bytes of a store message (formats/kv/pipe-messages.ts). The format may
  * change freely, because both processes are the same build.
+ *
+ * Like the transport, a pipe frees large buffers as soon as it has sent or delivered them
+ * (network/transport/buffer-pool.ts), so a store message is valid only during its callback.
  *
  * `startNode` uses a pipe to its node too, with other requests and another codec.
  *
@@ -14,6 +17,7 @@ import type { Readable, Writable } from "node:stream";
 import { deserialize, serialize } from "node:v8";
 import type { NodeId } from "../base/types.ts";
 import type { LogPoint, RevocationReport } from "../formats/revocations.ts";
+import { freeMemory } from "../network/transport/buffer-pool.ts";
 import type { ServiceStatus } from "./service.ts";
 
 const LENGTH_BYTES = 4;
@@ -85,16 +89,18 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   readonly #onInvalid: (reason: string) => void;
   readonly #codec: PipeCodec;
   readonly #pending = new Map<number, (value: never) => void>();
-  /** The receiver of the store messages from the other process. The bytes stay unchanged. */
+  /** The receiver of the store messages from the other process. The bytes are borrowed. */
   onStoreMessage: (message: Uint8Array) => void = () => {};
-  /** The parts of the messages that the next write will contain. */
-  #unwritten: Uint8Array[] = [];
+  /** The messages that the next write will contain, each with its header. */
+  readonly #unwritten: Buffer[] = [];
   #nextId = 0;
   #unsentBytes = 0;
   #isClosed = false;
   #hasInvalidInput = false;
-  /** The received bytes that do not form a complete message yet. */
+  /** The received chunks that end with an incomplete message. */
   #chunks: Buffer[] = [];
+  /** The size of the messages at the start of the first chunk that have already been handled. */
+  #handledBytes = 0;
   #missingBytes = LENGTH_BYTES;
 
   /**
@@ -144,7 +150,7 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     return this.#unsentBytes >= MAX_UNSENT_BYTES;
   }
 
-  /** Sends a store message. Those of one task share a write, and keep their order. */
+  /** Sends a copy of a store message. Those of one task share a write, and keep their order. */
   sendStoreMessage(message: Uint8Array): void {
     if (this.#unwritten.length === 0) queueMicrotask(() => this.#write());
     this.#enqueue(KIND.store, message);
@@ -157,19 +163,22 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
   }
 
   #enqueue(kind: number, body: Uint8Array): void {
-    const header = Buffer.allocUnsafe(HEADER_BYTES);
-    header.writeUInt32LE(body.length);
-    header[LENGTH_BYTES] = kind;
-    this.#unwritten.push(header, body);
-    this.#unsentBytes += HEADER_BYTES + body.length;
+    const message = Buffer.allocUnsafe(HEADER_BYTES + body.length);
+    message.writeUInt32LE(body.length);
+    message[LENGTH_BYTES] = kind;
+    message.set(body, HEADER_BYTES);
+    this.#unwritten.push(message);
+    this.#unsentBytes += message.length;
   }
 
   #write(): void {
-    const bytes = Buffer.concat(this.#unwritten);
+    const bytes = join(this.#unwritten.splice(0));
     const { length } = bytes;
-    this.#unwritten = [];
     if (length === 0 || this.#isClosed || this.#output.writableEnded) return;
-    this.#output.write(bytes, () => (this.#unsentBytes -= length));
+    this.#output.write(bytes, () => {
+      this.#unsentBytes -= length;
+      freeMemory(bytes);
+    });
   }
 
   #handleChunk(chunk: Buffer): void {
@@ -177,7 +186,8 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     this.#chunks.push(chunk);
     this.#missingBytes -= chunk.length;
     if (this.#missingBytes > 0) return;
-    let bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
+    const received = join(this.#chunks, this.#handledBytes);
+    let bytes = received;
     const messages: (Message | Uint8Array)[] = [];
     for (;;) {
       const end = HEADER_BYTES + (bytes.length < LENGTH_BYTES ? 0 : bytes.readUInt32LE());
@@ -185,15 +195,22 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
       this.#missingBytes = end - bytes.length;
       if (this.#missingBytes > 0) break;
       const body = bytes.subarray(HEADER_BYTES, end);
-      const message = bytes[LENGTH_BYTES] === KIND.store ? body : this.#decode(body);
+      // A store message is a plain array, because `slice()` on a `Buffer` would not make a copy.
+      const message =
+        bytes[LENGTH_BYTES] === KIND.store
+          ? new Uint8Array(body.buffer, body.byteOffset, body.length)
+          : this.#decode(body);
       if (typeof message === "string") return this.#handleInvalidInput(message);
       messages.push(message);
       bytes = bytes.subarray(end);
     }
-    this.#chunks = bytes.length === 0 ? [] : [bytes];
+    const isComplete = bytes.length === 0;
+    this.#chunks = isComplete ? [] : [received];
+    this.#handledBytes = isComplete ? 0 : received.length - bytes.length;
     for (const message of messages)
       if (message instanceof Uint8Array) this.onStoreMessage(message);
       else void this.#handleMessage(message);
+    if (isComplete) freeMemory(received);
   }
 
   /** Returns a message, or the reason why the bytes are not a message. */
@@ -227,4 +244,14 @@ export class Pipe<Local extends Methods, Remote extends Methods> {
     }
     this.#send([id, null, await this.#methods[method]!(...(values as never[]))]);
   }
+}
+
+/** Joins chunks without the first `skippedBytes`, and frees those that it has copied. */
+function join(chunks: readonly Buffer[], skippedBytes = 0): Buffer {
+  if (chunks.length === 1 && skippedBytes === 0) return chunks[0]!;
+  const bytes = Buffer.concat(
+    chunks.map((chunk, position) => (position === 0 ? chunk.subarray(skippedBytes) : chunk)),
+  );
+  for (const chunk of chunks) freeMemory(chunk);
+  return bytes;
 }

@@ -6,7 +6,7 @@
  * and never the node.
  */
 
-import type { ChildProcessWithoutNullStreams } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import type { Readable } from "node:stream";
 import { splitLines } from "../base/lines.ts";
 import { DecodeError, nodeId, type Schema } from "../base/schema.ts";
@@ -14,6 +14,7 @@ import { afterPendingIo, type Clock } from "../base/os/clock.ts";
 import { processActivity } from "../base/os/process.ts";
 import { logPoint } from "../formats/revocations.ts";
 import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
+import { streamsToChild } from "./pipe-streams.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import { type ServiceStatus, serviceStatus } from "./service.ts";
 
@@ -52,7 +53,7 @@ interface StoreReceiver {
 export class ServiceProcess {
   /** Resolves with a description of the exit, such as "exited with code 8". Never rejects. */
   readonly exited: Promise<string>;
-  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #child: ChildProcess;
   readonly #clock: Clock;
   readonly #listener: ProcessListener;
   readonly #pipe: Pipe<ParentMethods, ServiceMethods>;
@@ -63,7 +64,7 @@ export class ServiceProcess {
   #hasExited = false;
   #isProbePending = false;
 
-  constructor(child: ChildProcessWithoutNullStreams, clock: Clock, listener: ProcessListener) {
+  constructor(child: ChildProcess, clock: Clock, listener: ProcessListener) {
     this.#child = child;
     this.#clock = clock;
     this.#listener = listener;
@@ -74,7 +75,7 @@ export class ServiceProcess {
         else resolve(signal === null ? `exited with code ${code}` : `was killed by ${signal}`);
       });
     }).finally(() => (this.#hasExited = true));
-    forEachLine(child.stderr, listener.onLogLine);
+    forEachLine(child.stderr!, listener.onLogLine);
     const { localCluster } = listener;
     const methods: ParentMethods = {
       status: (status) => this.#handleStatus(status),
@@ -92,7 +93,7 @@ export class ServiceProcess {
           ? "it is not a local node"
           : localCluster.restartNode(id),
     };
-    this.#pipe = new Pipe(child.stdout, child.stdin, methods, (reason) =>
+    this.#pipe = new Pipe(...streamsToChild(child), methods, (reason) =>
       this.#handleInvalidMessage(reason),
     );
     const store = listener.connectStore?.((message) => this.#pipe.sendStoreMessage(message));

@@ -30,7 +30,7 @@ export type ServiceStatus = ValueOf<typeof serviceStatus>;
 
 /** A store service's end of the pipe, for the messages in formats/kv/pipe-messages.ts. */
 export interface StorePipe {
-  /** Passes a message to the node, without waiting. The bytes must stay unchanged afterward. */
+  /** Passes a message to the node, without waiting. The bytes are borrowed. */
   readonly send: (message: Uint8Array) => void;
   /** Reports whether so much is waiting for the node that further messages should be left out. */
   readonly isCongested: () => boolean;
@@ -42,7 +42,7 @@ export interface Service {
   readonly ended: Promise<unknown>;
   /** Returns the current status. It must be cheap, because every probe calls it. */
   status(): ServiceStatus;
-  /** Handles a message from the node to its store service. The bytes stay unchanged. */
+  /** Handles a message from the node to its store service. The bytes are borrowed. */
   handleMessage?(message: Uint8Array): void;
   /** Stops listening, and gives the pending requests up to 1.25 s to finish. */
   close(): Promise<void>;

@@ -263,6 +263,6 @@ function observe({ runner }: SimStoreService, onMessage: (message: NodeMessage) 
   const handleMessage = runner.handleMessage.bind(runner);
   runner.handleMessage = (bytes) => {
     handleMessage(bytes);
-    onMessage(decode(nodeMessages, bytes) as NodeMessage);
+    onMessage(decode(nodeMessages, new Uint8Array(bytes)) as NodeMessage);
   };
 }

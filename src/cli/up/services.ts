@@ -4,7 +4,7 @@
  * has their command lines and log messages, and src/service has their life cycle.
  */
 
-import type { ChildProcessWithoutNullStreams } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
 import type { ParentStatus } from "../../http/parent-node.ts";
@@ -14,6 +14,7 @@ import { isSameFile } from "../../base/os/file-system.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
 import type { ServiceReport } from "../../formats/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
+import { SERVICE_STDIO } from "../../service/pipe-streams.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
 import type { LocalClusterControl } from "../../service/pipe.ts";
 import { formatKeyFile } from "../../network/transport/key-file.ts";
@@ -181,7 +182,7 @@ function spawnService(
   { peers, loopbackOnly, logLevel, access }: InheritedSettings,
   node: NodeHandle | null,
   context: CommandContext,
-): ChildProcessWithoutNullStreams {
+): ChildProcess {
   // The store service contacts no node but its parent.
   const peerArgs = peers.length === 0 || kind === "store" ? [] : [`--peers=${peers.join(",")}`];
   const report = node?.report();
@@ -209,7 +210,8 @@ function spawnService(
     ...(!isSameFile(".", context.machine.workingDirectory) && { cwd: "/" }),
     // Ctrl-C reaches only the parent, which stops the services first and the node second.
     detached: true,
-  }) as ChildProcessWithoutNullStreams;
+    stdio: SERVICE_STDIO,
+  });
 }
 
 /** Adds a service's log and its exits to `log`. A start that keeps failing is logged only once. */

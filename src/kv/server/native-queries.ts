@@ -72,7 +72,7 @@ export class NativeQueries {
     this.#deps = deps;
   }
 
-  /** Returns the body of the response to the untrusted body of a request. */
+  /** Returns the body of the response to the untrusted, borrowed body of a request. */
   async handleBatch({
     body,
     isCurrent,

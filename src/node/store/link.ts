@@ -6,7 +6,7 @@
  */
 
 import { assert } from "../../base/assert.ts";
-import { decode, encode } from "../../base/schema.ts";
+import { decode, encodeBorrowed } from "../../base/schema.ts";
 import type { LogIndex, MonotonicMs, Term } from "../../base/types.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import {
@@ -145,13 +145,13 @@ export class StoreLink {
   /**
    * Connects a new process of the service, in place of any earlier one.
    *
-   * @param sendBytes - Passes an encoded message to the service, without waiting.
+   * @param sendBytes - Passes an encoded message to the service, without waiting. It is borrowed.
    */
   connect(sendBytes: (message: Uint8Array) => void): StoreConnection {
     const { scheduler, clock } = this.#deps;
     this.#disconnect();
     const send = (message: NodeMessage): void => {
-      if (this.#service === service) sendBytes(encode(nodeMessages, message));
+      if (this.#service === service) sendBytes(encodeBorrowed(nodeMessages, message));
     };
     const service: Service = {
       send,

@@ -12,6 +12,9 @@ import type { SimMachine } from "../simulator/machine.ts";
 import type { SimProcess } from "../simulator/process.ts";
 import { entropyOf } from "../simulator/random-streams.ts";
 
+/** The value that replaces the bytes of a message once it has been handled. */
+const POISON_BYTE = 0xdb;
+
 /** The settings in which a simulated service may differ from one without an etcd port. */
 export interface SimStoreOptions extends Partial<
   Pick<StoreRunnerOptions, "limits" | "snapshotLimits" | "onEvent">
@@ -83,16 +86,22 @@ export class SimStoreService {
   }
 }
 
-/** Returns the function that passes a message to `receive` in another process, in order. */
+/**
+ * Returns the function that passes a message to `receive` in another process, in order. A real pipe
+ * only lends its bytes, so they are overwritten after the call to expose a view that is retained.
+ */
 function createChannel(
   receiver: SimProcess,
   receive: (message: Uint8Array) => void,
 ): (message: Uint8Array) => void {
   const queue: Uint8Array[] = [];
   return (message) => {
-    if (!receiver.alive || queue.push(message) > 1) return;
+    if (!receiver.alive || queue.push(new Uint8Array(message)) > 1) return;
     receiver.clock.defer(() => {
-      for (const next of queue.splice(0)) receive(next);
+      for (const next of queue.splice(0)) {
+        receive(next);
+        next.fill(POISON_BYTE);
+      }
     });
   };
 }

@@ -80,7 +80,8 @@ export class SimulatedKvFixture {
         const message = withheld && decode(serviceMessages, bytes);
         if (typeof message !== "object" || message.type !== "ack")
           return connection.handleMessage(bytes);
-        withheld!.push(() => connection.handleMessage(bytes));
+        const ack = new Uint8Array(bytes);
+        withheld!.push(() => connection.handleMessage(ack));
         return null;
       };
       return { ...connection, handleMessage };

@@ -1,5 +1,6 @@
 /** A program that runs a service which returns each message, or misbehaves as the message says. */
 
+import { writeSync } from "node:fs";
 import { serialize } from "node:v8";
 import { systemClock } from "../../../src/base/os/clock.ts";
 import { ParentLink, runService } from "../../../src/service/child.ts";
@@ -11,12 +12,15 @@ const parent = new ParentLink(
 );
 let status = servingAt("echo");
 
+/** Writes to the socket of pipe-streams.ts, without the framing. */
+const writeToPipe = (data: Uint8Array | string): number => writeSync(3, Buffer.from(data));
+
 /** Writes a message to the pipe, without the checks of the type system. */
 function sendRaw(message: unknown): void {
   const body = serialize(message);
   const header = Buffer.alloc(5);
   header.writeUInt32LE(body.length);
-  process.stdout.write(Buffer.concat([header, body]));
+  writeToPipe(Buffer.concat([header, body]));
 }
 
 const USAGE = {
@@ -36,8 +40,8 @@ const MISBEHAVIORS: Readonly<Record<string, () => unknown>> = {
   "a node ID that is text": () => sendRaw([0, "restartNode", "1"]),
   "an unknown method": () => sendRaw([0, "constructor"]),
   "a message that is not a list": () => sendRaw(7),
-  "a message that cannot be decoded": () => process.stdout.write(Uint8Array.of(1, 0, 0, 0, 0, 255)),
-  "stray text": () => process.stdout.write("debugging output\n"),
+  "a message that cannot be decoded": () => writeToPipe(Uint8Array.of(1, 0, 0, 0, 0, 255)),
+  "stray text": () => writeToPipe("debugging output\n"),
   "a store message that its node rejects": () => parent.storePipe.send(Buffer.from("invalid")),
 };
 

@@ -39,7 +39,7 @@ async function start(options: Partial<StoreServiceOptions> = {}) {
   const events: StoreEvent[] = [];
   const sent: ServiceMessage[] = [];
   const send = (bytes: Uint8Array): void =>
-    void sent.push(decode(serviceMessages, bytes) as ServiceMessage);
+    void sent.push(decode(serviceMessages, new Uint8Array(bytes)) as ServiceMessage);
   const service = await StoreService.start({
     port: {
       endpoint: { host: "127.0.0.1", port: 0, advertised: [] },

@@ -1,6 +1,6 @@
 /** Tests `ServiceHost` with real child processes. The tests decide when its timers fire. */
 
-import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
@@ -14,6 +14,7 @@ import {
   UNRESPONSIVE_PROBES,
 } from "../../../src/service/hang-detector.ts";
 import { type HostOptions, ServiceHost } from "../../../src/service/host.ts";
+import { SERVICE_STDIO } from "../../../src/service/pipe-streams.ts";
 import { MAX_LOG_LINE_BYTES } from "../../../src/service/process.ts";
 import { noProcReason } from "../../bench/process-use.ts";
 import { until } from "../../support/e2e/wait.ts";
@@ -36,7 +37,7 @@ async function start(options: Partial<HostOptions> = {}) {
       for (const run of Array.from(timers)) if (timers.delete(run)) run();
     }
   };
-  const children: ChildProcessWithoutNullStreams[] = [];
+  const children: ChildProcess[] = [];
   let exchange: (message: Uint8Array) => Promise<Uint8Array | null> = async () => null;
   /** Stands in for the node. Each message gets its echo, or null if the process exits. */
   const connectStore: HostOptions["connectStore"] = (send) => {
@@ -45,7 +46,7 @@ async function start(options: Partial<HostOptions> = {}) {
     return {
       handleMessage(message) {
         if (Buffer.from("invalid").equals(message)) return "it is not allowed";
-        waiting.shift()!(message);
+        waiting.shift()!(new Uint8Array(message));
         return null;
       },
       close() {
@@ -58,7 +59,10 @@ async function start(options: Partial<HostOptions> = {}) {
     {
       kind: "store",
       address: null,
-      spawn: () => (children.push(spawn(process.execPath, [PROGRAM])), children.at(-1)!),
+      spawn() {
+        children.push(spawn(process.execPath, [PROGRAM], { stdio: SERVICE_STDIO }));
+        return children.at(-1)!;
+      },
       connectStore,
       clusterKey: () => "",
       explainExit: (outcome) => outcome,
@@ -83,6 +87,14 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
   it("carries store messages of any size in order", async () => {
     const { call } = await start();
     const bodies = [0, 1, 4 << 20, 70_000, 5].map((length) => randomBytes(length));
+    const responses = await Promise.all(bodies.map((body) => call(body)));
+    expect(bodies.every((body, index) => body.equals(responses[index]!))).toBe(true);
+  });
+
+  it("carries messages intact wherever the reads of the pipe divide them", async () => {
+    const { call } = await start();
+    // Each end frees a buffer of 4 kB or more, which may also hold the start of the next message.
+    const bodies = Array.from({ length: 400 }, (_, i) => randomBytes((i * 7_919) % 90_000));
     const responses = await Promise.all(bodies.map((body) => call(body)));
     expect(bodies.every((body, index) => body.equals(responses[index]!))).toBe(true);
   });
