@@ -254,7 +254,7 @@ function createUserCheck(socket: Socket, users: LocalUsers | null): () => string
   const peer = { host: socket.remoteAddress ?? "0.0.0.0", port: socket.remotePort ?? 0 };
   const own = { host: socket.localAddress ?? "0.0.0.0", port: socket.localPort ?? 0 };
   const owner = findSocketOwner("tcp", peer, own);
-  return () => users.findDenial(owner, USER_ADVICE);
+  return () => (users.isRestricted ? users.findDenial(owner, USER_ADVICE) : null);
 }
 
 /**
