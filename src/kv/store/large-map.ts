@@ -47,13 +47,18 @@ export class LargeMap<Key, Value extends object | number> {
     if (parts.length > 1 && parts[position]?.size === 0) parts.splice(position, 1);
   }
 
+  /** Calls `visit` for each value, in the order in which their keys were added. */
+  forEach(visit: (value: Value) => void): void {
+    for (const part of this.#parts) for (const value of part.values()) visit(value);
+  }
+
   /** Returns the values in the order in which their keys were added. */
   toArray(): Value[] {
     // Allocate the array once, because one that grows leaves twice its size as garbage.
     // oxlint-disable-next-line unicorn/no-new-array -- The argument is the length.
     const values = new Array<Value>(this.size);
     let position = 0;
-    for (const part of this.#parts) for (const value of part.values()) values[position++] = value;
+    this.forEach((value) => (values[position++] = value));
     return values;
   }
 }

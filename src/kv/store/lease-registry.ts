@@ -109,23 +109,38 @@ export class LeaseRegistry {
 
   /** Adds `elapsedMs` to the age of each lease that has not been renewed after `sinceIndex`. */
   addAge({ sinceIndex, elapsedMs, availableAtMs }: LeaseCheckpoint, nowMs: WallMs): void {
-    for (const lease of this.#leases.toArray()) {
-      if (lease.renewalIndex > sinceIndex) continue;
-      const age = unpack(lease.age);
-      const outageMs = longestOutageMs(age, availableAtMs, nowMs - elapsedMs);
-      lease.age = this.#pack({ ageMs: age.ageMs + elapsedMs, outageMs, recordedAtMs: nowMs });
-    }
+    this.#changeAges(sinceIndex, (age) => ({
+      ageMs: age.ageMs + elapsedMs,
+      outageMs: longestOutageMs(age, availableAtMs, nowMs - elapsedMs),
+      recordedAtMs: nowMs,
+    }));
   }
 
   /** Gives every lease its full TTL again. */
   resetAges(): void {
-    for (const lease of this.#leases.toArray())
-      lease.age = this.#pack({ ...unpack(lease.age), ageMs: 0 });
+    this.#changeAges(Infinity, (age) => ({ ...age, ageMs: 0 }));
   }
 
   /** Removes a lease. */
   delete(id: LeaseId): void {
     this.#leases.delete(id);
+  }
+
+  /**
+   * Changes the age of each lease that has not been renewed after `sinceIndex`. Neighbors usually
+   * have the same age, so most of them take the result of the lease before.
+   */
+  #changeAges(sinceIndex: LogIndex, change: (age: LeaseAge) => LeaseAge): void {
+    let before: PackedAge | null = null;
+    let after: PackedAge = 0;
+    this.#leases.forEach((lease) => {
+      if (lease.renewalIndex > sinceIndex) return;
+      if (lease.age !== before) {
+        before = lease.age;
+        after = this.#pack(change(unpack(before)));
+      }
+      lease.age = after;
+    });
   }
 
   #pack(age: LeaseAge): PackedAge {
