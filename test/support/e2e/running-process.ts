@@ -205,6 +205,8 @@ export class RunningProcess {
     let rest = "";
     stream?.setEncoding("utf8");
     stream?.on("data", (chunk: string) => {
+      // Searching the whole line again for each chunk would take seconds for a large list.
+      if (!chunk.includes("\n")) return void (rest += chunk);
       const parts = (rest + chunk).split(/\r?\n/);
       rest = parts.pop() ?? "";
       streamLines.push(...parts);
