@@ -66,6 +66,7 @@ export class BenchCluster extends ProcessFixture {
         const tokenFile = join(cluster.directory, `http-token-${id}`);
         writeFileSync(tokenFile, HTTP_TOKEN, { mode: 0o600 });
         args.push("--http", `${address}:${httpPorts[i]}`, "--http-token-file", tokenFile);
+        args.push("--http-kv");
       }
       cluster.start(args, { wrapper });
     }

@@ -1,7 +1,9 @@
 /** The scenarios for the key-value store. Their parts are in `../kv/`. */
 import { noGoClientReason } from "../../support/etcd/go-build.ts";
 import { noEtcdReason } from "../../support/etcd/real-etcd.ts";
+import { checkInstalled } from "../../support/programs.ts";
 import { FRESH_SETTINGS, measureFreshPuts } from "../kv/fresh.ts";
+import { HTTP_JOBS, measureHttp } from "../kv/http.ts";
 import { IDLE_STORE_SETTINGS, measureIdleStore } from "../kv/idle-store.ts";
 import { measureReads, READ_STAGES } from "../kv/reads.ts";
 import { KEYS, measureKvSize } from "../kv/size.ts";
@@ -29,6 +31,14 @@ export const kvScenarios: readonly Scenario[] = [
     skipReason: () => noEtcdReason() ?? noGoClientReason(),
     settings: { stages: READ_STAGES },
     run: measureReads,
+  },
+  {
+    name: "kv-http",
+    description: "GET and PUT of /kv/KEY, beside the JSON API of a real etcd",
+    isDefault: false,
+    skipReason: () => noEtcdReason() ?? checkInstalled("wrk", "wrk"),
+    settings: { jobs: HTTP_JOBS },
+    run: measureHttp,
   },
   {
     name: "kv-idle",
