@@ -7,7 +7,7 @@ import { formatAddress } from "../base/hosts.ts";
 import { diagnoseStoreSize } from "../diagnostics/service-health.ts";
 import { formatCommand } from "../formats/command-text/command.ts";
 import { type RaftError, isClusterReplaced } from "./errors.ts";
-import type { KvEntry, KvEvent } from "./kv/types.ts";
+import type { KvRawEntry, KvEvent } from "./kv/types.ts";
 import { listMemberKeys } from "./status/keys.ts";
 import { memberReports } from "./status/reports.ts";
 import { clusterStoreUsage, listServices } from "./status/services.ts";
@@ -67,7 +67,7 @@ export function fieldJson(
 }
 
 /** Returns the JSON form of one version of a key. */
-export function keyValueJson(entry: KvEntry): Record<string, unknown> {
+export function keyValueJson(entry: KvRawEntry): Record<string, unknown> {
   const { keyBytes, valueBytes, revision, createRevision, version, lease } = entry;
   return {
     ...fieldJson("key", keyBytes),

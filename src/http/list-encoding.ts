@@ -2,11 +2,11 @@
 
 import { fieldJson, keyValueJson } from "../client/json.ts";
 import { hashList } from "../client/kv/list-changes.ts";
-import type { KvList } from "../client/kv/types.ts";
+import type { KvPage } from "../client/kv/types.ts";
 import { encodeJsonLine } from "./responses.ts";
 
 /** Encodes one page of a list as a line of JSON. */
-export function encodeList({ revision, entries, nextBytes }: KvList, keysOnly = false): Uint8Array {
+export function encodeList({ revision, entries, nextBytes }: KvPage, keysOnly = false): Uint8Array {
   return encodeJsonLine({
     revision,
     keys: entries.map((entry) => ({
@@ -18,6 +18,6 @@ export function encodeList({ revision, entries, nextBytes }: KvList, keysOnly = 
 }
 
 /** Returns the ETag of a whole list. It is weak, because the body also has revisions and leases. */
-export function listTag({ entries }: KvList): string {
+export function listTag({ entries }: KvPage): string {
   return `W/"${hashList(entries)}"`;
 }

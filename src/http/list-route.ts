@@ -2,7 +2,7 @@
 
 import { parseInteger } from "../base/parse.ts";
 import { findBoundMistake, toPrefixRange } from "../client/kv/conversions.ts";
-import type { KvClient, KvList, KvListOptions } from "../client/kv/types.ts";
+import type { KvClient, KvPage, KvListOptions } from "../client/kv/types.ts";
 import { NO_BYTES } from "../formats/kv/keys.ts";
 import { checkKeys } from "./access.ts";
 import { readKnownListTags } from "./conditions.ts";
@@ -85,7 +85,7 @@ async function waitForList(
 }
 
 /** Reads as many keys as one reply of the store holds, and the first key that it leaves out. */
-async function readPage(kv: KvClient, prefix: Uint8Array, options: KvListOptions): Promise<KvList> {
+async function readPage(kv: KvClient, prefix: Uint8Array, options: KvListOptions): Promise<KvPage> {
   const page = await kv.listPage(prefix, options);
   const { entries, count, revision } = page;
   if (entries.length === count) return page;

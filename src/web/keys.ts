@@ -5,7 +5,7 @@
  */
 
 import { isRaftError, SAFE_TO_RETRY } from "../client/errors.ts";
-import type { KvClient, KvEntry } from "../client/kv/types.ts";
+import type { KvClient, KvRawEntry } from "../client/kv/types.ts";
 import type { ActionFormatter } from "./actions.ts";
 import {
   type Base64,
@@ -102,7 +102,7 @@ async function list(request: RequestOf<"list">, kv: KvClient): Promise<KeyList> 
 
 /** Reads one page of keys, and skips over large folders. `remaining` counts from `from` on. */
 async function scan(prefix: Buffer, from: Uint8Array, revision: number, kv: KvClient) {
-  const items: (KvEntry | FolderRow)[] = [];
+  const items: (KvRawEntry | FolderRow)[] = [];
   let remaining: number | undefined;
   for (let folders = 1, bytes = 0; ; folders++) {
     const freeRows = PAGE_ROWS - items.length;
@@ -196,19 +196,19 @@ async function lookUp(key: Buffer, kv: KvClient) {
   return entries.find(({ keyBytes }) => key.equals(keyBytes)) ?? null;
 }
 
-async function toRow({ keyBytes, revision, lease: id }: KvEntry, kv: KvClient): Promise<KeyRow> {
+async function toRow({ keyBytes, revision, lease: id }: KvRawEntry, kv: KvClient): Promise<KeyRow> {
   // The lease may have expired since the key was read.
   const lease = id === null ? null : { id, remainingMs: (await kv.getLease(id))?.remainingMs ?? 0 };
   return { key: encode(keyBytes), revision, lease };
 }
 
-function toVersion(entry: KvEntry, maxBytes: number): KeyVersion {
+function toVersion(entry: KvRawEntry, maxBytes: number): KeyVersion {
   const { valueBytes, revision, createRevision, version } = entry;
   const value = encode(valueBytes.subarray(0, maxBytes));
   return { value, sizeBytes: valueBytes.length, revision, createRevision, version };
 }
 
-function sizeOf(entries: readonly KvEntry[]): number {
+function sizeOf(entries: readonly KvRawEntry[]): number {
   return entries.reduce((sum, entry) => sum + entry.keyBytes.length + entry.valueBytes.length, 0);
 }
 

@@ -34,6 +34,40 @@ async function append(count: number, bytes: number): Promise<number> {
   return index;
 }
 
+describe("a list of large values", () => {
+  beforeEach(async () => {
+    const { sim } = fixture;
+    for (let i = 0; i < 26; i++) await sim.wait(sim.admin.kv.put(`k${i}`, "x".repeat(50_000)));
+    await sim.runFor(100);
+  });
+
+  async function readPageSizes(): Promise<number[]> {
+    const pages = await fixture.sim.wait(Array.fromAsync(client.kv.listPages({ prefix: "" }, {})));
+    return pages.map(({ entries }) => entries.length);
+  }
+
+  it("continues in pages of 1 MiB on a fast link", async () => {
+    expect(await readPageSizes()).toEqual([6, 20]);
+  });
+
+  it("keeps to pages of 256 KiB at 10 Mbit/s", async () => {
+    fixture.setLinks(slowLink(10), program.simClient.host);
+    expect(await readPageSizes()).toEqual([6, 6, 6, 6, 2]);
+  });
+
+  it("downloads a large page once, beyond its timeout, if the link falls to 1 Mbit/s", async () => {
+    const pages = client.kv.listPages({ prefix: "" }, {});
+    await fixture.sim.wait(pages.next());
+    fixture.setLinks(slowLink(1), program.simClient.host);
+    const { sentBytes, elapsedMs } = await fixture.measure(async () => {
+      expect((await pages.next()).value?.entries).toHaveLength(20);
+    });
+    expect(elapsedMs).toBeGreaterThan(8_000);
+    // The window of the fast link overflows the queue at first, so some chunks are sent twice.
+    expect(sentBytes / (20 * 50_000)).toBeLessThan(1.5);
+  });
+});
+
 describe("a reader behind a link of 1 Mbit/s", () => {
   beforeEach(() => fixture.setLinks(slowLink(1), program.simClient.host));
 

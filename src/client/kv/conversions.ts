@@ -60,6 +60,7 @@ import type {
   KvOperation,
   KvPrefix,
   KvPutOptions,
+  KvRawEntry,
   KvSelector,
   KvTransaction,
   KvTransactionResult,
@@ -355,9 +356,20 @@ function toOperation(operation: KvOperation): RequestOp {
 
 /** Converts a version of a key. */
 export function toEntry(kv: KeyValue): KvEntry {
+  return decodeValue(toRawEntry(kv));
+}
+
+/** Adds the text of an entry's value. */
+export function decodeValue(entry: KvRawEntry): KvEntry {
+  const { key, keyBytes, valueBytes, revision, createRevision, version, lease } = entry;
+  const value = UTF8.decode(valueBytes);
+  return { key, value, keyBytes, valueBytes, revision, createRevision, version, lease };
+}
+
+/** Converts a version of a key, but leaves its value as bytes. */
+export function toRawEntry(kv: KeyValue): KvRawEntry {
   return {
     key: UTF8.decode(kv.key),
-    value: UTF8.decode(kv.value),
     keyBytes: kv.key,
     valueBytes: kv.value,
     revision: kv.modRevision,

@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import type { WatchPosition } from "../../formats/kv/queries.ts";
 import { ignoreRaftError } from "../errors.ts";
-import type { KvClient, KvData, KvEntry } from "./types.ts";
+import type { KvClient, KvData, KvRawEntry } from "./types.ts";
 
 /** The shortest time between two reads of a list by a caller that waits for its changes. */
 export const MIN_LIST_INTERVAL_MS = 100;
@@ -11,7 +11,7 @@ export const MIN_LIST_INTERVAL_MS = 100;
 const HASH_DIGITS = 32;
 
 /** Returns a hash of the keys and values of a list. Revisions and leases do not affect it. */
-export function hashList(entries: readonly KvEntry[]): string {
+export function hashList(entries: readonly KvRawEntry[]): string {
   const hash = createHash("sha256");
   for (const { keyBytes, valueBytes } of entries)
     hash.update(`${keyBytes.length},${valueBytes.length}:`).update(keyBytes).update(valueBytes);

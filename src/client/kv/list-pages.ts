@@ -2,8 +2,8 @@
 
 import { NO_BYTES, withSuffix } from "../../formats/kv/keys.ts";
 import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
-import { toEntry } from "./conversions.ts";
-import type { KvList } from "./types.ts";
+import { toRawEntry } from "./conversions.ts";
+import type { KvPage } from "./types.ts";
 
 /**
  * Yields the keys of `query` in pages, all at the revision of the first. Yields at least one page,
@@ -15,7 +15,7 @@ import type { KvList } from "./types.ts";
 export async function* readListPages(
   query: StoreQuery<"range">,
   readPage: (query: StoreQuery<"range">) => Promise<StoreReply<"range">>,
-): AsyncGenerator<KvList, void> {
+): AsyncGenerator<KvPage, void> {
   let remaining = query.limit;
   // Read one key more than the limit, to learn `next`. That key needs no value.
   const readFrom = (key: Uint8Array, revision: number): Promise<StoreReply<"range">> => {
@@ -32,7 +32,7 @@ export async function* readListPages(
   let page = await (onlyCounts ? readPage(query) : readFrom(query.key, query.revision));
   const { revision, count } = page;
   for (;;) {
-    const entries = page.kvs.map(toEntry);
+    const entries = page.kvs.map(toRawEntry);
     const [next] = entries.splice(remaining);
     if (next !== undefined)
       return yield { revision, entries, count, next: next.key, nextBytes: next.keyBytes };

@@ -68,6 +68,23 @@ export interface KvList {
   readonly nextBytes?: Uint8Array;
 }
 
+/**
+ * An entry whose value has not been decoded. Decoding binary data as text would take longer than
+ * reading it from the cluster.
+ *
+ * @internal
+ */
+export type KvRawEntry = Omit<KvEntry, "value">;
+
+/**
+ * A part of a list.
+ *
+ * @internal
+ */
+export interface KvPage extends Omit<KvList, "entries"> {
+  readonly entries: readonly KvRawEntry[];
+}
+
 /** The options of every call that writes keys. */
 export interface KvWriteOptions extends KvCallOptions {
   /**
@@ -297,7 +314,7 @@ export interface KvClient {
    *
    * @internal
    */
-  listPages(keys: KvPrefix, options: KvListOptions): AsyncGenerator<KvList, void>;
+  listPages(keys: KvPrefix, options: KvListOptions): AsyncGenerator<KvPage, void>;
 
   /**
    * Reads only the first page of a list, which ends with the entry that reaches 256 KiB. The page
@@ -305,7 +322,7 @@ export interface KvClient {
    *
    * @internal
    */
-  listPage(prefix: KvData, options: KvListOptions): Promise<KvList>;
+  listPage(prefix: KvData, options: KvListOptions): Promise<KvPage>;
 
   /**
    * Writes one key. The key and the value together must be smaller than 1.5 MiB.

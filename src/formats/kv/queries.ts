@@ -15,6 +15,13 @@ export const MAX_BATCH_QUERIES = 4_096;
  * may exceed it, and the body still fits into a frame.
  */
 export const BATCH_BYTES = 256 << 10;
+/** The size up to which a page may grow if its query has the limit {@link LARGE_PAGE_LIMIT}. */
+export const LARGE_PAGE_BYTES = 1 << 20;
+/**
+ * The `limit` with which a range query asks for a large page. No page has this many keys, so a
+ * service that ignores the request still replies correctly.
+ */
+export const LARGE_PAGE_LIMIT = 2 ** 32;
 /** The time for which a service holds a `watch` query that has no events. */
 export const WATCH_POLL_MS = 1_000;
 /** The revision of a store that has never been written to. */

@@ -1,6 +1,6 @@
 /** Compares the keys of a prefix with a list, for `raft kv import --sync`. Performs no I/O. */
 
-import type { KvList } from "../../client/kv/types.ts";
+import type { KvPage } from "../../client/kv/types.ts";
 import { type KeyString, toKeyString } from "../../formats/kv/keys.ts";
 import { isExported } from "./export.ts";
 import type { CheckedList, ValueString } from "./key-list.ts";
@@ -42,7 +42,7 @@ export function checkListForPrefix({ values, isCut }: CheckedList, prefix: strin
  */
 export async function findChanges(
   values: CheckedList["values"],
-  pages: AsyncIterable<KvList>,
+  pages: AsyncIterable<KvPage>,
 ): Promise<Change[]> {
   const changes: Change[] = [];
   const missing = new Map<KeyString, ValueString>(values);

@@ -2,7 +2,7 @@
 
 import { printableJson, quoted } from "../../base/text.ts";
 import { fieldJson } from "../../client/json.ts";
-import type { KvClient, KvEntry } from "../../client/kv/types.ts";
+import type { KvClient, KvRawEntry } from "../../client/kv/types.ts";
 import { LOCKS_PREFIX } from "../../client/lock/keys.ts";
 import { formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
 import { toKeyString } from "../../formats/kv/keys.ts";
@@ -63,11 +63,11 @@ export async function exportKeys(
 }
 
 /** Reports whether an export includes a key. `--sync` changes only such keys. */
-export function isExported({ keyBytes, lease }: KvEntry): boolean {
+export function isExported({ keyBytes, lease }: KvRawEntry): boolean {
   return skipReasonOf(toKeyString(keyBytes), lease !== null) === null;
 }
 
-function formatItem({ keyBytes, valueBytes }: KvEntry): string {
+function formatItem({ keyBytes, valueBytes }: KvRawEntry): string {
   const json = { ...fieldJson("key", keyBytes), ...fieldJson("value", valueBytes) };
   const fields = Object.entries(json).map(([name, text]) => `"${name}": ${printableJson(text)}`);
   return `\n    {\n      ${fields.join(",\n      ")}\n    }`;

@@ -4,7 +4,7 @@ import { formatList } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";
 import { toEntry, toKeyRange, toListQuery, toRangeQuery } from "../../client/kv/conversions.ts";
 import { readListPages } from "../../client/kv/list-pages.ts";
-import type { KvEntry, KvList } from "../../client/kv/types.ts";
+import type { KvEntry, KvPage } from "../../client/kv/types.ts";
 import { advice, formatDayAndTime, labeled, lines, shellQuote } from "../../diagnostics/format.ts";
 import { UnusableEntryError } from "../replica/errors.ts";
 import type { Store } from "../store/store.ts";
@@ -83,7 +83,7 @@ function readKeys(
   store: Store,
   query: StoreQuery<"range">,
   { clock }: CommandContext,
-): { readonly first: KvEntry | null; readonly pages: AsyncIterable<KvList> | readonly KvList[] } {
+): { readonly first: KvEntry | null; readonly pages: AsyncIterable<KvPage> | readonly KvPage[] } {
   const { revision } = query;
   const readPage = (page: StoreQuery<"range">) => store.readPage(page) as StoreReply<"range">;
   const [first] = readPage({ ...query, limit: 1 }).kvs;

@@ -2,7 +2,7 @@
 
 import { printableJson, quoted } from "../../base/text.ts";
 import { fieldJson, keyValueJson } from "../../client/json.ts";
-import type { KvClient, KvEntry, KvList } from "../../client/kv/types.ts";
+import type { KvClient, KvEntry, KvPage, KvRawEntry } from "../../client/kv/types.ts";
 import type { HeldLock } from "../../client/lock/keys.ts";
 import { advice, formatCount, labeled } from "../../diagnostics/format.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
@@ -65,18 +65,18 @@ export async function getKeys(
  */
 export async function printKeys(
   { keysOnly, format, end, limit }: KvRequest,
-  pages: AsyncIterable<KvList> | readonly KvList[],
+  pages: AsyncIterable<KvPage> | readonly KvPage[],
   { terminal }: CommandContext,
 ): Promise<ExitCode> {
-  const toJson = (entry: KvEntry): object => ({
+  const toJson = (entry: KvRawEntry): object => ({
     ...keyValueJson(entry),
     ...(keysOnly && { value: undefined }),
   });
-  const toLine = ({ keyBytes, valueBytes }: KvEntry): string =>
+  const toLine = ({ keyBytes, valueBytes }: KvRawEntry): string =>
     `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatListedValue(valueBytes, terminal)}`}\n`;
   const isJson = format === "json";
   let printedCount = 0;
-  let last: KvList | undefined;
+  let last: KvPage | undefined;
   try {
     for await (last of pages) {
       const { revision, entries } = last;

@@ -3,7 +3,7 @@
  * compacted meanwhile, or the cluster stop.
  */
 
-import type { KvList } from "../../client/kv/types.ts";
+import type { KvPage } from "../../client/kv/types.ts";
 
 /** The size of the pages that may wait for the reader. */
 const READ_AHEAD_BYTES = 32_000_000;
@@ -11,10 +11,10 @@ const READ_AHEAD_BYTES = 32_000_000;
 const ENTRY_OVERHEAD_BYTES = 100;
 
 /** Yields the same pages. If one fails, the error follows the pages before it. */
-export async function* readAhead(pages: AsyncIterable<KvList>): AsyncIterable<KvList> {
+export async function* readAhead(pages: AsyncIterable<KvPage>): AsyncIterable<KvPage> {
   const iterator = pages[Symbol.asyncIterator]();
-  let latest: Promise<IteratorResult<KvList>> | undefined;
-  yield* new ReadableStream<KvList>(
+  let latest: Promise<IteratorResult<KvPage>> | undefined;
+  yield* new ReadableStream<KvPage>(
     {
       async pull(controller) {
         // A stream that fails drops its queue, so close it instead.
@@ -28,7 +28,7 @@ export async function* readAhead(pages: AsyncIterable<KvList>): AsyncIterable<Kv
   await latest;
 }
 
-function sizeOf({ entries }: KvList): number {
+function sizeOf({ entries }: KvPage): number {
   return entries.reduce(
     (sum, entry) => sum + entry.keyBytes.length + entry.valueBytes.length + ENTRY_OVERHEAD_BYTES,
     0,

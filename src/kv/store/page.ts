@@ -2,10 +2,16 @@
 
 import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
 import type { KeyValue } from "../../formats/kv/messages.ts";
-import { BATCH_BYTES, type StoreQuery, type StoreReply } from "../../formats/kv/queries.ts";
+import {
+  BATCH_BYTES,
+  LARGE_PAGE_BYTES,
+  LARGE_PAGE_LIMIT,
+  type StoreQuery,
+  type StoreReply,
+} from "../../formats/kv/queries.ts";
 import { type KeySpace, sizeOf } from "./key-space.ts";
 
-/** The most keys that can fit into a page. */
+/** The most keys in a page. Even the smallest ones fill `BATCH_BYTES` at this number. */
 export const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
 
 /**
@@ -18,12 +24,16 @@ export function readPage(keys: KeySpace, query: StoreQuery<"range">): StoreReply
   const cutPage = () =>
     ({ type: "range", revision, count: keys.count(query, revision), kvs }) as const;
   if (query.limit === 0) return cutPage();
+  const maxKeys = Math.min(query.limit, MAX_PAGE_KEYS);
+  const largeBytes = query.limit === LARGE_PAGE_LIMIT ? LARGE_PAGE_BYTES : 0;
   let bytes = 0;
   for (const found of keys.scan(query, revision)) {
-    if (kvs.length >= query.limit || bytes >= BATCH_BYTES) return cutPage();
     const kv = query.keysOnly ? found.withoutValue() : found;
+    const size = sizeOf(kv);
+    const isFull = bytes >= BATCH_BYTES && bytes + size > largeBytes;
+    if (isFull || kvs.length >= maxKeys) return cutPage();
     kvs.push(kv);
-    bytes += sizeOf(kv);
+    bytes += size;
   }
   return { type: "range", revision, count: kvs.length, kvs };
 }

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { Terminal } from "../../../../src/cli/output/terminal.ts";
-import type { KvEntry, KvList } from "../../../../src/client/kv/types.ts";
+import type { KvEntry, KvPage } from "../../../../src/client/kv/types.ts";
 import { exportKeys } from "../../../../src/kv/commands/export.ts";
 import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
 
@@ -15,7 +15,7 @@ function entryOf(key: string): KvEntry {
 /** Exports pages with the given keys, after which the list fails if there is a `failure`. */
 async function run(pages: string[][], failure?: Error) {
   const result = { output: "", messages: "", error: null as unknown };
-  async function* listPages(): AsyncGenerator<KvList, void> {
+  async function* listPages(): AsyncGenerator<KvPage, void> {
     for (const keys of pages) yield { revision: 1, count: 0, entries: keys.map(entryOf) };
     if (failure) throw failure;
   }

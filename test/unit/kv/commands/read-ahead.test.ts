@@ -2,12 +2,12 @@
 
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import type { KvList } from "../../../../src/client/kv/types.ts";
+import type { KvPage } from "../../../../src/client/kv/types.ts";
 import { readAhead } from "../../../../src/kv/commands/read-ahead.ts";
 
 describe("readAhead", () => {
   it("delivers the pages that it has fetched before the error of a later one", async () => {
-    async function* pages(): AsyncIterable<KvList> {
+    async function* pages(): AsyncIterable<KvPage> {
       for (const count of [1, 2, 3]) yield { revision: 1, count, entries: [] };
       throw new Error("compacted");
     }

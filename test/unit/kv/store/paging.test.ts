@@ -9,9 +9,10 @@ import {
   NO_BYTES,
   toKeyString,
 } from "../../../../src/formats/kv/keys.ts";
+import { LARGE_PAGE_LIMIT } from "../../../../src/formats/kv/queries.ts";
 import { KeySpace } from "../../../../src/kv/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
-import { readPage } from "../../../../src/kv/store/page.ts";
+import { MAX_PAGE_KEYS, readPage } from "../../../../src/kv/store/page.ts";
 import { RecordReader } from "../../../../src/kv/store/records.ts";
 import { bytes } from "../../../support/etcd/store-fixture.ts";
 
@@ -108,6 +109,18 @@ describe("readPage", () => {
     const read = () => expect(pageAt(keys, EVERY_KEY, 0, 2_000).names).toHaveLength(26);
     expect(countVisits("read", read)).toBe(27);
     expect(pageAt(keys, EVERY_KEY, 0, 2_000, true).names).toHaveLength(500);
+  });
+
+  it.each([
+    { valueBytes: 0, count: MAX_PAGE_KEYS },
+    { valueBytes: 10_000, count: 103 },
+    { valueBytes: 600_000, count: 1 },
+    { valueBytes: 1_500_000, count: 1 },
+  ])("puts $count values of $valueBytes bytes into a large page", ({ valueBytes, count }) => {
+    const keys = new KeySpace();
+    putAll(keys, 0, count + 1, new Uint8Array(valueBytes));
+    const page = pageAt(keys, EVERY_KEY, 0, LARGE_PAGE_LIMIT);
+    expect([page.names.length, page.count]).toEqual([count, count + 1]);
   });
 });
 
