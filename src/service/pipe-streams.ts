@@ -24,7 +24,8 @@ export const SERVICE_STDIO: StdioOptions = HAS_SOCKET
 /** Returns the parent's end, for a child that was started with {@link SERVICE_STDIO}. */
 export function streamsToChild(child: ChildProcess): PipeStreams {
   if (!HAS_SOCKET) return [child.stdout!, child.stdin!];
-  const socket = child.stdio[SOCKET_DESCRIPTOR] as Duplex;
+  // Bun provides no socket if the start has failed. The child's `error` event then has the reason.
+  const socket = (child.stdio[SOCKET_DESCRIPTOR] as Duplex | null) ?? new Socket().destroy();
   return [socket, socket];
 }
 

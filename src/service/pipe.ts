@@ -74,7 +74,10 @@ type Methods = Readonly<Record<string, (...args: never[]) => unknown>>;
 /** A request, or the response to the request with the same ID if the method is null. */
 type Message = readonly [id: number, method: string | null, ...values: unknown[]];
 
-/** The encoding of requests and responses. `deserialize` throws if the bytes are invalid. */
+/**
+ * The encoding of requests and responses. `deserialize` throws if the bytes are invalid. Its result
+ * must not share memory with them.
+ */
 export interface PipeCodec {
   readonly serialize: (message: unknown) => Uint8Array;
   readonly deserialize: (bytes: Buffer) => unknown;

@@ -145,7 +145,7 @@ export class StoreLink {
   /**
    * Connects a new process of the service, in place of any earlier one.
    *
-   * @param sendBytes - Passes an encoded message to the service, without waiting. It is borrowed.
+   * @param sendBytes - Passes the borrowed bytes of a message to the service, without waiting.
    */
   connect(sendBytes: (message: Uint8Array) => void): StoreConnection {
     const { scheduler, clock } = this.#deps;

@@ -209,10 +209,12 @@ describe.skipIf(noProcReason())("ServiceHost", () => {
   });
 
   it("reports a program that cannot be started", async () => {
-    const { host } = await start({ spawn: () => spawn(`${PROGRAM}.missing`) });
+    const { host } = await start({
+      spawn: () => spawn(`${PROGRAM}.missing`, { stdio: SERVICE_STDIO }),
+    });
     expect(host.report()).toMatchObject({
       state: "down",
-      problem: expect.stringContaining("failed to start"),
+      problem: expect.stringMatching(/^failed to start: .*ENOENT/),
     });
   });
 });
