@@ -17,7 +17,7 @@ import {
   lockPrefix,
   LOCKS_PREFIX,
 } from "../client/lock/keys.ts";
-import { parseTtlSeconds } from "../formats/kv/ttl.ts";
+import { parseTtlSecondsBetween } from "../formats/kv/ttl.ts";
 import { checkKeys } from "./access.ts";
 import { Problem } from "./problem.ts";
 import { parseQuery, parseQueryKey, parseWait, percentDecode } from "./query.ts";
@@ -180,11 +180,8 @@ function parseToken(text: string): Parsed<number> {
 }
 
 function parseLockTtlMs(text: string): Parsed<number> {
-  const seconds = parseTtlSeconds(text);
-  if (!seconds.ok) return seconds;
-  const ttlMs = seconds.value * 1_000;
-  if (ttlMs >= MIN_TTL_MS && ttlMs <= MAX_TTL_MS) return { ok: true, value: ttlMs };
-  return parseFailure(`expected ${MIN_TTL_MS / 1_000}s to ${MAX_TTL_MS / 1_000}s`);
+  const seconds = parseTtlSecondsBetween(text, MIN_TTL_MS, MAX_TTL_MS);
+  return seconds.ok ? { ok: true, value: seconds.value * 1_000 } : seconds;
 }
 
 function lockLostProblem({ name, token }: HeldLock): Problem {

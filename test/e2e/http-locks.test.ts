@@ -219,6 +219,7 @@ describe("an invalid request for a lock", () => {
     ["POST /locks/a%2Fb", /without slashes/],
     ["POST /locks/%FF", /UTF-8/],
     [`POST /locks/${"a".repeat(65)}`, /1 to 64 bytes/],
+    ["POST /locks/a?ttl=1s", /5s to 600s/],
     ["POST /locks/a?ttl=4s", /5s to 600s/],
     ["POST /locks/a?ttl=601s", /5s to 600s/],
     ["POST /locks/a?wait=601s", /'wait'/],
