@@ -42,14 +42,18 @@ export function hasControlCharacter(text: string): boolean {
   return CONTROL_CHARACTER.test(text);
 }
 
-/** The printable form of each byte value: the ASCII character, or an escape such as \x00. */
+/** The printable form of each byte value, in ASCII: the character, or an escape such as \x00. */
 const BYTE_TEXTS = Array.from({ length: 256 }, (_, byte) =>
-  byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : `\\x${hex(byte, 2)}`,
+  byte >= 0x20 && byte < 0x7f ? [byte] : Array.from(`\\x${hex(byte, 2)}`, codeOf),
 );
 
 /** Formats binary data. Printable ASCII characters stay unchanged, and other bytes become \xNN. */
 export function escapeBytes(bytes: Uint8Array): string {
-  return bytes.reduce((text, byte) => text + BYTE_TEXTS[byte]!, "");
+  // Joining a string for each byte would take several times as long.
+  const ascii = new Uint8Array(4 * bytes.length);
+  let length = 0;
+  for (const byte of bytes) for (const code of BYTE_TEXTS[byte]!) ascii[length++] = code;
+  return new TextDecoder().decode(ascii.subarray(0, length));
 }
 
 /** Encodes a value as JSON in which all characters that could control a terminal are escaped. */
