@@ -1,7 +1,7 @@
 /** Adds the routes of the key-value store and its locks, and handles the requests for `/kv/KEY`. */
 
 import { fieldJson } from "../client/json.ts";
-import { toKeyRange } from "../client/kv/conversions.ts";
+import { decodeValue, toKeyRange } from "../client/kv/conversions.ts";
 import { conditionFailedError } from "../client/kv/errors.ts";
 import type { KvClient } from "../client/kv/types.ts";
 import { parseTtlSeconds } from "../formats/kv/ttl.ts";
@@ -70,10 +70,10 @@ async function handleGet(
   const key = parseKey(req.path);
   const options = parseQuery(req, { revision: parseRevision });
   checkKeys(env, "KV/Range", toKeyRange(key));
-  const entry = await pointReads.run(() => kv.get(key, options));
+  const entry = await pointReads.run(() => kv.getRaw(key, options));
   if (entry === null) throw keyNotFoundProblem();
   const status = evaluateReadConditions(req.raw.headers, entry.revision);
-  if (status === 412) throw conditionFailedError(entry);
+  if (status === 412) throw conditionFailedError(decodeValue(entry));
   const headers = { etag: formatEntityTag(entry.revision) };
   if (status === 304) return new Response(null, { status, headers });
   budget.reserve(env, entry.valueBytes.length);

@@ -2,6 +2,7 @@
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { sleep } from "../../src/base/os/clock.ts";
+import { LARGE_PAGE_LIMIT } from "../../src/formats/kv/queries.ts";
 import type { RaftClient } from "../../src/client/client.ts";
 import { JOURNAL, type Journal, type Program } from "../support/simulator/journal-fixture.ts";
 import { slowLink, SlowLinkFixture } from "../support/simulator/slow-link-fixture.ts";
@@ -48,6 +49,11 @@ describe("a list of large values", () => {
 
   it("continues in pages of 1 MiB on a fast link", async () => {
     expect(await readPageSizes()).toEqual([6, 20]);
+  });
+
+  it("gives the HTTP API a page of 256 KiB, whatever its limit", async () => {
+    const page = await fixture.sim.wait(client.kv.listPage("", { limit: LARGE_PAGE_LIMIT }));
+    expect(page.entries).toHaveLength(6);
   });
 
   it("keeps to pages of 256 KiB at 10 Mbit/s", async () => {

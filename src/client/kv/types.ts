@@ -296,6 +296,13 @@ export interface KvClient {
   get(key: KvData, options?: KvGetOptions): Promise<KvEntry | null>;
 
   /**
+   * Works like `get`, but leaves the value as bytes.
+   *
+   * @internal
+   */
+  getRaw(key: KvData, options: KvGetOptions): Promise<KvRawEntry | null>;
+
+  /**
    * Reads the keys with a prefix, by default all keys. A long list is fetched in pages, all at
    * the same revision. The options `start`, `end` and `limit` select a part of those keys.
    *

@@ -6,6 +6,7 @@
  */
 
 import type { LogIndex } from "../../base/types.ts";
+import { OVERHEAD_BYTES } from "./limits.ts";
 import type { KeyRange, KeyValue, LeaseId, Revision } from "./messages.ts";
 
 /** The maximum number of queries in one request. */
@@ -15,6 +16,8 @@ export const MAX_BATCH_QUERIES = 4_096;
  * may exceed it, and the body still fits into a frame.
  */
 export const BATCH_BYTES = 256 << 10;
+/** The most keys in any page, even a large one. The smallest keys fill `BATCH_BYTES` with it. */
+export const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
 /** The size up to which a page may grow if its query has the limit {@link LARGE_PAGE_LIMIT}. */
 export const LARGE_PAGE_BYTES = 1 << 20;
 /**

@@ -29,17 +29,18 @@ export async function watchList(
   while (!signal.aborted) {
     const nextMs = clock.monotonicMs() + MIN_LIST_INTERVAL_MS;
     try {
-      const list = await kv.list({ prefix }, { signal });
-      if (isWaiting) terminal.printMessage(`Resumed at revision ${list.revision}.`);
+      const pages = await Array.fromAsync(kv.listPages({ prefix }, { signal }));
+      const { revision } = pages[0]!;
+      if (isWaiting) terminal.printMessage(`Resumed at revision ${revision}.`);
       isWaiting = false;
-      const hash = hashList(list.entries);
+      const hash = hashList(pages.flatMap(({ entries }) => entries));
       if (hash !== printedHash) {
         printedHash = hash;
-        await printKeys(request, [list], context);
+        await printKeys(request, pages, context);
         if (format === "text") await terminal.writeOutput("\n");
         if (--remaining === 0) return EXIT.success;
       }
-      await waitForListChange(kv, prefix, list.revision, signal);
+      await waitForListChange(kv, prefix, revision, signal);
     } catch (error) {
       if (signal.aborted) break;
       // After a compaction between two pages, the next read simply starts at a later revision.

@@ -14,6 +14,7 @@ import {
   BATCH_BYTES,
   isLeaderQuery,
   isLinearizableRead,
+  MAX_PAGE_KEYS,
   type StoreQuery,
   type StoreReply,
 } from "../../formats/kv/queries.ts";
@@ -24,7 +25,7 @@ import { ReplicaError } from "../replica/errors.ts";
 import type { StoreReplica } from "../replica/replica.ts";
 import type { RecordResult, RequestMeter } from "../request-meter.ts";
 import { DeferredResult } from "../store/deferred-result.ts";
-import { MAX_PAGE_KEYS, pageOf } from "../store/page.ts";
+import { pageOf } from "../store/page.ts";
 import type { Store } from "../store/store.ts";
 import { type LargeResults, MAX_UNPAUSED_KEYS } from "./large-results.ts";
 import { SUSPICION_MS } from "./leader-monitor.ts";

@@ -1,18 +1,15 @@
 /** Cuts the pages in which raft's own clients read many keys. */
 
-import { OVERHEAD_BYTES } from "../../formats/kv/limits.ts";
 import type { KeyValue } from "../../formats/kv/messages.ts";
 import {
   BATCH_BYTES,
   LARGE_PAGE_BYTES,
   LARGE_PAGE_LIMIT,
+  MAX_PAGE_KEYS,
   type StoreQuery,
   type StoreReply,
 } from "../../formats/kv/queries.ts";
 import { type KeySpace, sizeOf } from "./key-space.ts";
-
-/** The most keys in a page. Even the smallest ones fill `BATCH_BYTES` at this number. */
-export const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
 
 /**
  * Reads the first page of a range at a revision that the caller has checked. It stops where the

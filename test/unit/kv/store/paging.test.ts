@@ -9,10 +9,10 @@ import {
   NO_BYTES,
   toKeyString,
 } from "../../../../src/formats/kv/keys.ts";
-import { LARGE_PAGE_LIMIT } from "../../../../src/formats/kv/queries.ts";
+import { LARGE_PAGE_LIMIT, MAX_PAGE_KEYS } from "../../../../src/formats/kv/queries.ts";
 import { KeySpace } from "../../../../src/kv/store/key-space.ts";
 import { DEFAULT_LAYOUT } from "../../../../src/kv/store/layout.ts";
-import { MAX_PAGE_KEYS, readPage } from "../../../../src/kv/store/page.ts";
+import { readPage } from "../../../../src/kv/store/page.ts";
 import { RecordReader } from "../../../../src/kv/store/records.ts";
 import { bytes } from "../../../support/etcd/store-fixture.ts";
 
