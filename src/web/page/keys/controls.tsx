@@ -10,8 +10,8 @@ import { useShortcuts } from "../shell/shortcuts.ts";
 import {
   type FieldText,
   formatKeyName,
+  formatLines,
   formatPreview,
-  formatValue,
   revealInvisible,
 } from "./text.ts";
 
@@ -41,21 +41,21 @@ export function Button(props: ButtonProps): VNode {
   return <KeyButton shortcut={shortcut} class={props.class ?? ""} disabledReason={reason} />;
 }
 
-interface EscapesBoxProps {
+interface CheckboxProps {
   readonly label: string;
-  readonly isEscaped: boolean;
+  readonly isChecked: boolean;
   /** The reason why the box cannot change now, or null. */
   readonly reason: string | null;
   readonly toggle: () => void;
 }
 
-/** Shows the box that decides whether a backslash in a text field begins an escape. */
-export function EscapesBox({ label, isEscaped, reason, toggle }: EscapesBoxProps): VNode {
+/** Shows a checkbox that says why if it cannot change. */
+export function Checkbox({ label, isChecked, reason, toggle }: CheckboxProps): VNode {
   return (
     <label title={reason ?? undefined}>
       <input
         type="checkbox"
-        checked={isEscaped}
+        checked={isChecked}
         aria-disabled={reason !== null}
         onClick={(event) => {
           if (reason === null) return;
@@ -107,7 +107,7 @@ export function Preview({ version }: { version: KeyVersion }): VNode {
 export function Value({ label, version }: { label: string; version: KeyVersion }): VNode {
   const { value, sizeBytes } = version;
   const isCut = sizeBytes > MAX_VALUE_BYTES;
-  const field = useMemo(() => formatValue(value, isCut), [value, isCut]);
+  const field = useMemo(() => formatLines(value, isCut), [value, isCut]);
   const revealed = useMemo(() => revealInvisible(field), [field]);
   const [reveals, setReveals] = useState(false);
   const { text, isEscaped } =
@@ -117,6 +117,7 @@ export function Value({ label, version }: { label: string; version: KeyVersion }
       <p class="muted">
         <strong>{label}:</strong> version {version.version}, revision {version.revision},{" "}
         {formatNumber(sizeBytes)} {sizeBytes === 1 ? "byte" : "bytes"}
+        {field.usesCrlf && ", CRLF line ends"}
         {isEscaped && ", shown with escapes"}
         {isCut && `, cut after ${VALUE_LIMIT}`}
         {revealed !== null && (

@@ -6,11 +6,13 @@ import { printable } from "../../../base/text.ts";
 import { type KeyVersion, MAX_VALUE_BYTES, type VersionList } from "../../portable/keys-api.ts";
 import { Dialog } from "../shell/controls.tsx";
 import { Button, KeyName, Preview, Value, VALUE_LIMIT } from "./controls.tsx";
+import { formatDraft } from "./draft-text.ts";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
-import { formatCountdown, formatValue } from "./text.ts";
+import { formatCountdown } from "./text.ts";
 import { type Keys, whyUnwritable } from "./use-keys.ts";
 
 const MISSING = "The key no longer exists.";
+const COMPACTED = "The earlier versions have been compacted.";
 const TOO_LARGE = `The page edits values of up to ${VALUE_LIMIT}. Use “raft kv put” for this one.`;
 
 /** Shows the selected key. `reading` is null until the key has been read. */
@@ -25,7 +27,7 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
   const whyNoEdit = shown ? (shown.sizeBytes > MAX_VALUE_BYTES ? TOO_LARGE : null) : MISSING;
   const edit = () => {
     const precondition = preconditionOf(reading!);
-    keys.setDraft({ ...formatValue(shown!.value), name: null, precondition });
+    keys.setDraft({ ...formatDraft(shown!.value, false), name: null, precondition });
   };
   const currentLabel = keys.isStale ? "Last known value" : "Current value";
   return (
@@ -49,6 +51,7 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
         />
       </div>
       {reading !== null && current === null && <p class="keys-warning">{MISSING}</p>}
+      {shown === undefined && reading?.history.earlier === "compacted" && <p>{COMPACTED}</p>}
       {whyNoEdit === TOO_LARGE && <p>{TOO_LARGE}</p>}
       {lease && (
         <p>
@@ -86,7 +89,7 @@ function Versions({ keys, newest, shown, onChoose }: VersionsProps): VNode {
   const oldestRevision = versions.at(-1)?.revision ?? 0;
   const end = {
     none: `The key was created at revision ${oldestRevision}.`,
-    compacted: "The earlier versions have been compacted.",
+    compacted: COMPACTED,
     unread: null,
   }[earlier];
   const readOlder = async () => {

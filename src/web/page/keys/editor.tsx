@@ -4,15 +4,11 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { type Base64, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
 import { refuseLineBreaks, unlessDisabled } from "../shell/notice.tsx";
-import { Button, EscapesBox, KeyName, Value, VALUE_LIMIT } from "./controls.tsx";
+import { Button, Checkbox, KeyName, Value, VALUE_LIMIT } from "./controls.tsx";
+import { DraftField } from "./draft-field.tsx";
+import { formatDraft, hasMark, hasUniformLineEnds, MARK_ADVICE, parseDraft } from "./draft-text.ts";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
-import {
-  ESCAPE_ADVICE,
-  formatCountdown,
-  parseText,
-  toggleEscapes,
-  toggleKeyEscapes,
-} from "./text.ts";
+import { ESCAPE_ADVICE, formatCountdown, parseText, toggleKeyEscapes } from "./text.ts";
 import { type KeyDraft, type Keys, whyUnwritable } from "./use-keys.ts";
 
 interface EditorProps {
@@ -27,18 +23,14 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   const { name, precondition } = draft;
   const root = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => root.current!.querySelector<HTMLElement>("input, textarea")!.focus(), []);
-  const value = useMemo(() => parseText(draft), [draft]);
-  const toggled = useMemo(() => toggleDraft(draft), [draft]);
+  const value = useMemo(() => parseDraft(draft), [draft]);
   const isPending = keys.status?.outcome === "pending";
   // While the write is pending, the change that the page sees may be that write itself.
   const conflict = reading === null || isPending ? null : describeConflict(precondition, reading);
-  const problem = findDraftProblem(name, keys.viewport.selected, value);
+  const problem = findDraftProblem(draft, keys.viewport.selected, value);
   const reason = problem ?? whyUnwritable(keys) ?? conflict;
   // A null value would delete the key, but it always comes with a `problem`.
   const save = unlessDisabled(reason, () => void keys.write(value, precondition));
-  const whyEscaped =
-    toggled === null ? "This name or value cannot be written without escapes." : null;
-  const whyNoToggle = isPending ? whyUnwritable(keys) : whyEscaped;
   const discard = () => {
     keys.setDraft(null);
     if (name !== null) keys.select("");
@@ -64,25 +56,12 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
           run={discard}
         />
       </div>
-      <textarea
-        aria-label="Your draft"
-        placeholder="Value"
-        spellcheck={false}
-        readOnly={isPending}
-        value={draft.text}
-        onInput={(event) => keys.setDraft({ ...draft, text: event.currentTarget.value })}
+      <DraftField
+        draft={draft}
+        isReadOnly={isPending}
+        onChange={(change) => keys.setDraft({ ...draft, ...change })}
       />
-      <div class="keys-bar">
-        <p role="status" class={problem === null ? "muted" : "keys-warning"}>
-          {problem ?? "Esc leaves the field."}
-        </p>
-        <EscapesBox
-          label="Use escapes such as \x00"
-          isEscaped={draft.isEscaped}
-          reason={whyNoToggle}
-          toggle={() => keys.setDraft(toggled)}
-        />
-      </div>
+      <Notation keys={keys} draft={draft} problem={problem} />
       {reading !== null && reading.viewport.selected !== "" && (
         <Stored {...{ keys, draft, reading, conflict, value }} onContinue={focusDraft} />
       )}
@@ -106,16 +85,52 @@ function SaveButton({ reason, save }: { reason: string | null; save: () => void 
   );
 }
 
-/** Switches the escapes of the name and the value together. Returns null if either needs them. */
-function toggleDraft(draft: KeyDraft): KeyDraft | null {
-  const value = toggleEscapes(draft);
-  const name = toggleKeyEscapes({ ...draft, text: draft.name ?? "" });
-  return value && name && { ...draft, ...value, name: draft.name && name.text };
+/** Shows how the text stands for bytes, with the boxes that change it. */
+function Notation(props: { keys: Keys; draft: KeyDraft; problem: string | null }): VNode {
+  const { keys, draft, problem } = props;
+  const whyLocked = keys.status?.outcome === "pending" ? whyUnwritable(keys) : null;
+  const whyFixed = useMemo(() => whyNoToggle(draft), [draft]);
+  let hint = "Esc leaves the field.";
+  if (draft.isEscaped) hint = String.raw`Type \\ for a backslash.`;
+  else if (hasMark(draft)) hint = "‹…› marks bytes that are not text.";
+  const toggleEscapes = () => {
+    const name = toggleKeyEscapes({ ...draft, text: draft.name ?? "" });
+    const toggled = formatDraft(parseDraft(draft)!, !draft.isEscaped);
+    keys.setDraft({ ...draft, ...toggled, name: draft.name && name!.text });
+  };
+  return (
+    <div class="keys-bar">
+      <p role="status" class={problem === null ? "muted" : "keys-warning"}>
+        {problem ?? hint}
+      </p>
+      {hasUniformLineEnds(draft) && (
+        <Checkbox
+          label="CRLF line ends"
+          isChecked={draft.usesCrlf}
+          reason={whyLocked}
+          toggle={() => keys.setDraft({ ...draft, usesCrlf: !draft.usesCrlf })}
+        />
+      )}
+      <Checkbox
+        label="Use escapes such as \x00"
+        isChecked={draft.isEscaped}
+        reason={whyLocked ?? whyFixed}
+        toggle={toggleEscapes}
+      />
+    </div>
+  );
 }
 
-function findDraftProblem(name: string | null, key: Base64, value: Base64 | null): string | null {
-  if (name === "") return "Enter the name of the key.";
-  if (key === "" || value === null) return ESCAPE_ADVICE;
+/** Says why the escapes of the name and the value cannot be switched, or returns null. */
+function whyNoToggle(draft: KeyDraft): string | null {
+  if (parseDraft(draft) === null) return draft.isEscaped ? ESCAPE_ADVICE : MARK_ADVICE;
+  const name = toggleKeyEscapes({ ...draft, text: draft.name ?? "" });
+  return name === null ? "This name cannot be written without escapes." : null;
+}
+
+function findDraftProblem(draft: KeyDraft, key: Base64, value: Base64 | null): string | null {
+  if (draft.name === "") return "Enter the name of the key.";
+  if (key === "" || value === null) return draft.isEscaped ? ESCAPE_ADVICE : MARK_ADVICE;
   const isTooLarge = atob(value).length > MAX_VALUE_BYTES;
   return isTooLarge ? `Use “raft kv put” for more than ${VALUE_LIMIT}.` : null;
 }

@@ -6,7 +6,7 @@ import { formatNumber } from "../../../base/text.ts";
 import { type KeyList, type KeyRow, PREVIEW_BYTES } from "../../portable/keys-api.ts";
 import { showNotice } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { Button, EscapesBox, Preview, Tags } from "./controls.tsx";
+import { Button, Checkbox, Preview, Tags } from "./controls.tsx";
 import { preconditionOf, type Reading } from "./reading.ts";
 import {
   ESCAPE_ADVICE,
@@ -53,7 +53,7 @@ export function KeyBrowser({ keys, children }: { keys: Keys; children: Component
   const parent = search.text.slice(0, search.text.slice(0, -1).lastIndexOf("/") + 1);
   const create = () => {
     const precondition = { ...preconditionOf(reading!), revision: 0 };
-    keys.setDraft({ name: search.text, text: "", isEscaped: search.isEscaped, precondition });
+    keys.setDraft({ ...search, name: search.text, text: "", usesCrlf: false, precondition });
     keys.select(prefix ?? "");
   };
 
@@ -76,9 +76,9 @@ export function KeyBrowser({ keys, children }: { keys: Keys; children: Component
           value={search.text}
           onInput={(event) => keys.browse({ ...search, text: event.currentTarget.value })}
         />
-        <EscapesBox
+        <Checkbox
           label="Escapes"
-          isEscaped={search.isEscaped}
+          isChecked={search.isEscaped}
           reason={toggled === null ? NEEDS_ESCAPES : null}
           toggle={() => keys.browse(toggled!, keys.pageStarts)}
         />

@@ -29,6 +29,11 @@ export interface Viewport extends ClusterIdentity {
   readonly selected: Base64;
 }
 
+/** Returns a string that identifies the selected key together with its cluster. */
+export function identifySelected({ token, generation, selected }: Viewport): string {
+  return [token, generation, selected].join();
+}
+
 /** The result of one poll: the keys, values and versions that a viewport shows. */
 export interface Reading {
   readonly viewport: Viewport;
@@ -45,11 +50,17 @@ export interface Reading {
 
 const NO_VERSIONS: VersionList = { versions: [], earlier: "none" };
 
-/** Reads a viewport with at most three requests, and reuses what `previous` already has. */
+/**
+ * Reads a viewport with at most three requests, and reuses what `previous` already has.
+ *
+ * @param seenRevision - A revision at which the selected key existed, or 0 if none is known. The
+ *   store finds the versions of a deleted key only from such a revision.
+ */
 export async function readViewport(
   viewport: Viewport,
   previous: Reading | null,
   send: SendKeysRequest,
+  seenRevision = 0,
 ): Promise<Reading | KeysFailure> {
   const { generation, prefix, from, selected } = viewport;
   const listed = await send({ type: "list", prefix, from, selected }, generation);
@@ -75,12 +86,19 @@ export async function readViewport(
   }
 
   let history = known?.viewport.selected === selected ? known.history : NO_VERSIONS;
-  if (list.selected !== null && list.selected.revision !== history.versions[0]?.revision) {
-    const response = await send({ type: "history", key: selected, revision: 0 }, generation);
+  let exists = list.selected !== null;
+  const isOutdated = exists
+    ? list.selected!.revision !== history.versions[0]?.revision
+    : history === NO_VERSIONS && seenRevision > 0;
+  if (isOutdated) {
+    const revision = exists ? 0 : seenRevision;
+    const response = await send({ type: "history", key: selected, revision }, generation);
     if (response.outcome !== "done") return response;
-    history = response.result;
+    // The key may have been deleted since it was listed. Its known versions then remain.
+    if (exists && response.result.versions.length === 0) exists = false;
+    else history = response.result;
   }
-  const current = list.selected === null ? null : (history.versions[0] ?? null);
+  const current = exists ? history.versions[0]! : null;
   const previousRevision = known?.list.revision ?? list.revision;
   return { viewport, list, previews, previousRevision, current, history };
 }

@@ -16,6 +16,12 @@ export interface FieldText {
   readonly isEscaped: boolean;
 }
 
+/** The text of a value, which can have several lines. */
+export interface ValueText extends FieldText {
+  /** True if each line break in the text stands for CRLF. A text field itself has only LF. */
+  readonly usesCrlf: boolean;
+}
+
 /** The advice for text that {@link parseText} rejects. */
 export const ESCAPE_ADVICE = String.raw`A backslash must begin \\, \r, \n, \t or \xNN.`;
 
@@ -32,6 +38,20 @@ const ENCODER = new TextEncoder();
 export function formatValue(data: Base64, isCut = false): FieldText {
   const binary = atob(data);
   return toPlain(binary, isCut) ?? { text: toEscaped(binary, isCut), isEscaped: true };
+}
+
+/** Does the same as {@link formatValue}, but CRLF line ends alone are no reason for escapes. */
+export function formatLines(data: Base64, isCut: boolean): ValueText {
+  const lines = withoutCrlf(data);
+  const plain = lines === null ? null : toPlain(atob(lines), isCut);
+  return { ...(plain ?? formatValue(data, isCut)), usesCrlf: plain !== null };
+}
+
+/** Returns a value with LF in place of CRLF, or null unless it has line ends and all are CRLF. */
+export function withoutCrlf(data: Base64): Base64 | null {
+  const binary = atob(data);
+  const isCrlf = binary.includes("\r\n") && !/(?<!\r)\n/.test(binary);
+  return isCrlf ? btoa(binary.replaceAll("\r\n", "\n")) : null;
 }
 
 /**
@@ -117,7 +137,8 @@ function toEscaped(binary: string, isCut: boolean): string {
   );
 }
 
-function escapeCharacter(character: string): string {
+/** Returns the escapes for the bytes of one character. */
+export function escapeCharacter(character: string): string {
   return character === "\r" ? "\\r" : escapeBytes(ENCODER.encode(character));
 }
 

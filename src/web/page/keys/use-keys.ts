@@ -1,10 +1,11 @@
 /** Holds the state of the Keys view, polls the server for it, and sends the user's writes. */
 
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { Base64, KeysFailure } from "../../portable/keys-api.ts";
 import { requestKeys } from "../live/requests.ts";
 import { useUnloadWarning } from "../shell/unload-warning.ts";
 import {
+  identifySelected,
   type Precondition,
   type Reading,
   readViewport,
@@ -12,7 +13,7 @@ import {
   type Viewport,
 } from "./reading.ts";
 import { useTabState } from "./tab-state.ts";
-import { type FieldText, parseText } from "./text.ts";
+import { type FieldText, parseText, type ValueText } from "./text.ts";
 
 /** The time from one reading to the next. It lets a countdown show every second. */
 const POLL_INTERVAL_MS = 500;
@@ -32,7 +33,7 @@ const RETRY_CONFLICT: KeysFailure = {
 const RETRY_FAILED = "Your earlier attempt has no result, and this one has failed.";
 
 /** An edit that has not been saved. Only the user changes it. */
-export interface KeyDraft extends FieldText {
+export interface KeyDraft extends ValueText {
   /** The name of a new key, to which `isEscaped` applies too. Null for an existing key. */
   readonly name: string | null;
   readonly precondition: Precondition;
@@ -124,13 +125,14 @@ export function whyUnwritable({ status, failure, reading, viewport }: Keys): str
 function useReading(viewport: Viewport | null, send: SendKeysRequest) {
   const [reading, setReading] = useState<Reading | null>(null);
   const [failure, setFailure] = useState<KeysFailure | null>(null);
+  const seenRevision = useSeenRevision(viewport, reading);
   useEffect(() => {
     if (viewport === null) return;
     let latest = reading;
     let isActive = true;
     const poll = async () => {
       if (!document.hidden) {
-        const result = await readViewport(viewport, latest, send);
+        const result = await readViewport(viewport, latest, send, seenRevision);
         if (!isActive) return;
         if (!("outcome" in result)) latest = result;
         setReading(latest);
@@ -150,4 +152,15 @@ function useReading(viewport: Viewport | null, send: SendKeysRequest) {
     return () => clearTimeout(timer);
   }, [reading]);
   return { reading, failure, isStale: failure !== null || expired === reading };
+}
+
+/** Returns the latest revision of the selected key that this tab has seen, or 0 if it has none. */
+function useSeenRevision(viewport: Viewport | null, reading: Reading | null): number {
+  const [seen, setSeen] = useTabState("seen", { key: "", revision: 0 });
+  const key = reading === null ? "" : identifySelected(reading.viewport);
+  const revision = reading?.history.versions[0]?.revision;
+  useLayoutEffect(() => {
+    if (revision !== undefined) setSeen({ key, revision });
+  }, [key, revision]);
+  return viewport !== null && seen.key === identifySelected(viewport) ? seen.revision : 0;
 }

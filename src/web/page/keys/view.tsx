@@ -10,6 +10,7 @@ import { useReveal } from "../shell/reveal.ts";
 import { KeyDetails } from "./details.tsx";
 import { Editor } from "./editor.tsx";
 import { KeyBrowser } from "./list.tsx";
+import { identifySelected } from "./reading.ts";
 import type { Keys } from "./use-keys.ts";
 
 const UNKNOWN_ADVICE =
@@ -31,10 +32,8 @@ export function KeysView({ keys: polled, verdict }: { keys: Keys; verdict: Healt
 
   let content = <p class="placeholder">Select a key to see its value and its earlier versions.</p>;
   if (draft !== null) content = <Editor keys={keys} draft={draft} reading={shown} />;
-  else if (viewport.selected !== "") {
-    const identity = [viewport.token, viewport.generation, viewport.selected];
-    content = <KeyDetails key={identity.join()} keys={keys} reading={shown} />;
-  }
+  else if (viewport.selected !== "")
+    content = <KeyDetails key={identifySelected(viewport)} keys={keys} reading={shown} />;
   return (
     <div class="keys" data-stale={keys.isStale}>
       <VerdictBanner verdict={verdict} />

@@ -1,0 +1,34 @@
+/** Tests the conversion between the bytes of a value and the text in the editor. */
+
+import * as fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { printableLines } from "../../../../../src/base/text.ts";
+import { formatDraft, parseDraft } from "../../../../../src/web/page/keys/draft-text.ts";
+
+const base64 = (data: string | Uint8Array) => Buffer.from(data).toString("base64");
+
+describe("the text of a draft", () => {
+  it.each([
+    ["C:\\a\r\nb\r\n", "C:\\a\nb\n", true],
+    ["a\r\nb\n", "a‹\\r›\nb\n", false],
+    ["\ufeff‹ä›\r\n", "‹\\xef\\xbb\\xbf›‹ä›\n", true],
+    [Uint8Array.of(0xff, 0, 0x5c, 10), "‹\\xff\\x00›\\\n", false],
+  ])("marks only the bytes that a text field cannot hold (%#)", (data, text, usesCrlf) => {
+    expect(formatDraft(base64(data), false)).toEqual({ text, isEscaped: false, usesCrlf });
+  });
+
+  it("converts any bytes to visible text and back, with and without escapes", async () => {
+    const unit = fc.constantFrom("\\", "‹", "›", "\r", "\n", "\r\n", "\0", "x0a", "\\r", "‹\\r›");
+    const bytes = fc.oneof(fc.uint8Array(), fc.string({ unit }), fc.string({ unit: "binary" }));
+    const property = fc.property(bytes.map(base64), fc.boolean(), (data, isEscaped) => {
+      const draft = formatDraft(data, isEscaped);
+      expect(printableLines(draft.text)).toBe(draft.text);
+      expect(parseDraft(draft)).toBe(data);
+    });
+    await fc.assert(property, { numRuns: 3_000 });
+  });
+
+  it.each(["‹\\r", "\\x00›", "‹\\x0›", "‹\\x00a\\x00›"])("rejects the broken mark %j", (text) => {
+    expect(parseDraft({ text, isEscaped: false, usesCrlf: false })).toBeNull();
+  });
+});
