@@ -1,7 +1,7 @@
 /** Connects keys to actions. The help lists the shortcuts that are registered when it opens. */
 
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { handleTextCharacter, runIfHeld } from "./typing.ts";
+import { explainIgnoredKey, handleTextCharacter, isTyping, runIfHeld } from "./typing.ts";
 
 /** An action and its keys. */
 export interface Shortcut {
@@ -45,8 +45,8 @@ export function formatKey(key: string): string {
 }
 
 /**
- * Runs the shortcut for a key press, unless the key belongs to the browser, to a dialog or to the
- * focused control.
+ * Runs the shortcut for a key press, unless the key belongs to the browser, to a dialog, to the
+ * focused control or to a text.
  *
  * @param allowsCharacters - False if the user has turned off the shortcuts that are a letter or a
  *   symbol (WCAG 2.1.4).
@@ -69,7 +69,8 @@ export function handleKeyDown(event: KeyboardEvent, allowsCharacters: boolean): 
     return;
   }
   event.preventDefault();
-  if (!shortcut.isDestructive) return shortcut.run(key);
+  if (!shortcut.isDestructive)
+    return isCharacter && isTyping() ? explainIgnoredKey() : shortcut.run(key);
   if (event.repeat) return;
   runIfHeld(event, shortcut.label, () => {
     // The page may have changed meanwhile.

@@ -1,6 +1,6 @@
 /**
- * Keeps text that the user types while no field has the focus from stopping a node or discarding a
- * draft.
+ * Keeps text that the user types while no field has the focus from running shortcuts. A text begins
+ * with a character that runs nothing, and ends with a pause, Escape, Tab or a click.
  *
  * No pause tells a shortcut from a letter of a slowly typed word. The key of a destructive action
  * must therefore be held down, which no typist does.
@@ -11,7 +11,7 @@ import { hideNotice, showNotice } from "./notice.tsx";
 /** The time for which the key of a destructive action must be held down. */
 const HOLD_MS = 1_000;
 
-/** The time without a character after which Space presses an ordinary button again. */
+/** The time without a character after which a text has ended. */
 const TEXT_PAUSE_MS = 2_000;
 
 /** The time of the latest character of a text, on the clock of `performance.now`. */
@@ -28,6 +28,18 @@ export function handleTextCharacter(): void {
   lastTextMs = performance.now();
 }
 
+/** Reports whether a key that goes down now continues a text. */
+export function isTyping(): boolean {
+  return performance.now() - lastTextMs < TEXT_PAUSE_MS;
+}
+
+/** Says why a key that continues a text has done nothing. */
+export function explainIgnoredKey(): void {
+  showNotice(
+    "The key was ignored as part of a text. Click a field to type, or pause for 2 seconds.",
+  );
+}
+
 /**
  * Runs a destructive action if the key that has just gone down stays down for a second.
  *
@@ -35,8 +47,11 @@ export function handleTextCharacter(): void {
  */
 export function runIfHeld({ key, code }: KeyboardEvent, label: string, run: () => void): void {
   showNotice(`Hold ${key.toUpperCase()} for a second to choose “${label}”.`);
+  // A key that is released too early was a letter of a text.
+  handleTextCharacter();
   const timer = setTimeout(() => {
     hideNotice();
+    lastTextMs = -Infinity;
     run();
   }, HOLD_MS);
   held = { code, timer };
@@ -64,16 +79,20 @@ function handleKeyDown(event: KeyboardEvent): void {
     return event.stopPropagation();
   }
   release();
-  const isTyping = performance.now() - lastTextMs < TEXT_PAUSE_MS;
   if ((key === " " || key === "Enter") && target instanceof HTMLButtonElement) {
     if (hasTypedSinceFocus && target.dataset["destructive"] === "true") {
       event.preventDefault();
       event.stopPropagation();
       showNotice("The key was ignored as part of a text. Hold the button's own key, or click it.");
-    } else if (key === " " && isTyping) event.preventDefault();
+    } else if (isTyping()) {
+      event.preventDefault();
+      event.stopPropagation();
+      explainIgnoredKey();
+    }
   } else if (key.length === 1) hasTypedSinceFocus = true;
   if (key === "Escape") endText();
-  else if (isTyping && (key.length === 1 || key === "Backspace")) handleTextCharacter();
+  else if (key === "Tab") lastTextMs = -Infinity;
+  else if (isTyping() && (key.length === 1 || key === "Backspace")) handleTextCharacter();
 }
 
 function release(): void {
