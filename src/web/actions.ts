@@ -12,7 +12,12 @@ import { RaftError } from "../client/errors.ts";
 import type { ClusterStatus } from "../client/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { ParentLink } from "../service/child.ts";
-import type { Action, ActionResult } from "./portable/api.ts";
+import {
+  type Action,
+  type ActionResult,
+  type EntriesRequest,
+  MAX_REQUESTED_ENTRIES,
+} from "./portable/api.ts";
 import type { Collector } from "./collector.ts";
 
 /** The number of characters of an appended entry that its events repeat. */
@@ -50,6 +55,13 @@ export function parseAction(body: unknown): Action | null {
   if (type === "stop" && isIntegerUpTo(id, MAX_NODE_ID) && isTerm && typeof kill === "boolean")
     return { type, id, term, kill };
   return null;
+}
+
+/** Returns the range of entries that a parsed request body names, or null if it is invalid. */
+export function parseEntriesRequest(body: unknown): EntriesRequest | null {
+  const { from, to } = (body ?? {}) as Record<string, unknown>;
+  if (!isIntegerUpTo(to, Number.MAX_SAFE_INTEGER) || !isIntegerUpTo(from, to)) return null;
+  return to - from < MAX_REQUESTED_ENTRIES ? { from, to } : null;
 }
 
 function isIntegerUpTo(value: unknown, max: number): value is number {

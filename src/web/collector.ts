@@ -14,11 +14,17 @@ import type { ClusterStatus, NodeStatus } from "../client/types.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
 import type { NodeReport } from "../formats/status-report.ts";
 import type { ObserverEvent } from "../formats/trace/events.ts";
-import type { ClusterUpdate, Health, LockRow } from "./portable/api.ts";
+import type {
+  ClusterUpdate,
+  EntriesRequest,
+  EntriesResponse,
+  Health,
+  LockRow,
+} from "./portable/api.ts";
 import { EventHistory } from "./portable/event-history.ts";
 import { NodeTracker } from "./node-tracker.ts";
 import { ChartData } from "./chart-data.ts";
-import { LogLabels } from "./log-labels.ts";
+import { LogLabels, type LogReport } from "./log-labels.ts";
 
 const TRACE_INTERVAL_MS = 200;
 /** The trace interval for a node that is being stopped, whose last events would be lost. */
@@ -149,6 +155,16 @@ export class Collector {
     };
   }
 
+  /** Reads the labels of committed entries from a node's log. A failure is a result. */
+  async readEntries({ from, to }: EntriesRequest): Promise<EntriesResponse> {
+    const log = this.#newestLog;
+    if (log === undefined) return { outcome: "failed", message: "No node reports its log." };
+    const labels = await this.#logLabels.readRange(log, from, to).catch(asResult);
+    return labels instanceof RaftError
+      ? { outcome: "failed", message: labels.message }
+      : { labels };
+  }
+
   /** Adds an event about an action of the page. */
   record(event: ObserverEvent): void {
     this.#history.add(event);
@@ -183,6 +199,12 @@ export class Collector {
 
   get #listedTrackers(): NodeTracker[] {
     return [...this.#nodes.values()].flatMap((node) => (node.isListed ? node.tracker : []));
+  }
+
+  /** The log of the running node that has the highest commit index. */
+  get #newestLog(): LogReport | undefined {
+    const logs = this.#listedTrackers.flatMap(({ log, isTraceable }) => (isTraceable && log) || []);
+    return logs.sort((a, b) => b.state.commitIndex - a.state.commitIndex)[0];
   }
 
   get #hasLeader(): boolean {
@@ -291,12 +313,11 @@ export class Collector {
     }
   }
 
-  /** Completes the labels from the log of the running node that has the highest commit index. */
+  /** Completes the labels of the newest entries. */
   async #pollLabels(): Promise<void> {
     while (this.#isOpen) {
       const trackers = this.#listedTrackers;
-      const logs = trackers.flatMap(({ log, isTraceable }) => (isTraceable && log) || []);
-      const [newest] = logs.sort((a, b) => b.state.commitIndex - a.state.commitIndex);
+      const newest = this.#newestLog;
       const isBusy = trackers.some((tracker) => tracker.isSampling(this.#clock.monotonicMs()));
       if (newest !== undefined) await this.#logLabels.handleReport(newest, isBusy);
       await sleep(this.#clock, TRACE_INTERVAL_MS, this.#closing.signal);

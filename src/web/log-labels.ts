@@ -30,6 +30,12 @@ export interface LogReport extends Pick<TraceReport, "node" | "tail"> {
   readonly state: NodeState;
 }
 
+/** The labels of one response of a node, and the total size of their entries. */
+interface LabelPage {
+  readonly labels: readonly EntryLabel[];
+  readonly sizeBytes: number;
+}
+
 /** Collects the labels of committed entries. Those never change, so each is needed only once. */
 export class LogLabels {
   readonly #client: Pick<RaftClient, "pages">;
@@ -87,6 +93,27 @@ export class LogLabels {
     }
   }
 
+  /**
+   * Reads the labels of a range that a user wants to see, and stores none of them. Stops after
+   * `READ_BUDGET_BYTES`, and at the node's commit index.
+   *
+   * @throws {RaftError} If the node does not respond.
+   */
+  async readRange(report: LogReport, from: LogIndex, to: LogIndex): Promise<EntryLabel[]> {
+    const labels: EntryLabel[] = [];
+    let readBytes = 0;
+    for await (const page of this.#readPages(
+      report,
+      from,
+      Math.min(to, report.state.commitIndex),
+    )) {
+      labels.push(...page.labels);
+      readBytes += page.sizeBytes;
+      if (readBytes >= READ_BUDGET_BYTES) break;
+    }
+    return labels;
+  }
+
   #windowStart(commitIndex: LogIndex): LogIndex {
     return Math.max(commitIndex - WINDOW_ENTRIES + 1, this.#firstIndex);
   }
@@ -120,24 +147,43 @@ export class LogLabels {
 
   /** Labels the untrimmed indexes between `from` and `to` inclusive, as far as the budget lasts. */
   async #read(report: LogReport, from: LogIndex, to: LogIndex): Promise<void> {
+    for await (const { labels, sizeBytes } of this.#readPages(report, from, to)) {
+      for (const label of labels) this.#labels.set(label.index, label);
+      this.#readBytes += sizeBytes;
+      if (!this.#hasBudget) return;
+    }
+  }
+
+  /** Yields a label for each untrimmed index between `from` and `to` inclusive, page by page. */
+  async *#readPages(report: LogReport, from: LogIndex, to: LogIndex): AsyncGenerator<LabelPage> {
+    if (from > to) return;
     const options = { node: report.node, all: true, stale: true, timeoutMs: READ_TIMEOUT_MS };
+    let next = from;
     try {
       for await (const page of this.#client.pages({ ...options, from, to })) {
-        for (const { index, term, kind, bytes } of page.entries()) {
-          this.#labels.set(index, labelOfEntry(index, term, kind, bytes));
-          this.#readBytes += bytes.length;
+        const entries = new Map(page.entries().map((entry) => [entry.index, entry]));
+        const labels: EntryLabel[] = [];
+        let sizeBytes = 0;
+        for (; next <= to && next < page.next; next++) {
+          const entry = entries.get(next);
+          sizeBytes += entry?.bytes.length ?? 0;
+          labels.push(
+            entry === undefined
+              ? {
+                  index: next,
+                  term: termAt(report.state, next) ?? 0,
+                  kind: NO_ENTRY_KIND,
+                  text: "",
+                }
+              : labelOfEntry(next, entry.term, entry.kind, entry.bytes),
+          );
         }
-        for (let index = from; index <= to && index < page.next; index++) {
-          if (this.#labels.has(index)) continue;
-          const term = termAt(report.state, index) ?? 0;
-          this.#labels.set(index, { index, term, kind: NO_ENTRY_KIND, text: "" });
-        }
-        if (!this.#hasBudget) return;
+        yield { labels, sizeBytes };
       }
     } catch (error) {
       if (!isRaftError(error, "TRIMMED") || error.details.firstIndex <= from) throw error;
-      this.#firstIndex = error.details.firstIndex;
-      if (this.#firstIndex <= to) await this.#read(report, this.#firstIndex, to);
+      this.#firstIndex = Math.max(this.#firstIndex, error.details.firstIndex);
+      yield* this.#readPages(report, this.#firstIndex, to);
     }
   }
 }

@@ -14,8 +14,15 @@ import { DescriptorGuard } from "../service/descriptors.ts";
 import { listen } from "../service/listen.ts";
 import type { Finding } from "../service/service.ts";
 import { SCENARIO_NAMES, type ScenarioName } from "../teaching/playground/lessons.ts";
-import { parseAction } from "./actions.ts";
-import type { StaticContent, Action, ActionResult, LiveUpdate } from "./portable/api.ts";
+import { parseAction, parseEntriesRequest } from "./actions.ts";
+import type {
+  StaticContent,
+  Action,
+  ActionResult,
+  EntriesRequest,
+  EntriesResponse,
+  LiveUpdate,
+} from "./portable/api.ts";
 import { CONTENT_SECURITY_POLICY, renderPage } from "./html.ts";
 import { checkSender } from "./sender-check.ts";
 import { parseKeysRequest } from "./keys.ts";
@@ -52,6 +59,8 @@ export interface LiveSource {
    * @param generation - The generation for which the action is meant, or null for the current one.
    */
   perform(action: Action, generation: number | null): Promise<ActionResult>;
+  /** Reads the labels of committed entries, unless the cluster of `generation` is gone. */
+  entries(request: EntriesRequest, generation: number): Promise<EntriesResponse>;
   /** Reads or writes the key-value store, unless the cluster of `generation` has been replaced. */
   keys(request: KeysRequest, generation: number): Promise<KeysResponse>;
 }
@@ -193,6 +202,11 @@ function createRouter(
     const cursor = c.req.query("cursor") ?? "0";
     if (!/^\d{1,15}$/.test(cursor)) return c.text("The cursor must be a whole number.", 400);
     return Response.json(await content.live.update(Number(cursor)));
+  });
+  router.post("/api/entries", async (c) => {
+    const request = parseEntriesRequest(await c.req.json<unknown>().catch(() => null));
+    if (request === null) return c.text("The body is not a valid range of entries.", 400);
+    return Response.json(await content.live.entries(request, Number(c.req.query("generation"))));
   });
   router.post("/api/keys", async (c) => {
     const request = parseKeysRequest(await c.req.json<unknown>().catch(() => null));

@@ -132,10 +132,61 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await page.getByRole("button", { name: "Retry" }).click();
       await region(page, PROBLEMS).waitFor({ state: "detached" });
       await typeAfterFailure("bleu", "blue");
-      await page.getByRole("button", { name: "Dismiss" }).click();
+      await page.getByRole("button", { name: "Dismiss “bleu”" }).click();
       await field.press("Enter");
       await waitForRegion(page, "Logs", "blue");
       expect(await readLog(fixture)).toEqual(["red", "green", "blue"]);
+    });
+
+    it("names the entries of a retry, and dismisses each one alone", async () => {
+      const { fixture, page, field } = await openLivePage();
+      const button = (name: string) => page.getByRole("button", { name, exact: true });
+      const json = { outcome: "unknown", message: "The leader did not respond." };
+      await page.route(ACTION_URL, (route) => route.fulfill({ json }), { times: 1 });
+      await field.click();
+      for (const text of ["maybe", "helo", "hello"]) {
+        await page.keyboard.type(`${text}\n`);
+        await waitForRegion(page, PROBLEMS, `“${text}”`);
+      }
+      await button("Retry “maybe”, “helo” and 1 more").waitFor();
+      await expectPresentable(page);
+      await button("Dismiss “helo”").click();
+      await button("Retry “maybe” and “hello”").waitFor();
+      await waitForRegion(page, PROBLEMS, /Outcome unknown.*“maybe”.*may still be committed/);
+      await pressKeyOf(page, "Dismiss “maybe”");
+      await waitForNotice(page, /“maybe” may still be committed/);
+
+      const retried = Promise.withResolvers<void>();
+      await page.route(ACTION_URL, (route) => retried.promise.then(() => route.continue()));
+      await button("Retry “hello”").click();
+      await expectReason(button("Dismiss “hello”"), "being retried");
+      retried.resolve();
+      await region(page, PROBLEMS).waitFor({ state: "detached" });
+      expect(await readLog(fixture)).toEqual(["hello"]);
+    });
+
+    it("runs no shortcut in the middle of a text, but does after a pause", async () => {
+      const { fixture, page, field } = await openLivePage();
+      await freezeTime(page);
+      await page.keyboard.type("this is a test\n");
+      expect(await page.locator("input:focus").count()).toBe(0);
+      await page.clock.runFor(3_000);
+      // X is a shortcut only if it is held down.
+      await page.keyboard.type("xa");
+      await waitForNotice(page, "part of a text");
+      await page.clock.runFor(3_000);
+      await page.keyboard.type("adraft");
+      expect(await field.inputValue()).toBe("draft");
+
+      // Escape moves the focus to the Append button, which the Enter of a text must not press.
+      await page.keyboard.press("Escape");
+      await page.keyboard.type("oh\n");
+      expect(await field.inputValue()).toBe("draft");
+      await page.keyboard.press("Escape");
+      await page.keyboard.press("Enter");
+      await page.clock.resume();
+      await waitForRegion(page, "Actions", "Done");
+      expect(await readLog(fixture)).toEqual(["draft"]);
     });
 
     it("keeps the order if Enter repeats the text that has come back", async () => {
@@ -192,8 +243,10 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
         await page.keyboard.type(text);
         if (text === "sk") await page.keyboard.press("Backspace");
         await page.clock.runFor(3_000);
-        expect(await page.getByRole("dialog").count(), text).toBe(1);
-        await page.getByRole("button", { name: "Cancel" }).click();
+        // S opens the dialog only as the first letter.
+        const opensDialog = text.startsWith("s");
+        expect(await page.getByRole("dialog").count(), text).toBe(Number(opensDialog));
+        if (opensDialog) await page.getByRole("button", { name: "Cancel" }).click();
       }
       for (const text of ["skip", "msg"]) {
         await typeWithPauses(page, text, 2_500);
@@ -327,6 +380,20 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await page.keyboard.down("q");
       await page.clock.resume();
       await draft.waitFor({ state: "detached" });
+    });
+
+    it("accepts no conflict if a text is typed outside the field", async () => {
+      const { page, draft } = await openEditor();
+      await page.getByRole("textbox", { name: "Name of the new key" }).fill("color");
+      await draft.fill("mine");
+      const accept = page.getByRole("button", { name: "Continue with my draft", disabled: false });
+      await accept.waitFor();
+      await freezeTime(page);
+      await page.keyboard.press("Escape");
+      await page.keyboard.type("much");
+      expect(await draft.inputValue()).toBe("mine");
+      await page.clock.runFor(3_000);
+      expect(await page.getByRole("button", { name: "Continue with my draft" }).count()).toBe(1);
     });
 
     it("says why a disabled control does nothing", async () => {

@@ -4,6 +4,9 @@ import type { LogIndex, NodeId, Term } from "../../base/types.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { NodeState } from "../../formats/trace/events.ts";
 
+/** The term of a run of entries that the log has, but does not list. */
+export const UNLISTED_TERM = -1;
+
 /**
  * Returns the term of the entry at `index`. Returns undefined if the log does not have that entry,
  * or if the entry is too old to be listed.
@@ -15,7 +18,7 @@ export function termAt(
   if (index > log.lastIndex) return undefined;
   for (let position = log.termRuns.length - 1; position >= 0; position--) {
     const run = log.termRuns[position]!;
-    if (run.firstIndex <= index) return run.term;
+    if (run.firstIndex <= index) return run.term === UNLISTED_TERM ? undefined : run.term;
   }
   return undefined;
 }

@@ -6,7 +6,14 @@ import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { sleep } from "../../base/os/clock.ts";
 import type { ParentLink } from "../../service/child.ts";
 import { type ActionDependencies, performAction } from "../actions.ts";
-import type { Action, ActionResult, ClusterUpdate, LiveUpdate } from "../portable/api.ts";
+import type {
+  Action,
+  ActionResult,
+  ClusterUpdate,
+  EntriesRequest,
+  EntriesResponse,
+  LiveUpdate,
+} from "../portable/api.ts";
 import { Collector } from "../collector.ts";
 import { serveKeys } from "../keys.ts";
 import type { KeysRequest, KeysResponse } from "../portable/keys-api.ts";
@@ -99,6 +106,11 @@ export class LiveCluster implements LiveSource {
     if (generation === null || generation === connection.constants.generation)
       return performAction(action, { ...connection, localCluster: this.#localCluster });
     return PREVIOUS_CLUSTER;
+  }
+
+  async entries(request: EntriesRequest, generation: number): Promise<EntriesResponse> {
+    const { collector, constants } = await this.#connection.promise;
+    return generation === constants.generation ? collector.readEntries(request) : PREVIOUS_CLUSTER;
   }
 
   async keys(request: KeysRequest, generation: number): Promise<KeysResponse> {

@@ -111,6 +111,21 @@ export interface ClusterUpdate {
   readonly hasMore: boolean;
 }
 
+/** The most indexes that one request for entries may name. */
+export const MAX_REQUESTED_ENTRIES = 256;
+
+/** The body of `POST /api/entries?generation=N`: a range of committed indexes, inclusive. */
+export interface EntriesRequest {
+  readonly from: LogIndex;
+  readonly to: LogIndex;
+}
+
+/**
+ * The labels of the requested range, without any trimmed ones. They end early if the entries are
+ * large. An `ActionResult` says why the log could not be read.
+ */
+export type EntriesResponse = { readonly labels: readonly EntryLabel[] } | ActionResult;
+
 /** One node in the live view. */
 export interface LiveNode {
   readonly id: NodeId;

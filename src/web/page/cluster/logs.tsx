@@ -1,7 +1,7 @@
 /** Shows the logs of all nodes side by side, with one row per node and one column per index. */
 
 import type { RefObject, VNode } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex, NodeId, Term } from "../../../base/types.ts";
 import type { EntryLabel } from "../../../formats/trace/events.ts";
@@ -31,6 +31,8 @@ const NODE_COLUMN_REM = 3;
 /** The most characters of a range of indexes that fit above a column. */
 const MAX_HEADING_LENGTH = 9;
 
+const NO_EARLIER_ENTRY = "No node lists an earlier entry.";
+
 interface LogTableProps {
   readonly scene: Scene;
   readonly labelOf: Replay["labelOf"];
@@ -50,6 +52,8 @@ interface LogTableProps {
   /** The step that a replay shows. The live view has none. */
   readonly stepId?: Step["id"];
   readonly selection: PictureSelection;
+  /** Called after every render with the columns that the user has scrolled to, or with none. */
+  readonly onRender?: (scrolledColumns: readonly LogColumn[]) => void;
 }
 
 interface RowProps {
@@ -73,6 +77,7 @@ export function LogTable(props: LogTableProps): VNode {
   const { foldsInternal = false, stepId } = props;
   const scroll = useLogScroll({ scene, labelOf, indexes, foldsInternal }, root, stepId);
   const { columns } = scroll;
+  useEffect(() => props.onRender?.(scroll.isScrolled ? columns : []));
   const sizes = {
     "--rows": String(scene.nodes.length),
     "--node-column": `${NODE_COLUMN_REM}rem`,
@@ -120,6 +125,14 @@ export function LogTable(props: LogTableProps): VNode {
           </tbody>
         </table>
       </div>
+      {(scroll.hasEarlier || scroll.hasLater) && (
+        <ShortcutButton
+          shortcut={scroll.shortcuts.first}
+          icon="jumpBack"
+          class="log-first"
+          disabledReason={scroll.hasEarlier ? null : NO_EARLIER_ENTRY}
+        />
+      )}
       <Legend statuses={props.legend} />
       {scroll.isScrolled && <KeyButton shortcut={scroll.shortcuts.follow} class="log-follow" />}
     </div>
@@ -137,7 +150,7 @@ function IndexHeading({ scroll }: { readonly scroll: LogScroll }): VNode {
         <ShortcutButton
           shortcut={shortcuts.earlier}
           icon="back"
-          disabledReason={hasEarlier ? null : "No node lists an earlier entry."}
+          disabledReason={hasEarlier ? null : NO_EARLIER_ENTRY}
         />
         <ShortcutButton
           shortcut={shortcuts.later}

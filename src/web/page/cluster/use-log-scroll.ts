@@ -17,7 +17,7 @@ export interface LogScroll {
   readonly isScrolled: boolean;
   readonly hasEarlier: boolean;
   readonly hasLater: boolean;
-  readonly shortcuts: Readonly<Record<"earlier" | "later" | "follow", Shortcut>>;
+  readonly shortcuts: Readonly<Record<"earlier" | "later" | "first" | "follow", Shortcut>>;
   readonly handleWheel: (event: WheelEvent) => void;
 }
 

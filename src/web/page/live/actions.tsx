@@ -3,22 +3,18 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatNumber, formatTimeOfDay, printable } from "../../../base/text.ts";
-import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
-import type { Action, ActionResult, LiveUpdate, MessageLines } from "../../portable/api.ts";
-import { toLines } from "../../portable/message-lines.ts";
+import type { Action, ActionResult, LiveUpdate } from "../../portable/api.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
 import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { type NodeActionType, obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
 import { requestAction } from "./requests.ts";
+import { dismissalOf, formatEntries, OUTCOME_LABELS } from "./results.tsx";
 import { type Appends, type TimedResult, useAppends } from "./use-appends.ts";
 
 /** The length limit of an entry, in characters. Any such text fits into the server's limit. */
 const MAX_ENTRY_LENGTH = 10_000;
-
-/** The number of characters of an unresolved entry that the list of problems quotes. */
-const MAX_QUOTED_LENGTH = 200;
 
 /** The time for which the page shows a success. A failure stays until the user dismisses it. */
 const SUCCESS_SHOWN_MS = 10_000;
@@ -29,12 +25,7 @@ const PENDING_MESSAGES = {
   restart: "Restarting the node…",
 };
 
-const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
-
 const NO_ELECTION = "The page has no events of an election yet.";
-
-const UNKNOWN_APPEND_ADVICE =
-  "The entry may still be committed. When the cluster has a leader, press “Retry”, which commits the entry only if the log does not have it yet.";
 
 /** An action that applies to one node. */
 export type ActionOnNode = Extract<Action, { type: NodeActionType }>;
@@ -86,22 +77,9 @@ export function useActions(token: string | null, generation: number): Actions {
   return { appends, pending, result, perform, dismiss: () => setResult(null) };
 }
 
-/** Explains the actions that have not succeeded, for the list of problems. */
-export function adviceOf({ appends, result }: Actions): readonly MessageLines[] {
-  const entries = appends.unresolved.map(({ text, problem }) =>
-    explain(problem!, [
-      `Entry: “${formatEntryText(text, MAX_QUOTED_LENGTH)}”`,
-      ...(problem!.outcome === "unknown" ? [UNKNOWN_APPEND_ADVICE] : []),
-    ]),
-  );
-  return result === null || result.outcome === "done" ? entries : [explain(result, []), ...entries];
-}
-
-function explain({ outcome, time, message }: TimedResult, details: string[]): MessageLines {
-  const [summary = "", ...rest] = message.split("\n");
-  // The explanation describes the cluster as it was then, which the verdict may now contradict.
-  const heading = `${OUTCOME_LABELS[outcome]} at ${time}: ${summary}`;
-  return toLines([heading, ...details, ...rest].join("\n"));
+/** Returns the result of the latest action on a node, unless that action has succeeded. */
+export function failureOf({ result }: Actions): TimedResult | null {
+  return result?.outcome === "done" ? null : result;
 }
 
 /**
@@ -244,14 +222,15 @@ function Result(props: {
   const { appends, pending } = actions;
   const [unresolved] = appends.unresolved;
   const result = actions.result ?? unresolved?.problem ?? null;
-  const retry = { keys: ["t"], label: "Retry", isDestructive: true, run: props.onRetry };
-  // The result of a later action goes first, so that an unresolved entry does not go with it.
-  const run =
-    actions.result !== null || unresolved === undefined ? actions.dismiss : appends.dismiss;
-  const dismiss = { keys: ["x"], label: "Dismiss", isDestructive: true, run };
+  const label = `Retry ${formatEntries(appends.unresolved)}`;
+  const retry = { keys: ["t"], label, isDestructive: true, run: props.onRetry };
+  const dismiss = { keys: ["x"], label: "Dismiss", isDestructive: true, run: actions.dismiss };
+  const hasFailure = failureOf(actions) !== null;
   useShortcuts([
-    ...(unresolved === undefined ? [] : [{ ...retry, label: "Retry the unresolved entries" }]),
-    { ...dismiss, label: "Dismiss the result of an action" },
+    ...(unresolved === undefined ? [] : [retry]),
+    hasFailure || unresolved === undefined
+      ? { ...dismiss, label: "Dismiss the result of an action" }
+      : dismissalOf(unresolved, appends),
   ]);
 
   let content: ComponentChildren = <span class="muted">{refusal ?? appendObstacle}</span>;
@@ -269,8 +248,8 @@ function Result(props: {
   return (
     <div class="live-result" data-outcome={result?.outcome}>
       <p role="status">{content}</p>
+      {hasFailure && <KeyButton shortcut={dismiss} />}
       {unresolved !== undefined && <KeyButton shortcut={retry} disabledReason={appendObstacle} />}
-      {result !== null && result.outcome !== "done" && <KeyButton shortcut={dismiss} />}
     </div>
   );
 }

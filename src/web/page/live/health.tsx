@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
+import type { MessageLines } from "../../portable/api.ts";
 import type { HealthVerdict } from "./verdict.ts";
 
 /** The time for which a copy button confirms that it has copied. */
@@ -39,18 +40,35 @@ export function VerdictBanner(props: {
   );
 }
 
-/** Lists the problems with their remedies. Each command has a button that copies it. */
-export function Remedies({ problems }: Pick<HealthVerdict, "problems">) {
+/** Lists the problems with their remedies, after any `children` that are a {@link Problem}. */
+export function Remedies(props: {
+  readonly problems: readonly MessageLines[];
+  readonly children?: ComponentChildren;
+}) {
   return (
     <section class="panel live-remedies" aria-label="Problems and remedies" tabIndex={0}>
-      {problems.map((lines, position) => (
-        <div key={position} class="live-problem">
-          {lines.map(({ text, isCommand }, line) =>
-            isCommand ? <Command key={text} text={text} /> : <p key={line}>{printable(text)}</p>,
-          )}
-        </div>
+      {props.children}
+      {props.problems.map((lines, position) => (
+        <Problem key={position} lines={lines} />
       ))}
     </section>
+  );
+}
+
+/** Shows one problem, with any `children` after its first line. Each command can be copied. */
+export function Problem(props: {
+  readonly lines: MessageLines;
+  readonly children?: ComponentChildren;
+}) {
+  const [first, ...rest] = props.lines.map(({ text, isCommand }, line) =>
+    isCommand ? <Command key={text} text={text} /> : <p key={line}>{printable(text)}</p>,
+  );
+  return (
+    <div class="live-problem">
+      {first}
+      {props.children}
+      {rest}
+    </div>
   );
 }
 

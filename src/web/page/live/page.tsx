@@ -11,6 +11,7 @@ import { App, type View } from "../shell/app.tsx";
 import { useActions } from "./actions.tsx";
 import { latestElectionStart } from "./election.ts";
 import { GrowingRecording, type PageHistory } from "./history.ts";
+import { requestEntries } from "./requests.ts";
 import { useToken } from "./token.ts";
 import { useLiveUpdates } from "./use-live-updates.ts";
 import { verdictOf } from "./verdict.ts";
@@ -82,6 +83,7 @@ export function LivePage(): VNode {
           key={update?.generation}
           state={state}
           actions={actions}
+          readEntries={(request) => requestEntries(token!, request, update!.generation)}
           notices={status}
           onReplay={() => showView("replay")}
         />

@@ -3,6 +3,8 @@
 import {
   type Action,
   type ActionResult,
+  type EntriesRequest,
+  type EntriesResponse,
   type LiveUpdate,
   PAGE_ORIGIN_HEADER,
 } from "../../portable/api.ts";
@@ -75,6 +77,15 @@ export function requestAction(
   generation: number,
 ): Promise<ActionResult> {
   return post(`api/action?generation=${generation}`, token, action);
+}
+
+/** Reads the labels of committed entries of the cluster of `generation`. Never throws. */
+export function requestEntries(
+  token: string,
+  request: EntriesRequest,
+  generation: number,
+): Promise<EntriesResponse> {
+  return post(`api/entries?generation=${generation}`, token, request);
 }
 
 /** Reads or writes the key-value store of the cluster of `generation`. Never throws. */

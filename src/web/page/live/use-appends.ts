@@ -37,17 +37,19 @@ export interface Appends {
   readonly submit: (obstacle: string | null) => void;
   /** Queues the unresolved entries again. */
   readonly retry: () => void;
-  /** Forgets the unresolved entries. */
-  readonly dismiss: () => void;
+  /** Reports whether an entry is in flight or queued. It cannot be dismissed then. */
+  readonly isQueued: (entry: SubmittedEntry) => boolean;
+  /** Forgets one unresolved entry. */
+  readonly dismiss: (entry: SubmittedEntry) => void;
 }
 
 const NOT_SENT = {
   outcome: "failed",
-  message: "The entry was not sent, because the one before it has not been committed.",
+  message: "The entry was not sent, because an earlier one had not been committed.",
 } as const;
 
 const WAITING_ADVICE =
-  "The entry waits for an earlier one. Press “Retry” to append them in order, or “Dismiss” to drop them.";
+  "The entry waits for an earlier one. Press “Retry” to append them in order, or “Dismiss” to drop one.";
 
 /** The state that changes in place, because responses and key presses arrive between renders. */
 interface Outbox {
@@ -103,6 +105,7 @@ export function useAppends(
     isReturned: outbox.returned !== null,
     pendingCount: outbox.queue.length,
     unresolved: outbox.unresolved,
+    isQueued,
     setDraft,
     submit(obstacle) {
       const text = outbox.draft;
@@ -132,8 +135,8 @@ export function useAppends(
       enqueue(entries);
       render({});
     },
-    dismiss() {
-      outbox.unresolved = [];
+    dismiss({ requestId }) {
+      outbox.unresolved = outbox.unresolved.filter((other) => other.requestId !== requestId);
       render({});
     },
   };

@@ -10,19 +10,22 @@ import { focusDiagram, Inspector } from "../inspector/inspector.tsx";
 import { useSelection } from "../inspector/use-selection.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { ActionBar, type Actions, adviceOf, type ActionOnNode } from "./actions.tsx";
+import { ActionBar, type Actions, type ActionOnNode, failureOf } from "./actions.tsx";
 import { obstacleToActions } from "./availability.ts";
 import { Chart } from "./chart.tsx";
-import { sceneOf, withTrimmed } from "./cluster.ts";
-import { Remedies, VerdictBanner } from "./health.tsx";
+import { sceneOf } from "./cluster.ts";
+import { Problem, Remedies, VerdictBanner } from "./health.tsx";
 import { NodeActions } from "./node-actions.tsx";
 import { LocksPanel, ServicesPanel } from "./panels.tsx";
+import { explainResult, UnresolvedEntries } from "./results.tsx";
+import { type EntriesReader, useEarlierEntries } from "./use-earlier-entries.ts";
 import type { LiveState } from "./use-live-updates.ts";
 import { verdictOf } from "./verdict.ts";
 
 interface LiveViewProps {
   readonly state: LiveState;
   readonly actions: Actions;
+  readonly readEntries: EntriesReader;
   /** Opens the replay at the latest election. */
   readonly onReplay: () => void;
   /** The notes on what the replay lacks. */
@@ -30,7 +33,8 @@ interface LiveViewProps {
 }
 
 /** Shows the latest state of the cluster, or the state at which the user has paused the view. */
-export function LiveView({ state: latest, actions, onReplay, notices }: LiveViewProps): VNode {
+export function LiveView(props: LiveViewProps): VNode {
+  const { state: latest, actions, onReplay, notices } = props;
   const [paused, setPaused] = useState<LiveState | null>(null);
   const state = paused ?? latest;
   const { update, history } = state;
@@ -41,7 +45,8 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
     run: () => setPaused(paused === null && update !== null ? latest : null),
   };
   useShortcuts([pause]);
-  const scene = sceneOf(update?.nodes ?? []);
+  const { nodes, labelOf, handleShown } = useEarlierEntries(state, props.readEntries);
+  const scene = sceneOf(nodes);
   const selection = useSelection(scene);
   useFocusFallback();
 
@@ -54,9 +59,11 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
     );
   }
   const hosts = new Map(update.nodes.map(({ id, host }) => [id, host]));
-  const problems = [...adviceOf(actions), ...verdict.problems];
+  const failure = failureOf(actions);
+  const hasProblems =
+    failure !== null || actions.appends.unresolved.length + verdict.problems.length > 0;
   const { subject } = selection;
-  const labelOf = withTrimmed(history.labelOf, update.firstIndex);
+  const selected = subject?.kind === "entry" ? subject.index : null;
   const actionProps = {
     update: latest.update ?? update,
     obstacle: obstacleToActions(latest.connection === "connected", actions.pending !== null),
@@ -70,7 +77,7 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
       class="live"
       style={{ "--rows": String(scene.nodes.length) }}
       data-stale={verdict.isStale}
-      data-has-problems={problems.length > 0}
+      data-has-problems={hasProblems}
     >
       <VerdictBanner verdict={verdict}>
         <KeyButton shortcut={pause} />
@@ -100,8 +107,16 @@ export function LiveView({ state: latest, actions, onReplay, notices }: LiveView
         >
           {notices}
         </ActionBar>
-        {problems.length > 0 && <Remedies problems={problems} />}
-        <Logs {...{ scene, labelOf, selection }} />
+        {hasProblems && (
+          <Remedies problems={verdict.problems}>
+            {failure !== null && <Problem lines={explainResult(failure)} />}
+            <UnresolvedEntries appends={actions.appends} hasKey={failure === null} />
+          </Remedies>
+        )}
+        <Logs
+          {...{ scene, labelOf, selection }}
+          onRender={(columns) => handleShown({ columns, selected })}
+        />
         {subject === null && <Panels update={update} />}
       </div>
     </div>
@@ -116,17 +131,13 @@ function useFocusFallback(): void {
   });
 }
 
-function Logs({
-  scene,
-  labelOf,
-  selection,
-}: Omit<ComponentProps<typeof LogTable>, "legend">): VNode {
+function Logs(props: Omit<ComponentProps<typeof LogTable>, "legend">): VNode {
   return (
     <section class="panel live-logs" aria-label="Logs">
-      {scene.nodes.length === 0 ? (
+      {props.scene.nodes.length === 0 ? (
         <p class="placeholder">No log is known yet.</p>
       ) : (
-        <LogTable {...{ scene, labelOf, selection }} legend={ENTRY_STATUSES} foldsInternal />
+        <LogTable {...props} legend={ENTRY_STATUSES} foldsInternal />
       )}
     </section>
   );
