@@ -20,7 +20,7 @@ import { LocksPanel, ServicesPanel } from "./panels.tsx";
 import { explainResult, UnresolvedEntries } from "./results.tsx";
 import { type EntriesReader, useEarlierEntries } from "./use-earlier-entries.ts";
 import type { LiveState } from "./use-live-updates.ts";
-import { verdictOf } from "./verdict.ts";
+import { type HealthVerdict, verdictOf } from "./verdict.ts";
 
 interface LiveViewProps {
   readonly state: LiveState;
@@ -50,18 +50,10 @@ export function LiveView(props: LiveViewProps): VNode {
   const selection = useSelection(scene);
   useFocusFallback();
 
-  if (update === null) {
-    return (
-      <div class="live-empty">
-        <VerdictBanner verdict={verdict} />
-        {verdict.problems.length > 0 && <Remedies problems={verdict.problems} />}
-      </div>
-    );
-  }
+  if (update === null) return <EmptyView verdict={verdict} />;
   const hosts = new Map(update.nodes.map(({ id, host }) => [id, host]));
-  const failure = failureOf(actions);
   const hasProblems =
-    failure !== null || actions.appends.unresolved.length + verdict.problems.length > 0;
+    failureOf(actions) !== null || actions.appends.unresolved.length + verdict.problems.length > 0;
   const { subject } = selection;
   const selected = subject?.kind === "entry" ? subject.index : null;
   const actionProps = {
@@ -107,12 +99,7 @@ export function LiveView(props: LiveViewProps): VNode {
         >
           {notices}
         </ActionBar>
-        {hasProblems && (
-          <Remedies problems={verdict.problems}>
-            {failure !== null && <Problem lines={explainResult(failure)} />}
-            <UnresolvedEntries appends={actions.appends} hasKey={failure === null} />
-          </Remedies>
-        )}
+        {hasProblems && <Problems {...{ actions, verdict }} />}
         <Logs
           {...{ scene, labelOf, selection }}
           onRender={(columns) => handleShown({ columns, selected })}
@@ -120,6 +107,27 @@ export function LiveView(props: LiveViewProps): VNode {
         {subject === null && <Panels update={update} />}
       </div>
     </div>
+  );
+}
+
+/** Says why the page has no update yet. */
+function EmptyView({ verdict }: { readonly verdict: HealthVerdict }): VNode {
+  return (
+    <div class="live-empty">
+      <VerdictBanner verdict={verdict} />
+      {verdict.problems.length > 0 && <Remedies problems={verdict.problems} />}
+    </div>
+  );
+}
+
+/** Lists the actions that have not succeeded, and then the problems of the cluster. */
+function Problems(props: { readonly actions: Actions; readonly verdict: HealthVerdict }): VNode {
+  const failure = failureOf(props.actions);
+  return (
+    <Remedies problems={props.verdict.problems}>
+      {failure !== null && <Problem lines={explainResult(failure)} />}
+      <UnresolvedEntries appends={props.actions.appends} hasKey={failure === null} />
+    </Remedies>
   );
 }
 
