@@ -67,6 +67,7 @@ export const FULL_ONLY_FILES = [
   // These are slow, and test only the teaching tools. The gate still has those tools' unit tests,
   // named-scenarios, free-play-steps, replay-properties and replay-transcripts.
   "test/simulation/{challenges,folding,lessons,playground,replay-claims,switches,tester-stories}.test.ts",
+  "test/simulation/rescue.test.ts",
   // It is slow. The gate compares the same layouts with etcd, in etcd-certificates.test.ts.
   "test/unit/service/tls/certificate-layouts.test.ts",
 ];

@@ -162,6 +162,22 @@ describe.skipIf(lacksBrowser("the switches"))("the switches of the playground", 
     expect(await positionOf(page)).toBe(violatedAt);
   });
 
+  it.each([
+    ["figure-8e", ["up-to-date-log"], 38, /^Node 1 refuses to vote for node 5.*protects entry 2/],
+    ["figure-8", ["up-to-date-log", "own-term-commit"], 28, /^Leader 1 does not commit entry 2/],
+  ] as const)(
+    "name the step that prevents the violation in %s without %j",
+    async (scenario, rulesOff, step, sentence) => {
+      const { page, user } = await open(scenario);
+      for (const rule of rulesOff) await user.flip(rule);
+      await page.keyboard.press("End");
+      await page.keyboard.press("w");
+      await page.getByRole("heading", { name: "Here the rule" }).waitFor();
+      expect(await bannersOf(page)).toEqual([expect.stringMatching(`See step ${step}$`)]);
+      expect(await sentenceOf(page)).toMatch(sentence);
+    },
+  );
+
   it("are part of a link, which the terminal and another page replay", async () => {
     const { page, user } = await open("sandbox-3");
     await loseEntry(user);

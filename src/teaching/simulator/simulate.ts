@@ -117,7 +117,7 @@ export async function flipRules(flip: Flip): Promise<FlippedRun> {
     outcome,
     skippedActions: setting.actions.length - run.actions.length,
     averted: averted && averted.property,
-    rescue: averted && findRescue(restored, averted, outcome.recording),
+    rescue: averted && findRescue(restored, averted, earlier.recording, outcome.recording),
   };
 }
 
