@@ -101,6 +101,19 @@ describe.skipIf(lacksBrowser("small screens"))("the page on a small screen", () 
     }
   });
 
+  it("shows the step counter, without moving the timeline", async () => {
+    const { page } = await open("figure-8");
+    for (const size of [...SMALL_SCREENS, VIEWPORTS.narrowPhone]) {
+      await resize(page, size);
+      await page.keyboard.press("Home");
+      const width = async () => (await page.locator(".timeline").boundingBox())!.width;
+      const widthAtStart = await width();
+      await page.keyboard.press("End");
+      await expectInView(page, ".position b, .timeline, .transport button");
+      expect(await width()).toBe(widthAtStart);
+    }
+  });
+
   it("opens the next scenario at its nodes on a phone", async () => {
     const { page, user } = await open("figure-8");
     await resize(page, PHONE);
