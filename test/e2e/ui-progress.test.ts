@@ -86,6 +86,49 @@ describe.skipIf(lacksBrowser("the finished lessons"))("the finished lessons", ()
     await expectFinished(first, TITLES);
   });
 
+  it("include a lesson whose steps were seen before and after a reload", async () => {
+    const page = await browser.open(await writeSimulation());
+    await expectFinished(page, []);
+    for (let step = 0; step < 3; step++) await page.keyboard.press("ArrowRight");
+    await page.waitForURL(/#step=3$/);
+    await page.reload();
+    await expectFinished(page, []);
+    await visitSteps(page, "ArrowRight", "null");
+    await expectFinished(page, TITLES.slice(0, 1));
+  });
+
+  it("include a challenge only if no action of its solution is from a link", async () => {
+    const { title } = LESSONS["outdated-leader"];
+    const solve = async (user: PlaygroundDriver) => {
+      await user.actOnNode(1, "Crash");
+      await user.actOnNode(2, "Reconnect");
+    };
+    const expectAtEnd = async (user: PlaygroundDriver, titles: readonly string[]) => {
+      await user.waitUntilReady();
+      await user.page.keyboard.press("End");
+      expect(await user.verdict()).toBe("solved");
+      await expectFinished(user.page, titles);
+    };
+    const url = await writeSimulation("--scenario", "outdated-leader");
+    const author = new PlaygroundDriver(await browser.open(url));
+    await solve(author);
+    const link = author.page.url().replace(/step=\d+/, "step=999");
+    await author.page.reload();
+    await expectAtEnd(author, [title]);
+
+    const reader = new PlaygroundDriver(await browser.open(link));
+    await expectAtEnd(reader, []);
+    for (let flips = 0; flips < 2; flips++) await reader.flip("up-to-date-log");
+    await expectAtEnd(reader, []);
+    await reader.page.keyboard.press("ArrowLeft");
+    await reader.actOnNode(3, "Read");
+    await reader.page.reload();
+    await expectAtEnd(reader, []);
+    await reader.press("Start over");
+    await solve(reader);
+    await expectAtEnd(reader, [title]);
+  });
+
   it("stay in the browser behind a proxy, through which a class can share a server", async () => {
     const fixture = createFixture();
     const { url } = await serve(fixture, "--proxy-origin", "https://lab.example");

@@ -14,7 +14,8 @@
  * A run that has resulted from a flip also names the switches and the actions of the run before the
  * flip, as in `&before=no-durable-vote/21.170.crash.1`, or `&before=all-rules` without either.
  *
- * The value of `run` needs no quotes in a shell. A link is untrusted input.
+ * The value of `run` needs no quotes in a shell, and never ends in the punctuation of a sentence.
+ * A link is untrusted input.
  */
 
 import { version } from "../../../package.json";
@@ -39,6 +40,13 @@ const MAX_LINK_LENGTH = 100_000;
 const NO_SWITCHES = "all-rules";
 const FINGERPRINT_DIGITS = 8;
 const COPY_ADVICE = "Check that you have copied the whole link.";
+/** A character that can surround a link in a sentence or in a command, but cannot begin or end
+ *  it. */
+const PUNCTUATION = String.raw`[[\p{P}\s<>\x60]--[_%\-]]`;
+const SURROUNDING_PUNCTUATION = new RegExp(
+  `^${PUNCTUATION}+|(?<!${PUNCTUATION})${PUNCTUATION}+$`,
+  "gv",
+);
 
 /** The contents of a URL that the playground shares. It is unrelated to a link between nodes. */
 export interface Link {
@@ -68,8 +76,14 @@ export function formatFragment({ run, fingerprint, step, before }: Link): string
   ].join("&");
 }
 
-/** Returns the shortest command that repeats a run in the terminal. */
-export function formatCommand(run: Run, fingerprint: string): string {
+/**
+ * Returns the shortest command that repeats a run in the terminal.
+ *
+ * @param before - The run before the flip, if `run` has resulted from one.
+ */
+export function formatCommand(run: Run, fingerprint: string, before?: Run): string {
+  if (before !== undefined)
+    return `raft simulate --replay "${formatRun(run, fingerprint)}&before=${formatRunBefore(before)}"`;
   const { scenario, seed, rulesOff, actions } = run;
   const initial = typeof scenario === "string" ? initialRunOf(scenario) : { seed, rulesOff: [] };
   if (actions.length > 0 || seed !== initial.seed || rulesOff.join() !== initial.rulesOff.join())
@@ -83,8 +97,32 @@ export function formatCommand(run: Run, fingerprint: string): string {
   return `raft simulate --seed ${seed} --nodes ${nodes} --entries ${entries}${flags.join("")}`;
 }
 
+/** Parses a link or any command of `formatCommand`. It fails like `parseLink`. */
+export function parseLinkOrCommand(text: string): Parsed<Destination> {
+  const option = (name: string) => new RegExp(String.raw`\s--${name}[\s=]+(\S+)`).exec(text)?.[1];
+  const link = option("replay");
+  if (link !== undefined) return parseLink(link);
+  const [name, seed] = [option("scenario"), option("seed")];
+  if (name === undefined && seed === undefined) return parseLink(text);
+  const faults = ["crash", "partition", "loss", "duplicate", "reorder"];
+  const numbers = [option("nodes"), option("entries"), ...faults.map((flag) => option(flag) ?? 0)];
+  try {
+    const scenario = parseScenario(name ?? ["random", ...numbers].join("_"));
+    const run =
+      typeof scenario === "string"
+        ? initialRunOf(scenario)
+        : { scenario, seed: parseSeed(seed), rulesOff: [], actions: [] };
+    return { ok: true, value: { run } };
+  } catch (error) {
+    if (!(error instanceof MalformedLink)) throw error;
+    return parseFailure(
+      `The command is malformed: ${error.message}. Check that you have copied all of it from Share.`,
+    );
+  }
+}
+
 /**
- * Parses a whole URL, its fragment, or only the value of `run`.
+ * Parses a whole URL, its fragment, or only the value of `run`. Ignores punctuation around it.
  *
  * @returns The link, or in `rule` complete sentences that say what is wrong and what to do.
  */
@@ -93,11 +131,12 @@ export function parseLink(text: string): Parsed<Link> {
     return parseFailure(
       `The link is too long to be from the playground: it has ${formatNumber(text.length)} characters, and the limit is ${formatNumber(MAX_LINK_LENGTH)}.`,
     );
-  const fragment = text.slice(text.indexOf("#") + 1).trim();
+  const fragment = text.slice(text.indexOf("#") + 1).replace(SURROUNDING_PUNCTUATION, "");
   // URLSearchParams would decode the escaped separators in the text of an entry too early.
   const value = /(?:^|&)run=([^&]*)/.exec(fragment)?.[1] ?? fragment.split("&")[0]!;
   const before = /&before=([^&]*)/.exec(fragment)?.[1];
-  const step = /(?:^|&)step=(\d{1,9})(?:&|$)/.exec(fragment)?.[1];
+  // A browser escapes some punctuation after the step, such as ">".
+  const step = /(?:^|&)step=(\d{1,9})(?!\d)/.exec(fragment)?.[1];
   const [linkVersion = "", ...parts] = value.split("/");
   if (!/^\d{1,4}\.\d{1,4}\.\d{1,4}(-[\w.]{1,20})?$/.test(linkVersion))
     return parseFailure(`The link does not contain a run of the playground. ${COPY_ADVICE}`);
@@ -187,7 +226,7 @@ function parseRun(parts: readonly string[]): Pick<Link, "run" | "fingerprint"> {
   const [scenario = "", ...switches] = setting.split("+");
   const run = {
     scenario: parseScenario(scenario),
-    seed: requireInteger(seed, "the seed", 0, RUN_LIMITS.seed),
+    seed: parseSeed(seed),
     rulesOff: parseSwitches(switches),
     actions: parseActions(actions),
   };
@@ -216,6 +255,10 @@ function parseScenario(text: string): Run["scenario"] {
     duplicate: requireProbability(duplicate),
     reorder: requireProbability(reorder),
   };
+}
+
+function parseSeed(text: string | undefined): number {
+  return requireInteger(text, "the seed", 0, RUN_LIMITS.seed);
 }
 
 function parseSwitches(switches: readonly string[]): readonly RuleName[] {
@@ -301,5 +344,7 @@ function requireText(escaped = ""): string {
     throw new MalformedLink("an entry has an invalid escape sequence");
   }
   if (findTextProblem(text) === null) return text;
-  throw new MalformedLink(`an entry must have 1 to ${RUN_LIMITS.textLength} printable characters`);
+  throw new MalformedLink(
+    `an entry must have 1 to ${RUN_LIMITS.textLength} printable characters, in at most ${RUN_LIMITS.textBytes} bytes`,
+  );
 }

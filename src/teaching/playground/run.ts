@@ -18,8 +18,10 @@ export const RUN_LIMITS = {
   /** The number of random crashes, and also the number of random partitions. */
   faults: 1_000,
   actions: 200,
-  /** The length of an entry in UTF-16 code units. Such an entry always fits in its label. */
+  /** The length of an entry in characters as a reader counts them, so an emoji is one. */
   textLength: 20,
+  /** The size of an entry in UTF-8. Such an entry always fits in its label. */
+  textBytes: 60,
   /** The delay of one message. */
   delayMs: 5_000,
   /** The number of recorded events. A run that reaches it ends early. */

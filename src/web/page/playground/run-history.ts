@@ -42,13 +42,16 @@ export interface PlaygroundState {
 type Origin = "address" | "choice" | "change";
 
 /**
- * The `history.state` of an entry whose predecessor has the run that it has replaced. Any other
- * entry has null. All that the page shows of a run is in the address, so that a link has it too.
+ * The `history.state` of an entry, which a reload keeps and a link lacks. All that the page shows
+ * of a run is in the address, so that a link has it too.
  */
-const REPLACEMENT = "replacement";
+interface EntryState extends Pick<ShownRun, "hasOwnActions"> {
+  /** True if the previous entry has the run that this one has replaced. */
+  readonly isReplacement: boolean;
+}
 
 /** A simulation in progress. Its result has the actions of `run`, and the rules in `rulesOff`. */
-interface Pending extends Flip {
+interface Pending extends Flip, Pick<ShownRun, "hasOwnActions"> {
   readonly controller: AbortController;
   readonly origin: Origin;
 }
@@ -81,7 +84,9 @@ export class RunHistory {
   /** True if there is an action, a flip or a fresh start to take back. */
   get canUndo(): boolean {
     if (this.#pending?.origin === "change") return true;
-    return this.#shown !== null && (isReplacement() || predecessorOf(this.#shown) !== null);
+    return (
+      this.#shown !== null && (entryState().isReplacement || predecessorOf(this.#shown) !== null)
+    );
   }
 
   /** True if `startOver` would change the run. */
@@ -100,7 +105,7 @@ export class RunHistory {
     this.#ownsAddress = false;
     if (addressHasLink()) {
       const link = parseLink(location.hash);
-      if (link.ok) void this.#load(link.value, "address");
+      if (link.ok) void this.#load(link.value, "address", entryState().hasOwnActions);
       else this.#finish(link.rule);
       return;
     }
@@ -123,20 +128,21 @@ export class RunHistory {
         this.#queuedActions.push(action);
       return;
     }
-    const { run, outcome, replay } = this.#shown!;
+    const { run, outcome, replay, hasOwnActions } = this.#shown!;
     const step = replay.steps[this.#position]!;
     if (step.landmark === "violation" || obstacleTo(action, step.scene) !== null) return;
     const next = branch(run, outcome, step, action);
     if (next.actions.length > RUN_LIMITS.actions) this.#finish(TOO_MANY_ACTIONS);
-    else void this.#load({ run: next }, "change");
+    else void this.#load({ run: next }, "change", hasOwnActions || next.actions.length === 1);
   }
 
   /** Repeats the current actions with exactly these rules off. A run must be shown. */
   switchOff(rules: readonly RuleName[]): void {
     const earlier = this.#shown!;
     const position = this.#position;
-    const flip = { run: this.#pending?.run ?? earlier.run, rulesOff: sortRules(rules) };
-    void this.#replace(flip, "change", async (signal) => {
+    const { run, hasOwnActions } = this.#pending ?? earlier;
+    const flip = { run, rulesOff: sortRules(rules) };
+    void this.#replace({ ...flip, hasOwnActions, origin: "change" }, async (signal) => {
       const flipped = await this.#simulator.flip(flip, signal);
       signal.throwIfAborted();
       const shown = this.#remember(showFlip(flip.run, flipped));
@@ -154,14 +160,14 @@ export class RunHistory {
     if (this.#pending?.origin === "change") return this.cancel();
     // Any other pending run may come from an earlier Undo, which this one must not cancel.
     if (this.#pending !== null || !this.canUndo || !this.#ownsAddress) return;
-    if (isReplacement()) {
+    if (entryState().isReplacement) {
       // The browser goes back a moment later. A second Undo until then could leave the page.
       this.#writeAddress();
       this.#ownsAddress = false;
       this.#onChange({ shown: this.#shown, isBusy: true, problem: null });
       return history.back();
     }
-    this.open(predecessorOf(this.#shown!)!);
+    void this.#load(predecessorOf(this.#shown!)!, "choice", this.#shown!.hasOwnActions);
   }
 
   /** Returns to the current scenario without any action. */
@@ -189,9 +195,9 @@ export class RunHistory {
     return formatFragment({ ...destinationOf(this.#shown!), fingerprint, step: this.#position });
   }
 
-  #load(destination: Destination, origin: Origin): Promise<void> {
+  #load(destination: Destination, origin: Origin, hasOwnActions = false): Promise<void> {
     const { run, step, fingerprint } = destination;
-    return this.#replace({ run, rulesOff: run.rulesOff }, origin, async (signal) => {
+    return this.#replace({ run, rulesOff: run.rulesOff, hasOwnActions, origin }, async (signal) => {
       try {
         const shown = this.#remember(
           this.#cache.get(keyOf(destination)) ?? (await this.#simulate(destination, signal)),
@@ -214,18 +220,17 @@ export class RunHistory {
 
   /** Shows the run that `simulate` returns, or its error, unless a later request comes first. */
   async #replace(
-    request: Flip,
-    origin: Origin,
+    request: Omit<Pending, "controller">,
     simulate: (signal: AbortSignal) => Promise<ShownRun>,
   ): Promise<void> {
     this.#stopSimulation();
     const controller = new AbortController();
-    this.#pending = { ...request, controller, origin };
+    this.#pending = { ...request, controller };
     this.#onChange({ shown: this.#shown, isBusy: true, problem: null });
     try {
       const shown = await simulate(controller.signal);
       controller.signal.throwIfAborted();
-      this.#show(shown, origin);
+      this.#show({ ...shown, hasOwnActions: request.hasOwnActions }, request.origin);
     } catch (error) {
       if (!controller.signal.aborted) this.#finish(messageOf(error));
     }
@@ -249,7 +254,7 @@ export class RunHistory {
     this.#shown = shown;
     this.#position = Math.min(shown.start, shown.replay.steps.length - 1);
     this.#ownsAddress = true;
-    const state = followsShown ? REPLACEMENT : null;
+    const state: EntryState = { isReplacement: followsShown, hasOwnActions: shown.hasOwnActions };
     if (origin !== "address") history.pushState(state, "", this.formatFragment());
     const queuedActions = this.#queuedActions;
     this.#finish(null);
@@ -273,12 +278,14 @@ export class RunHistory {
     const isFirstRun =
       !addressHasLink() && keyOf(destinationOf(this.#shown)) === keyOf(this.#first);
     const fragment = isFirstRun ? `#step=${this.#position}` : this.formatFragment();
-    if (fragment !== location.hash) history.replaceState(history.state, "", fragment);
+    const state: EntryState = { ...entryState(), hasOwnActions: this.#shown.hasOwnActions };
+    if (fragment !== location.hash) history.replaceState(state, "", fragment);
   }
 }
 
-function isReplacement(): boolean {
-  return history.state === REPLACEMENT;
+function entryState(): EntryState {
+  const state = history.state as Partial<EntryState> | null;
+  return { isReplacement: !!state?.isReplacement, hasOwnActions: !!state?.hasOwnActions };
 }
 
 /** Returns a run without its flip, or else without its last action. Null if it has neither. */

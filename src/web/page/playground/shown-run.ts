@@ -1,6 +1,7 @@
 /** Turns the outcome of a run into the replay that the playground shows. */
 
 import { isIntroduction, LESSONS } from "../../../teaching/playground/lessons.ts";
+import { formatCommand } from "../../../teaching/playground/link.ts";
 import type { FlippedRun, Outcome, Run } from "../../../teaching/playground/run.ts";
 import { findPeriods } from "../../../teaching/trace/periods.ts";
 import { buildReplay } from "../../../teaching/trace/replay.ts";
@@ -16,6 +17,8 @@ export interface ShownRun {
   readonly start: number;
   /** What has changed, if the run has resulted from flipping a switch. */
   readonly flip: FlipReport | null;
+  /** True if the user has taken all actions of the run, so that none has come with a link. */
+  readonly hasOwnActions: boolean;
 }
 
 /** How a run differs from the one whose actions it repeats with other rules. */
@@ -30,7 +33,14 @@ export function showRun(run: Run, outcome: Outcome): ShownRun {
   const { description, command } = outcome.recording;
   const shownCommand = isIntroduction(run.scenario) ? null : command;
   const replay = withIntroduction(recorded, description, shownCommand);
-  return { run, outcome, replay, start: startOf(run, replay.steps), flip: null };
+  return {
+    run,
+    outcome,
+    replay,
+    start: startOf(run, replay.steps),
+    flip: null,
+    hasOwnActions: false,
+  };
 }
 
 /**
@@ -39,7 +49,9 @@ export function showRun(run: Run, outcome: Outcome): ShownRun {
  */
 export function showFlip(before: Run, flipped: FlippedRun): ShownRun {
   const { run, outcome, skippedActions, averted, rescue } = flipped;
-  const shown = showRun(run, outcome);
+  // The simulator's own command does not name the run before the flip.
+  const command = formatCommand(run, outcome.fingerprint, before);
+  const shown = showRun(run, { ...outcome, recording: { ...outcome.recording, command } });
   const flip = { before, skippedActions, averted, rescue };
   if (averted === null) return { ...shown, flip };
   const { steps } = shown.replay;

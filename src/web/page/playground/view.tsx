@@ -41,7 +41,7 @@ interface PlaygroundViewProps {
   readonly isBusy: boolean;
   /** True while the replay must not advance by itself. */
   readonly isHeld: boolean;
-  /** Called when the user has seen all steps of a lesson, or the solution of a challenge. */
+  /** Called when the user has seen all steps of a lesson, or has solved a challenge. */
   readonly onFinish: (scenario: ScenarioName) => void;
   readonly onOpenLesson: (scenario: ScenarioName) => void;
   readonly onOpenRules: () => void;
@@ -63,7 +63,8 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
 
   const step = replay.steps[position]!;
   const { verdict, next } = progressAt(shown, position);
-  const isFinished = useHasSeenLesson(shown, position) || verdict?.status === "solved";
+  const hasSolved = verdict?.status === "solved" && shown.hasOwnActions;
+  const isFinished = useHasSeenLesson(shown, position) || hasSolved;
   useLayoutEffect(() => {
     if (isFinished && typeof run.scenario === "string") props.onFinish(run.scenario);
   }, [isFinished]);
