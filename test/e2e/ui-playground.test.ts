@@ -271,6 +271,37 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await shownText()).toContain("term 2");
   });
 
+  it("takes one action for a double click, and for an Enter that is held down", async () => {
+    const { page, user } = await open("sandbox-3");
+    await user.press(/^Node 1:/);
+    for (const name of ["Send", "Read"]) {
+      await page.getByRole("button", { name, exact: true }).dblclick();
+      await user.waitUntilReady();
+    }
+    await page.getByRole("textbox", { name: "Entry" }).fill("once");
+    for (let repeats = 0; repeats < 3; repeats++) await page.keyboard.down("Enter");
+    await user.waitUntilReady();
+    expect(await actionsOf(page)).toEqual([
+      expect.stringMatching(/^send\.1\./),
+      "read.1",
+      "send.1.once",
+    ]);
+  });
+
+  it("counts an emoji as one character, and names the limit that an entry exceeds", async () => {
+    const { page, user } = await open("sandbox-3");
+    await user.send(1, "🎉".repeat(11));
+    expect(await sentenceOf(page)).toContain("🎉".repeat(11));
+    await stepUntil(page, /commits/);
+    await page.reload();
+    await user.waitUntilReady();
+    await user.press(/^Node 1:/);
+    await page.getByRole("textbox", { name: "Entry" }).fill("👍🏽".repeat(11));
+    await page.keyboard.press("Enter");
+    await page.getByText("at most 60 bytes here, and this one has 88").waitFor();
+    expect(await actionsOf(page)).toHaveLength(1);
+  });
+
   it("shares a link that another page and the terminal replay", async () => {
     const { page, user } = await open("sandbox-3");
     await user.send(2, "a/b.c&d#é");

@@ -1,5 +1,6 @@
 /** Tests in Chromium that a link to the playground shows what its sender sees. */
 
+import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import { RULES } from "../../src/teaching/playground/rules.ts";
 import {
@@ -10,17 +11,29 @@ import {
 import { region } from "../support/browser/live-page.ts";
 import { positionOf, sentenceOf, stepUntil } from "../support/browser/page-contents.ts";
 import { PlaygroundDriver } from "../support/browser/playground-page.ts";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
 function textOf({ page }: PlaygroundDriver): Promise<string | null> {
   return page.locator(".app").textContent();
 }
 
-async function linkOf(user: PlaygroundDriver): Promise<string> {
+async function linkOf(user: PlaygroundDriver, name = "Link"): Promise<string> {
   await user.press("Share");
-  const link = await user.page.getByRole("textbox", { name: "Link", exact: true }).inputValue();
+  const link = await user.page.getByRole("textbox", { name, exact: true }).inputValue();
   await user.page.keyboard.press("Escape");
   await user.page.getByRole("dialog").waitFor({ state: "hidden" });
   return link;
+}
+
+function commandOf(user: PlaygroundDriver): Promise<string> {
+  return linkOf(user, "Command for a terminal");
+}
+
+async function paste(user: PlaygroundDriver, text: string): Promise<void> {
+  await user.press("Share");
+  await user.page.getByRole("textbox", { name: "Open a link" }).fill(text);
+  await user.press("Open");
+  expect(await user.page.getByRole("alert").allTextContents()).toEqual([]);
 }
 
 describe.skipIf(lacksBrowser("the links"))("a link to the playground", () => {
@@ -56,15 +69,46 @@ describe.skipIf(lacksBrowser("the links"))("a link to the playground", () => {
     const { sender, violation, link } = await openRescue();
     const rescue = await textOf(sender);
     const pasting = await open(await writeSimulation());
-    await pasting.press("Share");
-    await pasting.page.getByRole("textbox", { name: "Open a link" }).fill(link);
-    await pasting.press("Open");
+    await paste(pasting, link);
     const written = await open(await writeSimulation("--replay", link));
     for (const recipient of [await open(link), pasting, written]) {
       expect(await textOf(recipient)).toBe(rescue);
       await recipient.press("Back to the violation");
       expect(await textOf(recipient)).toBe(violation);
     }
+  });
+
+  it("has a command that repeats the replay with the rule on, in a shell and in Open", async () => {
+    const { sender } = await openRescue();
+    const command = await commandOf(sender);
+    const words = execFileSync("sh", ["-c", `printf '%s\\n' ${command}`], { encoding: "utf8" });
+    const output = await createFixture().mustRun(words.trim().split("\n").slice(1));
+    expect(output).toMatch(/Solved\.[^]*After the rule switch[^]*At step \d+, the rule/);
+    expect(output).not.toContain("Not solved");
+
+    const recipient = await open(await writeSimulation());
+    await paste(recipient, command);
+    expect(await textOf(recipient)).toBe(await textOf(sender));
+    await sender.page.keyboard.press("Home");
+    expect(await textOf(sender)).toContain(`$ ${command}`);
+  });
+
+  it.each(["--scenario figure-8", "--seed 7 --nodes 3 --entries 2 --crash 1 --loss 0.1"])(
+    "has a command that Open accepts, for %s",
+    async (flags) => {
+      const sender = await open(await writeSimulation(...flags.split(" ")));
+      const recipient = await open(await writeSimulation());
+      await paste(recipient, await commandOf(sender));
+      expect(await textOf(recipient)).toBe(await textOf(sender));
+    },
+  );
+
+  it("keeps its step if the punctuation of a sentence follows it", async () => {
+    const sender = await openCrash();
+    await stepUntil(sender.page, /becomes the leader/);
+    const link = await linkOf(sender);
+    for (const end of [".", ">,"])
+      expect(await textOf(await open(link + end))).toBe(await textOf(sender));
   });
 
   it("is refused if its run does not result from the run before the flip", async () => {

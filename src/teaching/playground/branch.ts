@@ -7,6 +7,12 @@ import type { Arrow, NodeView, Scene, Step } from "../trace/steps.ts";
 import { type Outcome, type Run, RUN_LIMITS, type SentMessage, type UserAction } from "./run.ts";
 
 /**
+ * A character as a reader counts it: a flag, or a code point with all that modifies or joins it.
+ * `Intl.Segmenter` would add 3 MB to the executable.
+ */
+const CHARACTER = /\p{RI}{2}|.(?:\p{M}|\p{EMod}|[\u{e0020}-\u{e007f}]|\u200d.)*/gsu;
+
+/**
  * Returns the run in which the user performs `action` directly after `step`. The new run has the
  * same past as `run`, and none of its later actions.
  *
@@ -102,8 +108,12 @@ export function obstacleTo(action: UserAction, { nodes, cuts }: Scene): string |
 /** Returns a sentence that says why the user cannot send `text` as an entry, or null. */
 export function findTextProblem(text: string): string | null {
   if (text.trim() === "") return "An entry needs a text.";
-  if (text.length > RUN_LIMITS.textLength)
-    return `An entry can have at most ${RUN_LIMITS.textLength} characters here.`;
+  const { textLength, textBytes } = RUN_LIMITS;
+  if ((text.match(CHARACTER)?.length ?? 0) > textLength)
+    return `An entry can have at most ${textLength} characters here.`;
+  const bytes = new TextEncoder().encode(text).length;
+  if (bytes > textBytes)
+    return `An entry can have at most ${textBytes} bytes here, and this one has ${bytes}.`;
   // `raft simulate` prints the entries of a link that another person has made.
   const isPlain = text.isWellFormed() && !hasControlCharacter(text);
   return isPlain ? null : "An entry cannot contain control characters here.";

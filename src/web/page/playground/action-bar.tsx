@@ -91,7 +91,7 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
     if (typed === null && inputType.startsWith("insert")) field.current!.select();
   };
   const handleKeyDown = (event: KeyboardEvent) => {
-    if (event.isComposing) return;
+    if (event.isComposing || event.repeat) return;
     if (event.key === "Enter") send();
     // The shortcuts are off while the text field has the focus.
     else if (event.key === "Escape") field.current!.closest("section")!.focus();
@@ -173,6 +173,10 @@ function ActionButton({
     isBusy && "message" in action ? "The simulator is still busy." : obstacleTo(action, step.scene);
   const run = unlessDisabled(obstacle, () => onAct(action));
   useShortcuts([{ keys: [key], label, run }]);
+  // A double click is one action. The browser counts the quick clicks in `detail`.
+  const handleClick = ({ detail }: MouseEvent) => {
+    if (detail <= 1) run();
+  };
   const at = label.toLowerCase().indexOf(key);
   return (
     <button
@@ -181,7 +185,7 @@ function ActionButton({
       title={obstacle ?? `${effect} (${key.toUpperCase()})`}
       aria-keyshortcuts={key}
       aria-disabled={obstacle !== null}
-      onClick={run}
+      onClick={handleClick}
     >
       <span>
         {label.slice(0, at)}

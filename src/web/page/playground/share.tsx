@@ -2,7 +2,7 @@
 
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { type Link, parseLink } from "../../../teaching/playground/link.ts";
+import { type Destination, parseLinkOrCommand } from "../../../teaching/playground/link.ts";
 import { Dialog } from "../shell/controls.tsx";
 
 interface ShareDialogProps {
@@ -10,7 +10,7 @@ interface ShareDialogProps {
   readonly fragment: string;
   /** The command that replays the run in a terminal. */
   readonly command: string;
-  readonly onOpen: (link: Link) => void;
+  readonly onOpen: (destination: Destination) => void;
   readonly onClose: () => void;
 }
 
@@ -20,7 +20,7 @@ export function ShareDialog({ fragment, command, onOpen, onClose }: ShareDialogP
   const [problem, setProblem] = useState<string | null>(null);
   const submit = (event: Event) => {
     event.preventDefault();
-    const link = parseLink(pasted.current!.value);
+    const link = parseLinkOrCommand(pasted.current!.value);
     if (link.ok) onOpen(link.value);
     else setProblem(link.rule);
   };
@@ -35,13 +35,15 @@ export function ShareDialog({ fragment, command, onOpen, onClose }: ShareDialogP
       <form onSubmit={submit}>
         <div class="share-field">
           <label>
-            Open a link from another computer
+            Open a link or a command
             <input ref={pasted} aria-invalid={problem !== null} onInput={() => setProblem(null)} />
           </label>
           <button type="submit">Open</button>
         </div>
         {problem === null ? (
-          <p class="muted">Paste it here if it points to a file or to a port on that computer.</p>
+          <p class="muted">
+            Paste a link here if it points to a file or to a port on another computer.
+          </p>
         ) : (
           <p role="alert">{problem}</p>
         )}

@@ -9,6 +9,7 @@ import {
   formatFragment,
   type Link,
   parseLink,
+  parseLinkOrCommand,
 } from "../../../../src/teaching/playground/link.ts";
 import { RULE_NAMES } from "../../../../src/teaching/playground/rules.ts";
 import { RUN_LIMITS } from "../../../../src/teaching/playground/run.ts";
@@ -62,6 +63,21 @@ describe("parseLink", () => {
     );
   });
 
+  it.each(["(%).", "<%>,", "“%”!", "`%`", "%。\n"])("ignores the punctuation in %j", (pattern) => {
+    const link = linkWith("why?!-_");
+    for (const value of [link, { ...link, step: undefined }])
+      expect(parseLink(pattern.replace("%", formatFragment(value)))).toEqual({ ok: true, value });
+  });
+
+  it("counts an emoji or a letter with an accent as one character", () => {
+    const accepts = (text: string) => parseLink(formatFragment(linkWith(text))).ok;
+    const family = "\u{1f469}\u200d\u{1f469}\u200d\u{1f467}";
+    for (const character of ["🎉", "👍🏽", "❤️", "🇨🇭", family, "e\u0301"]) {
+      expect(accepts(character + "x".repeat(19))).toBe(true);
+      expect(accepts(character + "x".repeat(20))).toBe(false);
+    }
+  });
+
   it("accepts the longest run after a flip", () => {
     const texts = Array<string>(RUN_LIMITS.actions).fill("€".repeat(RUN_LIMITS.textLength));
     const link = linkWith(...texts);
@@ -94,6 +110,24 @@ describe("parseLink", () => {
     ["printable characters", `${START}/4.0.send.1.%1b`],
   ])("rejects a link with the reason: %s", (reason, text) => {
     const parsed = parseLink(text);
+    expect(parsed.ok ? "accepted" : parsed.rule).toContain(reason);
+  });
+});
+
+describe("parseLinkOrCommand", () => {
+  const { run, fingerprint } = linkWith("a --seed 1");
+
+  it.each([undefined, linkWith("b").run])("restores the runs of a command: %#", (before) => {
+    const parsed = parseLinkOrCommand(`$ ./${formatCommand(run, fingerprint, before)} --ui`);
+    expect(parsed).toEqual({ ok: true, value: { run, fingerprint, before } });
+  });
+
+  it.each([
+    ['no scenario "figure-9"', "--scenario figure-9"],
+    ["the number of nodes", "--seed 1"],
+    ["the seed", "--seed x --nodes 3 --entries 1"],
+  ])("rejects a command with the reason: %s", (reason, flags) => {
+    const parsed = parseLinkOrCommand(`raft simulate ${flags}`);
     expect(parsed.ok ? "accepted" : parsed.rule).toContain(reason);
   });
 });
