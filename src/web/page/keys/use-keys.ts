@@ -3,6 +3,7 @@
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { Base64, KeysFailure } from "../../portable/keys-api.ts";
 import { requestKeys } from "../live/requests.ts";
+import { useTabState } from "../shell/tab-state.ts";
 import { useUnloadWarning } from "../shell/unload-warning.ts";
 import {
   identifySelected,
@@ -12,7 +13,6 @@ import {
   type SendKeysRequest,
   type Viewport,
 } from "./reading.ts";
-import { useTabState } from "./tab-state.ts";
 import { type FieldText, parseText, type ValueText } from "./text.ts";
 
 /** The time from one reading to the next. It lets a countdown show every second. */

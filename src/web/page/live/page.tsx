@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { buildReplay } from "../../../teaching/trace/replay.ts";
-import { useTabState } from "../keys/tab-state.ts";
+import { useTabState } from "../shell/tab-state.ts";
 import { useKeys } from "../keys/use-keys.ts";
 import { KeysView } from "../keys/view.tsx";
 import { ReplayView } from "../replay/view.tsx";

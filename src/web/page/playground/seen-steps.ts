@@ -3,7 +3,7 @@
 import { useLayoutEffect, useMemo } from "preact/hooks";
 import { LESSONS } from "../../../teaching/playground/lessons.ts";
 import { foldPreVotes } from "../../../teaching/trace/folding.ts";
-import { useTabState } from "../keys/tab-state.ts";
+import { useTabState } from "../shell/tab-state.ts";
 import type { ShownRun } from "./shown-run.ts";
 
 /**

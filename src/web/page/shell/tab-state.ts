@@ -1,4 +1,4 @@
-/** Remembers the user's place in the Keys view across a reload. */
+/** Remembers a part of the page's state across a reload, such as the selected key. */
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import { baseUrl } from "../live/requests.ts";
