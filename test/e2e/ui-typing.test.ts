@@ -389,8 +389,10 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       const accept = page.getByRole("button", { name: "Continue with my draft", disabled: false });
       await accept.waitFor();
       await freezeTime(page);
-      await page.keyboard.press("Escape");
-      await page.keyboard.type("much");
+      for (const text of ["much", "come"]) {
+        await page.keyboard.press("Escape");
+        await page.keyboard.type(text);
+      }
       expect(await draft.inputValue()).toBe("mine");
       await page.clock.runFor(3_000);
       expect(await page.getByRole("button", { name: "Continue with my draft" }).count()).toBe(1);

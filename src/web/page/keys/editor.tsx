@@ -192,6 +192,7 @@ function Stored({ keys, draft, reading, conflict, value, onContinue }: StoredPro
           <Button
             label="Continue with my draft"
             hotkey="c"
+            isDestructive
             reason={whyUnwritable(keys)}
             run={() => {
               keys.setDraft({ ...draft, precondition: preconditionOf(reading) });
