@@ -105,6 +105,13 @@ export function parseLinkOrCommand(text: string): Parsed<Destination> {
   const [name, seed] = [option("scenario"), option("seed")];
   if (name === undefined && seed === undefined) return parseLink(text);
   const faults = ["crash", "partition", "loss", "duplicate", "reorder"];
+  // Any other option may change the run, so ignoring it would open a different one.
+  const known = name === undefined ? ["seed", "nodes", "entries", ...faults] : ["scenario"];
+  const given = Array.from(text.matchAll(/\s--([\w-]+)/g), (match) => match[1]!);
+  if (given.some((flag) => flag !== "ui" && !known.includes(flag)))
+    return parseFailure(
+      "The command has options that only a terminal accepts. Run it there with --ui, or copy the command from Share.",
+    );
   const numbers = [option("nodes"), option("entries"), ...faults.map((flag) => option(flag) ?? 0)];
   try {
     const scenario = parseScenario(name ?? ["random", ...numbers].join("_"));

@@ -126,6 +126,8 @@ describe("parseLinkOrCommand", () => {
     ['no scenario "figure-9"', "--scenario figure-9"],
     ["the number of nodes", "--seed 1"],
     ["the seed", "--seed x --nodes 3 --entries 1"],
+    ["only a terminal accepts", "--scenario figure-8 --seed 5"],
+    ["only a terminal accepts", "--seed 1 --nodes 3 --entries 1 --no-durable-vote"],
   ])("rejects a command with the reason: %s", (reason, flags) => {
     const parsed = parseLinkOrCommand(`raft simulate ${flags}`);
     expect(parsed.ok ? "accepted" : parsed.rule).toContain(reason);
