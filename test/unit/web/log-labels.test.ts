@@ -99,6 +99,16 @@ describe("LogLabels", () => {
     },
   );
 
+  it("reads a requested range up to the commit index or its budget, and stores none", async () => {
+    const fixture = new Fixture(100);
+    const read = async (from: number, to: number) =>
+      (await fixture.subject.readRange(fixture.report(), from, to)).map(({ index }) => index);
+    expect(await read(99, 110)).toEqual([99, 100]);
+    fixture.payload = new Uint8Array(READ_BUDGET_BYTES / 4);
+    expect(await read(1, 100)).toEqual([1, 2, 3, 4]);
+    expect(fixture.labeled).toEqual([]);
+  });
+
   it("reads nothing while entries are committed, a report is late, or a node is busy", async () => {
     const fixture = new Fixture(10);
     await fixture.runFor(5_000, () => {
