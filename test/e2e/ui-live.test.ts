@@ -343,7 +343,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForVerdict(page, "No leader");
     await page.getByRole("button", { name: "Stop or kill", disabled: true }).waitFor();
     await page.getByRole("button", { name: "Append", disabled: true }).waitFor();
-    await page.keyboard.type("apatient\n");
+    await page.keyboard.type("/patient\n");
     await waitForRegion(page, "Actions", "Without a leader, the page cannot append");
     expect(await page.getByRole("textbox").inputValue()).toBe("patient");
     await expectPresentable(page);
@@ -371,7 +371,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const [leader, follower = 0] = await fixture.roles();
     await waitForVerdict(page, "Healthy");
     await fixture.node(follower).pause();
-    await page.keyboard.type("amaybe\n");
+    await page.keyboard.type("/maybe\n");
     await waitForRegion(page, "Problems and remedies", "may still be committed");
     const advice = await region(page, "Problems and remedies").innerText();
     expect(advice.match(/outcome unknown/gi)).toHaveLength(1);
@@ -385,7 +385,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await page.keyboard.press("Escape");
     await holdKey(page, "x");
     await page.locator(".live-result:not([data-outcome])").waitFor({ state: "attached" });
-    await page.keyboard.type("anext");
+    await page.keyboard.type("/next");
     expect(await page.getByRole("textbox").inputValue()).toBe("next");
   });
 
@@ -433,7 +433,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const { page, server } = await openPage(fixture, [], { expectedErrors: FAILED_REQUEST });
     await page.clock.install();
     await waitForRole(page, 1, "leader");
-    await page.keyboard.type("astale\n");
+    await page.keyboard.type("/stale\n");
     await page.keyboard.press("Escape");
     await waitForRegion(page, "Actions", "Done: Entry");
     await waitForRegion(page, "Logs", "stale");

@@ -168,14 +168,16 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
     it("runs no shortcut in the middle of a text, but does after a pause", async () => {
       const { fixture, page, field } = await openLivePage();
       await freezeTime(page);
-      await page.keyboard.type("this is a test\n");
-      expect(await page.locator("input:focus").count()).toBe(0);
-      await page.clock.runFor(3_000);
+      for (const text of ["this is a test\n", "a test\n", "and/or\n"]) {
+        await page.keyboard.type(text);
+        expect(await page.locator("input:focus").count()).toBe(0);
+        await page.clock.runFor(3_000);
+      }
       // X is a shortcut only if it is held down.
-      await page.keyboard.type("xa");
+      await page.keyboard.type("x/");
       await waitForNotice(page, "part of a text");
       await page.clock.runFor(3_000);
-      await page.keyboard.type("adraft");
+      await page.keyboard.type("/draft");
       expect(await field.inputValue()).toBe("draft");
 
       // Escape moves the focus to the Append button, which the Enter of a text must not press.
@@ -220,12 +222,12 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
 
     it("keeps the focus in the field after Enter and after a click on Append", async () => {
       const { fixture, page, field } = await openLivePage();
-      await page.keyboard.type("1afirst\nsecond msg");
+      await page.keyboard.type("1/first\nsecond msg");
       expect(await field.inputValue()).toBe("second msg");
       await page.getByRole("button", { name: "Append" }).click();
       await page.keyboard.type("third");
       await page.keyboard.press("Escape");
-      await page.keyboard.type("a msg\n");
+      await page.keyboard.type("/ msg\n");
       await waitForRegion(page, "Logs", "third");
       expect(await readLog(fixture)).toEqual(["first", "second msg", "third msg"]);
     });
@@ -301,7 +303,7 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
         },
         { times: 1 },
       );
-      await page.keyboard.type("amaybe\n");
+      await page.keyboard.type("/maybe\n");
       await waitForRegion(page, PROBLEMS, "Outcome unknown");
       await page.keyboard.press("Escape");
       await actOnNode(page, id, "Restart");
@@ -319,7 +321,7 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
     it("makes no duplicate after a lost response, a failed retry and a dismissal", async () => {
       const { fixture, page, field } = await openLivePage();
       await page.route(ACTION_URL, (route) => route.fetch().then(() => route.abort()));
-      await page.keyboard.type("aonce\n");
+      await page.keyboard.type("/once\n");
       await waitForRegion(page, PROBLEMS, "Outcome unknown");
       await page.route(ACTION_URL, (route) => route.fulfill({ status: 400 }));
       await Promise.all([page.waitForResponse(ACTION_URL), field.press("Enter")]);
@@ -399,14 +401,14 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
     });
 
     it("says why a disabled control does nothing", async () => {
-      const { page, draft } = await openEditor();
+      const { page } = await openEditor();
       const button = (name: string) => page.getByRole("button", { name });
       await expectReason(button("Previous"), "This is the first page");
       await expectReason(button("Save"), "Enter the name of the key");
       await expectReason(button("color"), "Save or discard your edit first");
       const box = page.getByRole("checkbox", { name: "Use escapes" });
       await box.check();
-      await draft.fill(String.raw`\xff`);
+      await page.getByRole("textbox", { name: "Name of the new key" }).fill(String.raw`\xff`);
       await expectReason(box, "without escapes");
       expect(await box.isChecked()).toBe(true);
       await button("Next").press("u");

@@ -137,6 +137,11 @@ describe("the step at which a restored rule takes effect", () => {
     },
   );
 
+  it("is checked at all, because some lesson has a violation without the rules", async () => {
+    const run = { ...initialRunOf("figure-8"), rulesOff: RULE_NAMES };
+    expect((await simulateInWorker(run)).violation).not.toBeNull();
+  });
+
   it.each(SOLUTIONS)("prevents the violation that solves $name", async (solution) => {
     const player = await playSolution(solution);
     expect(await checkRescue(player.run, player.outcome.violation!, [])).toBe(solution.rule);

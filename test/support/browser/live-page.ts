@@ -39,7 +39,7 @@ export function waitForRole(page: Page, id: NodeId, role: string): Promise<void>
 /** Appends an entry with the keyboard, and leaves the text field. Does not wait for the result. */
 export async function typeEntry(page: Page, text: string): Promise<void> {
   await page.getByRole("button", { name: "Append", disabled: false }).waitFor();
-  await page.keyboard.press("a");
+  await page.keyboard.press("/");
   await page.keyboard.insertText(text);
   await page.keyboard.press("Enter");
   await page.keyboard.press("Escape");

@@ -163,7 +163,8 @@ function AppendForm(props: {
   const field = useRef<HTMLInputElement>(null);
   const submitButton = useRef<HTMLButtonElement>(null);
   const focusField = () => field.current!.focus();
-  useShortcuts([{ keys: ["a"], label: "Append an entry", run: focusField }]);
+  // If the key were a letter, a text that starts with it would be appended without that letter.
+  useShortcuts([{ keys: ["/"], label: "Append an entry", run: focusField }]);
   // The next text must replace one that has come back, and not extend it.
   useLayoutEffect(() => {
     if (appends.isReturned) field.current!.setSelectionRange(0, appends.draft.length);
@@ -183,7 +184,7 @@ function AppendForm(props: {
         aria-label="Text of a new entry"
         placeholder="Text of a new entry"
         title="Esc leaves the field, so that the shortcuts work again."
-        aria-keyshortcuts="a"
+        aria-keyshortcuts="/"
         autocomplete="off"
         value={appends.draft}
         onInput={(event) => appends.setDraft(event.currentTarget.value)}
@@ -198,7 +199,7 @@ function AppendForm(props: {
         // Only a mouse click or a tap has a count. A keyboard user stays on the button.
         onClick={({ detail }) => detail > 0 && focusField()}
       >
-        Append <kbd aria-hidden="true">A</kbd>
+        Append <kbd aria-hidden="true">/</kbd>
       </button>
     </form>
   );
