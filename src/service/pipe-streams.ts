@@ -7,7 +7,7 @@
  */
 
 import type { ChildProcess, StdioOptions } from "node:child_process";
-import { Socket } from "node:net";
+import type * as Net from "node:net";
 import type { Duplex, Readable, Writable } from "node:stream";
 
 /** One end of the connection. */
@@ -25,13 +25,19 @@ export const SERVICE_STDIO: StdioOptions = HAS_SOCKET
 export function streamsToChild(child: ChildProcess): PipeStreams {
   if (!HAS_SOCKET) return [child.stdout!, child.stdin!];
   // Bun provides no socket if the start has failed. The child's `error` event then has the reason.
-  const socket = (child.stdio[SOCKET_DESCRIPTOR] as Duplex | null) ?? new Socket().destroy();
+  const socket = (child.stdio[SOCKET_DESCRIPTOR] as Duplex | null) ?? createSocket({}).destroy();
   return [socket, socket];
 }
 
 /** Opens the child's end. Call it only once in a process. */
 export function openStreamsToParent(): PipeStreams {
   if (!HAS_SOCKET) return [process.stdin, process.stdout];
-  const socket = new Socket({ fd: SOCKET_DESCRIPTOR });
+  const socket = createSocket({ fd: SOCKET_DESCRIPTOR });
   return [socket, socket];
+}
+
+/** Loads `node:net` on first use, because it would slow down the start of every command. */
+function createSocket(options: Net.SocketConstructorOpts): Net.Socket {
+  const { Socket } = process.getBuiltinModule("node:net");
+  return new Socket(options);
 }
