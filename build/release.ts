@@ -15,7 +15,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { version } from "../package.json";
 import { executableNameOf, TARGETS } from "../src/base/os/npm.ts";
-import { runBuildScript } from "../src/web/bundle.ts";
+import { runBuildScript } from "../src/base/os/build-script.ts";
 import { buildTarget, parseTargets } from "./build.ts";
 import { DEBIAN_ARCHITECTURES, writeDebianTree } from "./debian-package.ts";
 import { packExecutable, packLibraries } from "./tarballs.ts";

@@ -16,7 +16,7 @@ import manifest from "../package.json";
 import { shellQuote } from "../src/base/text.ts";
 import { executableNameOf, hostTarget, platformPackageOf } from "../src/base/os/npm.ts";
 import { SERVER_PACKAGE, TARGETS } from "../src/base/os/npm.ts";
-import { runBuildScript } from "../src/web/bundle.ts";
+import { runBuildScript } from "../src/base/os/build-script.ts";
 import { defaultOutputPath } from "./build.ts";
 
 const root = resolve(import.meta.dir, "..");

@@ -8,7 +8,7 @@
 import type { SocketOwner } from "../base/os/posix/socket-owner.ts";
 import { isSameSecret } from "../base/os/secrets.ts";
 import type { KeyRange, LockRequest } from "../formats/kv/messages.ts";
-import { authorize } from "../kv/etcd/access.ts";
+import { authorize } from "../service/tls/authorize.ts";
 import { bearerToken, checkLocalRequest, checkTlsRequest } from "../service/access.ts";
 import type { LocalUsers } from "../service/local-users.ts";
 import type { CertifiedClient } from "../service/tls/clients.ts";

@@ -11,7 +11,7 @@ import type { NodeMetrics } from "../node/types.ts";
 import type { RejectionCode } from "../formats/responses.ts";
 import type { NodeReport, ServiceReport, TlsReport } from "../formats/status-report.ts";
 import { type HistogramSeries, RecordedHistogram } from "../service/recorded-histogram.ts";
-import type { ParentStatus } from "./parent-node.ts";
+import type { ParentStatus } from "../node/parent-status.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;

@@ -12,12 +12,8 @@ import { asParagraph } from "../diagnostics/format.ts";
 import type { Clock } from "../base/os/clock.ts";
 import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
-import {
-  nodeStatusJson,
-  type ParentStatus,
-  type ParentNode,
-  type SnapshotKind,
-} from "./parent-node.ts";
+import { nodeStatusJson, type ParentNode, type SnapshotKind } from "./parent-node.ts";
+import type { ParentStatus } from "../node/parent-status.ts";
 import { Problem } from "./problem.ts";
 import { MAX_INDEX } from "./query.ts";
 import { clusterReadiness, nodeReadiness } from "./readiness.ts";

@@ -2,26 +2,8 @@
 
 import { formatAddress } from "../base/hosts.ts";
 import type { NodeId } from "../base/types.ts";
-import type { NodeMetrics, NodeStats } from "../node/types.ts";
-import type { NodeReport, StoreRequestStats } from "../formats/status-report.ts";
-
-/**
- * The state of a node at one moment. The gateway's process receives a clone of it, in which the
- * histograms have no methods.
- */
-export interface ParentStatus {
-  readonly report: NodeReport;
-  /** The node's counters and latency histograms. */
-  readonly measures: NodeStats;
-  /** True if the node knows that its cluster goes on without it. Absent if `metrics` is present. */
-  readonly isNonMember?: boolean;
-  /** The additional values for `GET /metrics`. Only a snapshot of the kind "metrics" has them. */
-  readonly metrics?: NodeMetrics;
-  /** The metrics of the node's process, in the Prometheus text format. Present if `metrics` is. */
-  readonly processMetrics?: string;
-  /** The requests that the node's store service has completed, if it has one. */
-  readonly storeRequests?: readonly StoreRequestStats[];
-}
+import type { ParentStatus } from "../node/parent-status.ts";
+import type { NodeReport } from "../formats/status-report.ts";
 
 /**
  * The kinds of snapshot that the gateway can request from its node. A "metrics" snapshot is more

@@ -125,7 +125,7 @@ async function dispatch(argv: readonly string[]): Promise<number> {
       return await runCommand(await loadStoreService(context), invocation, rest.slice(1));
     }
     if (first === "up" && machine.environment[PROGRAM_VARIABLE] !== undefined)
-      return await (await import("../cli/up/program-node.ts")).runProgramNode(context);
+      return await (await import("../npm/commands/program-node.ts")).runProgramNode(context);
     if (first === "--version" || first === "-V") return await dispatch(["version", ...rest]);
     if (first === undefined) return print(formatWelcome(context.executable, version));
     if (first === "--help" || first === "-h") return print(formatOverview(context.executable));

@@ -51,11 +51,11 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, CommandEntry>>>> =
     },
     simulate: {
       summary: "Run a deterministic simulation with injected faults",
-      load: async () => (await import("../teaching/commands/simulate.ts")).simulateCommand,
+      load: async () => (await import("../web/commands/simulate.ts")).simulateCommand,
     },
     test: {
       summary: "Search for bugs in a Raft that you have written",
-      load: async () => (await import("../teaching/commands/test.ts")).testCommand,
+      load: async () => (await import("../web/commands/test.ts")).testCommand,
     },
   },
   "Cluster management": {

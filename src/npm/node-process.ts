@@ -95,7 +95,7 @@ interface ProgramCallbacks {
   readonly beforeStop?: (() => Promise<void>) | undefined;
 }
 
-/** The program's side of a node. cli/up/program-node.ts is the other side. */
+/** The program's side of a node. npm/commands/program-node.ts is the other side. */
 export class NodeProcess implements RunningNode {
   readonly ended: Promise<NodeEnd>;
   readonly #child: ChildProcessWithoutNullStreams;

@@ -6,7 +6,7 @@
 import { describe, expect, it } from "vitest";
 import { shellQuote } from "../../src/base/text.ts";
 import { inspectOptions, runStrictly } from "../../src/cli/args/parser.ts";
-import { simulateCommand } from "../../src/teaching/commands/simulate.ts";
+import { simulateCommand } from "../../src/web/commands/simulate.ts";
 import { fakeCommandContext, fakeHost } from "../support/cli/fake-command-context.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { executable } from "../support/e2e/cluster-fixture.ts";

@@ -672,10 +672,10 @@ export const BUGS: readonly Bug[] = [
   {
     name: "limits-allow-unknown-method",
     description: "A limited certificate may call a method that has no rule, such as Snapshot.",
-    file: "src/kv/etcd/access.ts",
+    file: "src/service/tls/authorize.ts",
     find: "USES[method] ?? ADMINISTERS",
     replace: "USES[method] ?? NOTHING",
-    detectedBy: ["test/unit/kv/etcd/access.test.ts"],
+    detectedBy: ["test/unit/service/tls/authorize.test.ts"],
   },
 ];
 

@@ -44,6 +44,13 @@ const INVALID: readonly Files[] = [
   { "src/cli/a.ts": 'import { b } from "../backup/commands/b.ts";' },
   { "src/cli/commands/a.ts": 'import { b } from "../../http/b.ts";' },
   { "src/keys/commands/a.ts": 'import { b } from "../../kv/commands/b.ts";' },
+  { "src/cli/up/a.ts": 'import type { B } from "../../http/b.ts";' },
+  { "src/cli/up/a.ts": 'import { b } from "../../npm/b.ts";' },
+  { "src/cli/output/a.ts": 'import type { B } from "../../kv/offline/b.ts";' },
+  { "src/http/a.ts": 'import { b } from "../kv/etcd/b.ts";' },
+  { "src/kv/commands/a.ts": 'import type { B } from "../../http/b.ts";' },
+  { "src/kv/offline/a.ts": 'import { b } from "../../backup/rules/b.ts";' },
+  { "src/teaching/tester/a.ts": 'import { b } from "../../web/b.ts";' },
   { "src/index.ts": 'export { b } from "./cli/b.ts";' },
   { "src/server.ts": 'export { b } from "./keys/commands/b.ts";' },
   { "src/web/a.ts": 'import { b } from "../teaching/simulator/b.ts";' },
@@ -89,6 +96,8 @@ const VALID: readonly Files[] = [
   { "src/network/discovery/a.ts": 'import { b } from "../transport/b.ts";' },
   { "src/kv/etcd/server/a.ts": 'import { b } from "../../store/b.ts";' },
   { "src/kv/a.ts": 'import { b } from "./etcd/transport/b.ts";' },
+  { "src/backup/commands/a.ts": 'import { b } from "../../kv/offline/b.ts";' },
+  { "src/main/a.ts": 'import { b } from "../npm/commands/b.ts";' },
   {
     "src/web/page/a.tsx":
       'import { b } from "preact/hooks";\nimport { c } from "../portable/api.ts";',

@@ -29,8 +29,8 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
   ],
   "a command that only reads": [
     "cli/commands/log.ts: ${context.executable} ${command} --offline ${shellQuote}",
-    "teaching/commands/simulate.ts: ${formatCommandLine}",
-    "teaching/commands/simulate.ts: ${formatCommandLine}${}",
+    "web/commands/simulate.ts: ${formatCommandLine}",
+    "web/commands/simulate.ts: ${formatCommandLine}${}",
     "kv/commands/offline.ts: ${executable} kv ${} ${options}${argument}",
     "kv/commands/request.ts: ${executable} kv ${command}",
     "main/failures.ts: ${formatCommandLine}",

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/base/random.ts";
 import type { Disk } from "../../src/base/os/disk.ts";
-import { findUnfinishedRun } from "../../src/offline/completeness.ts";
+import { findUnfinishedRun } from "../../src/kv/offline/completeness.ts";
 import { isRestorable } from "../../src/storage/offline/inspect.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";

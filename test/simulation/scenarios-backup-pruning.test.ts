@@ -8,7 +8,7 @@ import { headKey, parseHead, slotPrefix } from "../../src/formats/snapshot-head.
 import { listSegmentNames } from "../../src/storage/log/file-names.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";
-import { checkCompleteness } from "../../src/offline/completeness.ts";
+import { checkCompleteness } from "../../src/kv/offline/completeness.ts";
 import { CleaningFixture } from "../support/simulator/cleaning-fixture.ts";
 import { backUpTo, restoreOn } from "../support/simulator/recovery-commands.ts";
 import { FakeDisk } from "../support/storage/fake-disk.ts";

@@ -12,7 +12,7 @@ import type { RaftClient } from "../../src/client/client.ts";
 import type { LogEntry } from "../../src/client/types.ts";
 import { DAY_MS } from "../../src/diagnostics/durations.ts";
 import { SNAPSHOT_LIMITS } from "../../src/formats/snapshots.ts";
-import { checkCompleteness } from "../../src/offline/completeness.ts";
+import { checkCompleteness } from "../../src/kv/offline/completeness.ts";
 import { OfflineLog } from "../../src/storage/offline/offline-log.ts";
 import { restore } from "../../src/storage/recovery/restore.ts";
 import { verifyDisk } from "../../src/storage/offline/verify.ts";

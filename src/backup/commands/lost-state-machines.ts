@@ -3,7 +3,7 @@
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { snapshotPrefix } from "../../formats/snapshot-head.ts";
-import type { LostStateMachine } from "../../offline/state-machines.ts";
+import type { LostStateMachine } from "../../kv/offline/state-machines.ts";
 
 /** Explains a lost state machine that `raft verify` has found, and how to get it back. */
 export function formatVerifyLoss(

@@ -67,7 +67,6 @@ import {
 import { wrongClockError } from "./successor-clock.ts";
 import { formatLostRetention, formatOnlyMember, formatSuccessorSteps } from "./successor-steps.ts";
 import { formatIgnoredNeighbor } from "./neighbors.ts";
-import { formatLostCopies } from "../../cli/output/log-defects.ts";
 import { formatLostRevocations } from "../../cli/output/revocations.ts";
 import { formatDiagnosticParagraphs } from "../../cli/output/status-table.ts";
 import {
@@ -76,6 +75,7 @@ import {
   formatIncompleteSummary,
   formatSnapshotStep,
   successorAdvice,
+  formatLostCopies,
 } from "../../cli/output/store-in-log.ts";
 
 const SPLIT_BRAIN_WARNING =

@@ -8,7 +8,7 @@ import { type Disk, DiskFailure, isDiskFull } from "../../base/os/disk.ts";
 import { randomId, systemEntropy } from "../../base/os/entropy.ts";
 import { isSameFile } from "../../base/os/file-system.ts";
 import { openOfflineDisk, openRealDisk } from "../../base/os/real-disk.ts";
-import type { Completeness } from "../../offline/completeness.ts";
+import type { Completeness } from "../../kv/offline/completeness.ts";
 import { findUnrelatedFile } from "../../storage/directory/files.ts";
 import type { Identity } from "../../storage/directory/identity-file.ts";
 import { finishWipe, wipeDisk } from "../../storage/directory/wipe.ts";

@@ -12,7 +12,7 @@ import {
   checkCompleteness,
   type Completeness,
   findUnfinishedRun,
-} from "../../offline/completeness.ts";
+} from "../../kv/offline/completeness.ts";
 import { readManifest } from "../../storage/recovery/manifest.ts";
 import { findMissingCopies, isRestorable } from "../../storage/offline/inspect.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
@@ -26,11 +26,8 @@ import {
   runLogSteps,
   withCorruptionReport,
 } from "../../cli/host/offline-log.ts";
-import {
-  formatLostCopies,
-  formatRestoreDefect,
-  formatUnfinishedRun,
-} from "../../cli/output/log-defects.ts";
+import { formatRestoreDefect, formatUnfinishedRun } from "../../kv/commands/log-defects.ts";
+import { formatLostCopies } from "../../cli/output/store-in-log.ts";
 
 /** Returns the name of the cluster that a backup or data directory belongs to, if it is known. */
 export function readOriginalName(directory: string): string | null {

@@ -10,7 +10,7 @@ import { formatCorruption, rejoinAdvice } from "../../diagnostics/directory-erro
 import { advice, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { CorruptionError, type Disk } from "../../base/os/disk.ts";
 import { openOfflineDisk } from "../../base/os/real-disk.ts";
-import { checkCompleteness, type Completeness } from "../../offline/completeness.ts";
+import { checkCompleteness, type Completeness } from "../../kv/offline/completeness.ts";
 import { findMissingCopies } from "../../storage/offline/inspect.ts";
 import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import {
@@ -29,11 +29,8 @@ import type { LocalNode } from "../../client/lookup/node-scan.ts";
 import { listDefaultNodes } from "../../cli/host/local-nodes.ts";
 import { CORRUPT_BACKUP_ADVICE, runWithProgress } from "../../cli/host/offline-log.ts";
 import { listOtherCandidates } from "./other-candidates.ts";
-import {
-  formatMissingCopies,
-  formatStoreSummary,
-  formatVerifyDefect,
-} from "../../cli/output/log-defects.ts";
+import { formatStoreSummary, formatVerifyDefect } from "../../kv/commands/log-defects.ts";
+import { formatMissingCopies } from "../../cli/output/store-in-log.ts";
 import { formatVerifyLoss } from "./lost-state-machines.ts";
 import { type Column, left, formatPlainTable } from "../../cli/output/table.ts";
 

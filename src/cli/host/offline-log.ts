@@ -17,7 +17,7 @@ import { OfflineLog } from "../../storage/offline/offline-log.ts";
 import { ShortLogError } from "../../storage/offline/short-log.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandError, EXIT, UsageError } from "../exit-codes.ts";
-import { formatMissingCopies } from "../output/log-defects.ts";
+import { formatMissingCopies } from "../output/store-in-log.ts";
 import { findNodesWithData } from "./data-search.ts";
 import { nodeRunningError } from "./node-errors.ts";
 

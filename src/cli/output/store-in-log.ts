@@ -1,8 +1,9 @@
 /**
- * Tells the user whether a backup or a node's log can bring back the key-value store, for
- * `raft backup`, `raft verify`, `raft restore` and `raft recover`.
+ * Tells the user whether a backup or a node's log can bring back the key-value store and the user
+ * entries, for `raft backup`, `raft verify`, `raft restore`, `raft recover` and `--offline`.
  */
 
+import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
 import { incompleteReasonOf, isStoreUsed } from "../../formats/store-log.ts";
@@ -52,4 +53,14 @@ export function successorAdvice(suggestions: CommandSuggestions): string {
     "In the new cluster, no node can load the store, and the log cannot be trimmed. You can change that after you start the node.",
     suggestions,
   );
+}
+
+/** Describes a node that stopped before it had the copies of the user entries before `index`. */
+export function formatMissingCopies(index: LogIndex): string {
+  return `user entries before index ${index} are missing, because the node was catching up when it stopped`;
+}
+
+/** Says what {@link formatMissingCopies} means for a cluster that is created from that node. */
+export function formatLostCopies(index: LogIndex): string {
+  return `${formatMissingCopies(index)}\nUnless the old cluster had trimmed them, the new cluster loses them. To keep them, use a backup or another node's data instead.`;
 }

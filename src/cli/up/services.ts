@@ -7,7 +7,7 @@
 import type { ChildProcess } from "node:child_process";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice } from "../../diagnostics/format.ts";
-import type { ParentStatus } from "../../http/parent-node.ts";
+import type { ParentStatus } from "../../node/parent-status.ts";
 import { ENV_FILE_VARIABLE, LOOPBACK_VARIABLE, OFF } from "../../client/lookup/variables.ts";
 import type { NodeServices, NodeHandle, NodeOptions } from "../../node/types.ts";
 import { isSameFile } from "../../base/os/file-system.ts";

@@ -12,7 +12,8 @@ import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/t
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../gateway.ts";
 import { KeyRequirement } from "../key-requirement.ts";
-import type { ParentNode, ParentStatus } from "../parent-node.ts";
+import type { ParentStatus } from "../../node/parent-status.ts";
+import type { ParentNode } from "../parent-node.ts";
 import { Problem } from "../problem.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";

@@ -14,7 +14,7 @@ import { EMPTY_RANGE } from "../../formats/kv/commands.ts";
 import type { RangeRequest, RangeResponse, Revision } from "../../formats/kv/messages.ts";
 import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import { incompleteReasonOf } from "../../formats/store-log.ts";
-import { findUnfinishedRun } from "../../offline/completeness.ts";
+import { findUnfinishedRun } from "../offline/completeness.ts";
 import {
   type Deletion,
   findDeletion,
@@ -23,12 +23,12 @@ import {
   type LogSteps,
   mergeIntervals,
   type RevisionInterval,
-} from "../../offline/offline-store.ts";
+} from "../offline/offline-store.ts";
 import type { OfflineLog } from "../../storage/offline/offline-log.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { type OfflineSource, openOfflineLog, runLogSteps } from "../../cli/host/offline-log.ts";
-import { formatUnfinishedRun } from "../../cli/output/log-defects.ts";
+import { formatUnfinishedRun } from "./log-defects.ts";
 import { keyNotFoundError, printKeys, printValue } from "./operations.ts";
 import { formatRangeOptions, type KvRequest, listOptionsOf } from "./request.ts";
 

@@ -7,7 +7,7 @@ import { formatAddress } from "../../base/hosts.ts";
 import { assert } from "../../base/assert.ts";
 import type { PortSharing, ReleaseCause } from "../etcd/port.ts";
 import type { StoreEvent } from "../run.ts";
-import type { ParentStatus } from "../../http/parent-node.ts";
+import type { ParentStatus } from "../../node/parent-status.ts";
 import { FileLock } from "../../base/os/file-lock.ts";
 import { loopbackId } from "../../base/os/loopback-id.ts";
 import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
 import type { RaftCommand } from "../../../../src/cli/command.ts";
 import { readBenchOptions } from "../../../../src/bench/commands/bench.ts";
-import { readSimulateOptions } from "../../../../src/teaching/commands/simulate.ts";
+import { readSimulateOptions } from "../../../../src/web/commands/simulate.ts";
 import { readLogSettings } from "../../../../src/cli/output/logger.ts";
 import { loadAllCommands } from "../../../../src/main/registry.ts";
 import { readUpSettings } from "../../../../src/cli/up/node-options.ts";

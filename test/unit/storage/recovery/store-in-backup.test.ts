@@ -8,7 +8,7 @@ import {
   lastIncludedIndexOf,
   type StoreState,
 } from "../../../../src/formats/store-log.ts";
-import { loadStore } from "../../../../src/offline/offline-store.ts";
+import { loadStore } from "../../../../src/kv/offline/offline-store.ts";
 import { listSegmentNames } from "../../../../src/storage/log/file-names.ts";
 import { runToCompletion } from "../../../../src/base/steps.ts";
 import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";

@@ -11,14 +11,14 @@
  * A clear record begins a period too. A search tries the newest period first.
  */
 
-import type { LogIndex, WallMs } from "../base/types.ts";
-import { StoreApplier } from "../kv/replica/applier.ts";
-import { UnusableEntryError } from "../kv/replica/errors.ts";
-import type { Store, StoreChange } from "../kv/store/store.ts";
-import { rangeContains, toInterval } from "../formats/kv/keys.ts";
-import { SIZE_LIMITS } from "../formats/kv/limits.ts";
-import type { KeyRange, Revision } from "../formats/kv/messages.ts";
-import { recordHeadersOf } from "../formats/record.ts";
+import type { LogIndex, WallMs } from "../../base/types.ts";
+import { StoreApplier } from "../replica/applier.ts";
+import { UnusableEntryError } from "../replica/errors.ts";
+import type { Store, StoreChange } from "../store/store.ts";
+import { rangeContains, toInterval } from "../../formats/kv/keys.ts";
+import { SIZE_LIMITS } from "../../formats/kv/limits.ts";
+import type { KeyRange, Revision } from "../../formats/kv/messages.ts";
+import { recordHeadersOf } from "../../formats/record.ts";
 import {
   applyStoreRecord,
   incompleteReasonOf,
@@ -26,9 +26,9 @@ import {
   lastIncludedIndexOf,
   loadedIndexOf,
   type StoreState,
-} from "../formats/store-log.ts";
-import { decodeCommand } from "../storage/state/replicated-state.ts";
-import { type OfflineLog, READ_CHUNK_BYTES } from "../storage/offline/offline-log.ts";
+} from "../../formats/store-log.ts";
+import { decodeCommand } from "../../storage/state/replicated-state.ts";
+import { type OfflineLog, READ_CHUNK_BYTES } from "../../storage/offline/offline-log.ts";
 
 /**
  * Work on a log that yields the index that it has reached after about every megabyte. Besides the

@@ -1,14 +1,14 @@
 /** Formats the recording of a scenario or a link for the terminal, with the logs side by side. */
 
 import type { LogIndex, NodeId } from "../../base/types.ts";
-import { describeSkippedActions } from "../playground/flip.ts";
-import { type RuleName, RULES } from "../playground/rules.ts";
-import type { ChallengeState, FlippedRun } from "../playground/run.ts";
-import { formatEntryText } from "../trace/entry-text.ts";
+import { describeSkippedActions } from "../../teaching/playground/flip.ts";
+import { type RuleName, RULES } from "../../teaching/playground/rules.ts";
+import type { ChallengeState, FlippedRun } from "../../teaching/playground/run.ts";
+import { formatEntryText } from "../../teaching/trace/entry-text.ts";
 import type { DownCause, NodeState, Recording } from "../../formats/trace/events.ts";
-import { isOldLeader, latestLeaderTerm, termAt } from "../trace/node-state.ts";
-import { buildReplay, formatNote, indexLabels } from "../trace/replay.ts";
-import type { Replay } from "../trace/steps.ts";
+import { isOldLeader, latestLeaderTerm, termAt } from "../../teaching/trace/node-state.ts";
+import { buildReplay, formatNote, indexLabels } from "../../teaching/trace/replay.ts";
+import type { Replay } from "../../teaching/trace/steps.ts";
 import { SimulationLines } from "./simulation-lines.ts";
 import { MAX_TABLE_WIDTH } from "../../cli/output/table.ts";
 import { terminalColumns } from "../../cli/output/terminal.ts";

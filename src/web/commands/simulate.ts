@@ -7,15 +7,15 @@ import { formatList } from "../../base/lists.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import type { Parsed } from "../../base/parse.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import { repeatsSolution } from "../playground/flip.ts";
-import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../playground/lessons.ts";
+import { repeatsSolution } from "../../teaching/playground/flip.ts";
+import { LESSONS, SCENARIO_NAMES, type ScenarioName } from "../../teaching/playground/lessons.ts";
 import {
   type Destination,
   explainLinkFailure,
   findMismatch,
   type Link,
   parseLink,
-} from "../playground/link.ts";
+} from "../../teaching/playground/link.ts";
 import {
   type Flip,
   type FlippedRun,
@@ -23,11 +23,11 @@ import {
   InvalidRun,
   type Run,
   RUN_LIMITS,
-} from "../playground/run.ts";
-import type { Violation } from "../playground/safety.ts";
-import { demonstrate, type DemonstrationOptions } from "../simulator/demonstration.ts";
-import { type DetailedOutcome, simulate } from "../simulator/simulate.ts";
-import { isTraceEvent, type SimulationResult } from "../simulator/simulation.ts";
+} from "../../teaching/playground/run.ts";
+import type { Violation } from "../../teaching/playground/safety.ts";
+import { demonstrate, type DemonstrationOptions } from "../../teaching/simulator/demonstration.ts";
+import { type DetailedOutcome, simulate } from "../../teaching/simulator/simulate.ts";
+import { isTraceEvent, type SimulationResult } from "../../teaching/simulator/simulation.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import { pickFlags, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { didYouMean } from "../../cli/args/suggestions.ts";
@@ -410,7 +410,7 @@ async function requestFromWorker(
   request: Run | Flip,
   signal: AbortSignal,
 ): Promise<Pick<FlippedRun, "outcome">> {
-  const { BundledSimulator } = await import("../../web/bundled-simulator.ts");
+  const { BundledSimulator } = await import("../bundled-simulator.ts");
   const simulator = new BundledSimulator();
   try {
     return await simulator.request(request, signal);

@@ -5,8 +5,8 @@
 
 import { assert } from "../../base/assert.ts";
 import type { WallMs } from "../../base/types.ts";
-import { JSON_CODEC } from "../../npm/node-pipe.ts";
-import type { NodeMethods, ProgramMethods, ProgramSettings } from "../../npm/node-pipe.ts";
+import { JSON_CODEC } from "../node-pipe.ts";
+import type { NodeMethods, ProgramMethods, ProgramSettings } from "../node-pipe.ts";
 import type { NodeEvent, NodeEventListener } from "../../node/events.ts";
 import { StartError } from "../../node/start-error.ts";
 import { startSystemNode } from "../../node/system.ts";
@@ -15,10 +15,10 @@ import { dieWithParent } from "../../base/os/posix/process-tree.ts";
 import { Pipe } from "../../service/pipe.ts";
 import { parseKeyFile } from "../../network/transport/key-file.ts";
 import { type ClusterKey, unauthenticatedKey } from "../../network/transport/key.ts";
-import type { CommandContext } from "../command.ts";
-import { EXIT, type ExitCode, exitCodeOf } from "../exit-codes.ts";
-import type { Logger } from "../output/logger.ts";
-import { Services } from "./services.ts";
+import type { CommandContext } from "../../cli/command.ts";
+import { EXIT, type ExitCode, exitCodeOf } from "../../cli/exit-codes.ts";
+import type { Logger } from "../../cli/output/logger.ts";
+import { Services } from "../../cli/up/services.ts";
 
 /** The number of events that wait for a busy or suspended program. Older ones are dropped. */
 const MAX_QUEUED_EVENTS = 1_000;

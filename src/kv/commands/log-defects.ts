@@ -1,16 +1,15 @@
 /** Explains why a backup or a node's log is incomplete, for `raft verify` and `raft restore`. */
 
-import type { LogIndex } from "../../base/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { formatCount, formatSize, lines } from "../../diagnostics/format.ts";
-import type { LogDefect, StoreSummary, UnfinishedRun } from "../../offline/completeness.ts";
+import type { LogDefect, StoreSummary, UnfinishedRun } from "../offline/completeness.ts";
 import { MANIFEST_FILE } from "../../storage/recovery/manifest.ts";
 import {
   formatIncompleteSummary,
   incompleteBackupAdvice,
   runningClusterAdvice,
   successorAdvice,
-} from "./store-in-log.ts";
+} from "../../cli/output/store-in-log.ts";
 
 /** Formats the sentence that gives the keys, the size and the revision of a store. */
 export function formatStoreSummary({ keys, dataBytes, revision }: StoreSummary): string {
@@ -81,14 +80,4 @@ export function formatUnfinishedRun(run: UnfinishedRun): string {
   return run.type === "no manifest"
     ? `the backup may lack the newest entries: its first run has not finished, or its file ${MANIFEST_FILE} is missing or corrupt`
     : `the backup lacks its newest files: it ends at index ${run.lastIndex}, but its last run reached index ${run.expectedIndex}`;
-}
-
-/** Describes a node that stopped before it had the copies of the user entries before `index`. */
-export function formatMissingCopies(index: LogIndex): string {
-  return `user entries before index ${index} are missing, because the node was catching up when it stopped`;
-}
-
-/** Says what {@link formatMissingCopies} means for a cluster that is created from that node. */
-export function formatLostCopies(index: LogIndex): string {
-  return `${formatMissingCopies(index)}\nUnless the old cluster had trimmed them, the new cluster loses them. To keep them, use a backup or another node's data instead.`;
 }

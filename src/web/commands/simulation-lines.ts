@@ -2,7 +2,7 @@
 
 import { formatNodes } from "../../base/lists.ts";
 import type { NodeId } from "../../base/types.ts";
-import type { MessageFault, SimulationEvent } from "../simulator/simulation.ts";
+import type { MessageFault, SimulationEvent } from "../../teaching/simulator/simulation.ts";
 import type { NodeTraceEvent, ObserverEvent, PartitionChange } from "../../formats/trace/events.ts";
 import { formatMessage, formatNodeEvent } from "../../formats/trace/format.ts";
 

@@ -1,13 +1,13 @@
 /** The options `--html` and `--ui`, with which `raft simulate` and `raft test` show a run. */
 
-import { PAGE_SIGNATURE, type StaticContent } from "../../web/portable/api.ts";
+import { PAGE_SIGNATURE, type StaticContent } from "../portable/api.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import { customFlag, valueFlag, booleanFlag } from "../../cli/args/options.ts";
 import { parseOrigin } from "../../cli/args/values.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { UsageError } from "../../cli/exit-codes.ts";
 import { checkOutputFile, hasOtherContents, writeOutputFile } from "../../cli/host/user-file.ts";
-import type { PageOptions } from "../../web/commands/serve-page.ts";
+import type { PageOptions } from "./serve-page.ts";
 
 /** Where the user wants the page. */
 export interface PageOutput {
@@ -67,13 +67,13 @@ export async function showPage(
   context: CommandContext,
 ): Promise<void> {
   if (htmlPath !== null) {
-    const { renderPage } = await import("../../web/html.ts");
+    const { renderPage } = await import("../html.ts");
     writeOutputFile("the HTML file", htmlPath, renderPage(content));
     if (!isQuiet)
       context.terminal.printMessage(`Wrote ${subject} to ${htmlPath}. Open it in a browser.`);
   }
   if (server !== null && !context.signal.aborted) {
-    const { serveStaticPage } = await import("../../web/commands/serve-page.ts");
+    const { serveStaticPage } = await import("./serve-page.ts");
     await serveStaticPage(content, subject, server, context);
   }
 }

@@ -1,7 +1,7 @@
 /** Tests the rules for limited certificates that need no state. */
 
 import { describe, expect, it } from "vitest";
-import { authorize } from "../../../../src/kv/etcd/access.ts";
+import { authorize } from "../../../../src/service/tls/authorize.ts";
 import { decodeJson } from "../../../../src/kv/etcd/transport/codecs.ts";
 import { type Method, METHODS } from "../../../../src/kv/etcd/transport/methods.ts";
 import type { CertifiedClient } from "../../../../src/service/tls/clients.ts";

@@ -1,13 +1,13 @@
 /** Decides whether a backup or a stopped node's log can bring back everything that it should. */
 
-import type { LogIndex } from "../base/types.ts";
-import { UnusableEntryError } from "../kv/replica/errors.ts";
-import type { Disk } from "../base/os/disk.ts";
-import type { Revision } from "../formats/kv/messages.ts";
-import { isStoreUsed } from "../formats/store-log.ts";
-import { isIncomplete, isRestorable, type StoreInLog } from "../storage/offline/inspect.ts";
-import { readIndexGaps, readManifest } from "../storage/recovery/manifest.ts";
-import { isBackupDirectory, type OfflineLog } from "../storage/offline/offline-log.ts";
+import type { LogIndex } from "../../base/types.ts";
+import { UnusableEntryError } from "../replica/errors.ts";
+import type { Disk } from "../../base/os/disk.ts";
+import type { Revision } from "../../formats/kv/messages.ts";
+import { isStoreUsed } from "../../formats/store-log.ts";
+import { isIncomplete, isRestorable, type StoreInLog } from "../../storage/offline/inspect.ts";
+import { readIndexGaps, readManifest } from "../../storage/recovery/manifest.ts";
+import { isBackupDirectory, type OfflineLog } from "../../storage/offline/offline-log.ts";
 import { loadStore, type LogSteps } from "./offline-store.ts";
 import { findLostStateMachines, type LostStateMachine } from "./state-machines.ts";
 

@@ -1,9 +1,9 @@
 /**
- * Decides what a limited certificate may request. The transports call {@link authorize} for every
- * request, before the server sees it.
+ * Decides what a limited certificate may request of the key-value store. The etcd port and the HTTP
+ * gateway call {@link authorize} for every request, before the store sees it.
  *
  * These rules need no state. The owner of a lease and its keys can change until a command is
- * applied, so [the store](../store/lease-access.ts) checks those.
+ * applied, so the store (kv/store/lease-access.ts) checks those.
  */
 
 import { formatList } from "../../base/lists.ts";
@@ -24,8 +24,8 @@ import {
   type UnlockRequest,
   type WatchRequest,
 } from "../../formats/kv/messages.ts";
-import type { CertifiedClient } from "../../service/tls/clients.ts";
-import type { AccessLimits } from "../../service/tls/limits.ts";
+import type { CertifiedClient } from "./clients.ts";
+import type { AccessLimits } from "./limits.ts";
 
 /** One thing that a request may do. Writing a key includes reading it, as with `prevKv`. */
 type Use =

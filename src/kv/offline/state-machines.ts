@@ -3,13 +3,18 @@
  * the start of a replica (client/state-machine/start.ts), except that it cannot run `restore()`.
  */
 
-import type { IndexGap, LogIndex } from "../base/types.ts";
-import { toPrefixRange } from "../client/kv/conversions.ts";
-import { isHeadOf, matchesHead, minResumableIndex, slotPrefix } from "../formats/snapshot-head.ts";
-import { SnapshotHeads } from "../kv/server/snapshot-heads.ts";
-import type { Store } from "../kv/store/store.ts";
-import type { OfflineLog } from "../storage/offline/offline-log.ts";
-import { firstRetainedIndexAfterRestore } from "../storage/recovery/restore.ts";
+import type { IndexGap, LogIndex } from "../../base/types.ts";
+import { toPrefixRange } from "../../client/kv/conversions.ts";
+import {
+  isHeadOf,
+  matchesHead,
+  minResumableIndex,
+  slotPrefix,
+} from "../../formats/snapshot-head.ts";
+import { SnapshotHeads } from "../server/snapshot-heads.ts";
+import type { Store } from "../store/store.ts";
+import type { OfflineLog } from "../../storage/offline/offline-log.ts";
+import { firstRetainedIndexAfterRestore } from "../../storage/recovery/restore.ts";
 import type { LogSteps } from "./offline-store.ts";
 
 /** A state machine that has a snapshot, but could not start after a restore. */

@@ -6,8 +6,8 @@ import type { Parsed } from "../../base/parse.ts";
 import { formatNumber, messageOf, printableJson, quoted } from "../../base/text.ts";
 import { advice, formatCount, labeled, shellQuote } from "../../diagnostics/format.ts";
 import { wrapAtWords } from "../../diagnostics/terminal-width.ts";
-import { Processes } from "../tester/processes.ts";
-import { replayOf } from "../tester/replay.ts";
+import { Processes } from "../../teaching/tester/processes.ts";
+import { replayOf } from "../../teaching/tester/replay.ts";
 import {
   LAST_PART,
   MAX_SEED,
@@ -16,8 +16,8 @@ import {
   type SearchOptions,
   type SearchResult,
   type Tried,
-} from "../tester/search.ts";
-import { formatStory, type Story, tellStory } from "../tester/story.ts";
+} from "../../teaching/tester/search.ts";
+import { formatStory, type Story, tellStory } from "../../teaching/tester/story.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import { customFlag, FLAGS, valueFlag } from "../../cli/args/options.ts";
 import { type CommandContext, defineRaftCommand } from "../../cli/command.ts";
@@ -35,10 +35,11 @@ const MAX_SECONDS = 86_400;
 const PROGRESS_INTERVAL_MS = 100;
 
 const SKELETONS = {
-  python: () => import("../tester/skeletons/python.txt", { with: { type: "text" } }),
-  javascript: () => import("../tester/skeletons/javascript.txt", { with: { type: "text" } }),
-  go: () => import("../tester/skeletons/go.txt", { with: { type: "text" } }),
-  runner: () => import("../tester/skeletons/runner.txt", { with: { type: "text" } }),
+  python: () => import("../../teaching/tester/skeletons/python.txt", { with: { type: "text" } }),
+  javascript: () =>
+    import("../../teaching/tester/skeletons/javascript.txt", { with: { type: "text" } }),
+  go: () => import("../../teaching/tester/skeletons/go.txt", { with: { type: "text" } }),
+  runner: () => import("../../teaching/tester/skeletons/runner.txt", { with: { type: "text" } }),
 };
 
 /** The subject of each part of the guide, as a pass names it. */

@@ -1,16 +1,16 @@
 /** Tests the loading of the key-value store from a backup, at its end and at earlier revisions. */
 
 import { describe, expect, it } from "vitest";
-import { runToCompletion } from "../../../src/base/steps.ts";
-import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../../src/formats/kv/import.ts";
-import { RECORD_KIND } from "../../../src/formats/record.ts";
-import { findDeletion, loadRevision, loadStore } from "../../../src/offline/offline-store.ts";
-import { BackupWriter } from "../../../src/storage/recovery/backup.ts";
-import { OfflineLog } from "../../../src/storage/offline/offline-log.ts";
-import { bytes, formatKvs, rangeRequest } from "../../support/etcd/store-fixture.ts";
-import { FakeDisk } from "../../support/storage/fake-disk.ts";
-import { BOOTSTRAP_RECORD } from "../../support/storage/log-fixture.ts";
-import { ALL_KEYS, StoreHistory } from "../../support/storage/store-history.ts";
+import { runToCompletion } from "../../../../src/base/steps.ts";
+import { EMPTY_IMPORT, encodeRecords, IMPORT_STEP } from "../../../../src/formats/kv/import.ts";
+import { RECORD_KIND } from "../../../../src/formats/record.ts";
+import { findDeletion, loadRevision, loadStore } from "../../../../src/kv/offline/offline-store.ts";
+import { BackupWriter } from "../../../../src/storage/recovery/backup.ts";
+import { OfflineLog } from "../../../../src/storage/offline/offline-log.ts";
+import { bytes, formatKvs, rangeRequest } from "../../../support/etcd/store-fixture.ts";
+import { FakeDisk } from "../../../support/storage/fake-disk.ts";
+import { BOOTSTRAP_RECORD } from "../../../support/storage/log-fixture.ts";
+import { ALL_KEYS, StoreHistory } from "../../../support/storage/store-history.ts";
 
 /** Returns a backup that begins at index `from`. */
 function backUp(history: StoreHistory, from = 1): OfflineLog {
