@@ -364,7 +364,7 @@ export const nodeReport = struct({
   dataDir: nullable(messageText),
   /** The absolute path of the data directory. */
   dataPath: messageText,
-  /** True if the node belongs to a cluster of `raft up --local`, and otherwise undefined. */
+  /** True if the node belongs to a demo (`raft up --local`), and otherwise undefined. */
   isInLocalCluster: optional(bool),
   /** True if the node runs with `--insecure`, and otherwise undefined. */
   isInsecure: optional(bool),

@@ -119,8 +119,8 @@ interface DataDirectoryOptions extends DirectoryRequest {
   readonly userHost: string;
   /** True if the node runs with a cluster key. */
   readonly hasKey: boolean;
-  /** True if the node belongs to a cluster of `raft up --local`. A new directory records that. */
-  readonly isLocal?: boolean | undefined;
+  /** True if the node belongs to a demo (`raft up --local`). A new directory records that. */
+  readonly isDemo?: boolean | undefined;
   readonly storage: StorageEnvironment;
 }
 
@@ -252,7 +252,7 @@ export class DataDirectory {
     this.existingState = existingState;
     this.networkDisk = options.storage.isNetworkDisk(options.path);
     const startMs = options.clock.monotonicMs();
-    const isLocal = existingState === null && options.isLocal === true ? true : identity.isLocal;
+    const isLocal = existingState === null && options.isDemo === true ? true : identity.isLocal;
     this.#saveOrDefer({ requiresKey: options.hasKey, isLocal });
     this.syncMs = options.clock.monotonicMs() - startMs;
   }

@@ -31,7 +31,7 @@ import type { NodeOptions } from "./types.ts";
 
 /** The dependencies of `Gatekeeper`. */
 export interface GatekeeperDependencies {
-  readonly options: Pick<NodeOptions, "key" | "isInsecure" | "isInLocalCluster">;
+  readonly options: Pick<NodeOptions, "key" | "isInsecure" | "isDemo">;
   /** The user and host name of this process, such as "ana@lab-07". */
   readonly userHost: string;
   readonly machines: Pick<MemberMachines, "includes" | "memberAt" | "tick">;
@@ -57,8 +57,8 @@ export function acceptsNode(
 
 /** Returns the current policy. It changes when a cluster gets its first key. */
 function policyOf(options: GatekeeperDependencies["options"]): AccessPolicy {
-  const { key, isInsecure, isInLocalCluster = false } = options;
-  return { hasKey: key.auth === "key", isInsecure, isDemo: isInLocalCluster };
+  const { key, isInsecure, isDemo = false } = options;
+  return { hasKey: key.auth === "key", isInsecure, isDemo };
 }
 
 /** Decides which requests of a connection this node accepts. */

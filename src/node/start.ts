@@ -53,7 +53,7 @@ export async function startNodeIn(
     userHost,
     // During the rotation to a first key, the node has that key although `auth` is still "none".
     hasKey: options.key.auth === "key" || options.key.previous !== null,
-    isLocal: options.isInLocalCluster,
+    isDemo: options.isDemo,
     suggestions: commandSuggestionsFor(options),
     storage,
   });
@@ -115,7 +115,7 @@ export async function startNodeIn(
 /** Builds the event that describes the node and its data directory at startup. */
 function startedEvent(
   env: NodeEnvironment,
-  { id, version, key, dataDir, isInsecure, isInLocalCluster = false }: NodeOptions,
+  { id, version, key, dataDir, isInsecure, isDemo = false }: NodeOptions,
   directory: DataDirectory,
   { socket, unavailablePort }: DataSocket,
   { address, otherHosts }: RaftNode,
@@ -131,7 +131,7 @@ function startedEvent(
     cluster: key.cluster,
     auth: key.auth,
     isInsecure,
-    ...(isInLocalCluster && !isInsecure && { isPrivate: knowsUsers() }),
+    ...(isDemo && !isInsecure && { isPrivate: knowsUsers() }),
     clusterId,
     predecessor,
     version,

@@ -64,8 +64,8 @@ export interface NodeOptions {
   readonly loopbackOnly: boolean;
   /** Whether to serve the data to every machine and user, if the cluster has no key. */
   readonly isInsecure: boolean;
-  /** True if `raft up --local` has created the cluster. */
-  readonly isInLocalCluster?: boolean;
+  /** True if the node belongs to a demo, which is a cluster that `raft up --local` has created. */
+  readonly isDemo?: boolean;
   /** The maximum size of a datagram to another machine, or null for the default of 1,200 bytes. */
   readonly mtuBytes: number | null;
   /** The heartbeat interval and the election timeouts. All members should use the same values. */

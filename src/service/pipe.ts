@@ -43,7 +43,7 @@ export type ServiceMethods = {
 };
 
 /** The requests with which the page of `raft up --local` controls the nodes. */
-export type LocalClusterControl = {
+export type DemoControl = {
   /** Returns the nodes that the parent can start. */
   listNodes(): readonly { readonly id: NodeId; readonly isRunning: boolean }[];
   /**
@@ -56,7 +56,7 @@ export type LocalClusterControl = {
 };
 
 /** The requests that `raft up` handles. */
-export type ParentMethods = LocalClusterControl & {
+export type ParentMethods = DemoControl & {
   /** Announces a new status without waiting for the next probe. */
   readonly status: (status: ServiceStatus) => void;
   /** Announces that the service is completing work, although it may not respond to probes. */

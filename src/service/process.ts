@@ -13,7 +13,7 @@ import { DecodeError, nodeId, type Schema } from "../base/schema.ts";
 import { afterPendingIo, type Clock } from "../base/os/clock.ts";
 import { processActivity } from "../base/os/process.ts";
 import { logPoint } from "../formats/revocations.ts";
-import { Pipe, type LocalClusterControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
+import { Pipe, type DemoControl, type ParentMethods, type ServiceMethods } from "./pipe.ts";
 import { streamsToChild } from "./pipe-streams.ts";
 import { HangDetector, PROBE_INTERVAL_MS } from "./hang-detector.ts";
 import { type ServiceStatus, serviceStatus } from "./service.ts";
@@ -37,7 +37,7 @@ export interface ProcessListener {
   /** The source of the revoked certificates, if the parent has a node. */
   readonly revocations?: ParentMethods["revocations"] | undefined;
   /** The nodes that the service may restart, if any. */
-  readonly localCluster?: LocalClusterControl | undefined;
+  readonly demo?: DemoControl | undefined;
   /** Connects a store service to its node, as `NodeHandle.connectStore` does. */
   readonly connectStore?: ((send: (message: Uint8Array) => void) => StoreReceiver) | undefined;
 }
@@ -76,7 +76,7 @@ export class ServiceProcess {
       });
     }).finally(() => (this.#hasExited = true));
     forEachLine(child.stderr!, listener.onLogLine);
-    const { localCluster } = listener;
+    const { demo } = listener;
     const methods: ParentMethods = {
       status: (status) => this.#handleStatus(status),
       progress: () => this.#detector.handleProgress(),
@@ -84,14 +84,14 @@ export class ServiceProcess {
       describeNode: listener.describeNode,
       revocations: (known) =>
         listener.revocations?.(known === null ? null : this.#validate(logPoint, known)) ?? null,
-      listNodes: () => localCluster?.listNodes() ?? [],
+      listNodes: () => demo?.listNodes() ?? [],
       announceStop: (id) => {
-        if (this.#validate(nodeId, id) !== null) localCluster?.announceStop(id);
+        if (this.#validate(nodeId, id) !== null) demo?.announceStop(id);
       },
       restartNode: async (id) =>
-        this.#validate(nodeId, id) === null || localCluster === undefined
+        this.#validate(nodeId, id) === null || demo === undefined
           ? "it is not a local node"
-          : localCluster.restartNode(id),
+          : demo.restartNode(id),
     };
     this.#pipe = new Pipe(...streamsToChild(child), methods, (reason) =>
       this.#handleInvalidMessage(reason),

@@ -38,7 +38,7 @@ export interface ActionDependencies {
   readonly formatter: ActionFormatter;
   readonly clock: Clock;
   /** The connection to `raft up --local`, if that command serves the page. */
-  readonly localCluster?: Pick<ParentLink, "announceStop" | "restartNode"> | undefined;
+  readonly demo?: Pick<ParentLink, "announceStop" | "restartNode"> | undefined;
 }
 
 /** Returns the action that a parsed request body describes, or null if the body is invalid. */
@@ -112,19 +112,16 @@ async function append(
   }
 }
 
-async function restartNode(
-  id: NodeId,
-  { localCluster }: ActionDependencies,
-): Promise<ActionResult> {
+async function restartNode(id: NodeId, { demo }: ActionDependencies): Promise<ActionResult> {
   const failure =
-    (await localCluster?.restartNode(id)) ?? "only the page of raft up --local can start a node";
+    (await demo?.restartNode(id)) ?? "only the page of raft up --local can start a node";
   if (failure === "") return { outcome: "done", message: `Restarted node ${id}.` };
   return { outcome: "failed", message: `Node ${id} was not restarted: ${failure}` };
 }
 
 async function stopNode(
   { id, term, kill }: Extract<Action, { type: "stop" }>,
-  { client, collector, formatter, localCluster }: ActionDependencies,
+  { client, collector, formatter, demo }: ActionDependencies,
 ): Promise<ActionResult> {
   const status = await client.status();
   const refuse = (reason: string): ActionResult => ({
@@ -135,7 +132,7 @@ async function stopNode(
   if (term === null && status.leader === id) return refuse("has become the leader");
   if (term !== null && (status.leader !== id || status.term !== term))
     return refuse(`is no longer the leader of term ${term}`);
-  localCluster?.announceStop(id);
+  demo?.announceStop(id);
   // Address the node by its ID. `stopLeader` would stop a successor that is elected meanwhile.
   await collector.observeStop(id, kill, () => client.stopNode(id, { kill }));
   const restart = formatter.formatRestartAdvice(id, status);

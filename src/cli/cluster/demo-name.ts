@@ -4,7 +4,7 @@
  */
 
 import { orNull } from "../../base/os/disk.ts";
-import { LOCAL_CLUSTER, findClusterKey } from "../../client/lookup/cluster-choice.ts";
+import { DEFAULT_DEMO_CLUSTER, findClusterKey } from "../../client/lookup/cluster-choice.ts";
 import { findKey } from "../../client/lookup/key-file.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import {
@@ -37,7 +37,7 @@ export function checkDemoHasOwnName(
   context: CommandContext,
 ): void {
   const implied = findImpliedName(args, context.machine);
-  if (implied === null || implied.cluster === LOCAL_CLUSTER) return;
+  if (implied === null || implied.cluster === DEFAULT_DEMO_CLUSTER) return;
   const stored = dataDirs.flatMap((directory) => readLocalIdentity(directory)?.cluster ?? [])[0];
   const remedy =
     stored === undefined
@@ -45,7 +45,7 @@ export function checkDemoHasOwnName(
       : `This demo already has data under the name "${stored}". To start it again:`;
   const message = lines(
     `--local does not take the cluster name "${implied.cluster}" from ${implied.source}, because a real cluster may have that name`,
-    advice(remedy, formatRetryCommand(context, stored ?? LOCAL_CLUSTER)),
+    advice(remedy, formatRetryCommand(context, stored ?? DEFAULT_DEMO_CLUSTER)),
   );
   throw new CommandError(message, EXIT.rejected);
 }

@@ -7,7 +7,7 @@ import { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { shellQuote } from "../../diagnostics/format.ts";
 import {
   chooseCluster,
-  LOCAL_CLUSTER,
+  DEFAULT_DEMO_CLUSTER,
   onlyInstalledCluster,
 } from "../../client/lookup/cluster-choice.ts";
 import { findKey } from "../../client/lookup/key-file.ts";
@@ -68,7 +68,7 @@ export function readTarget(
   const { cluster, key, found, reloadKey } = withLookupErrors(() =>
     chooseCluster(search, machine, context.parentKey),
   );
-  const isOnOneMachine = cluster === LOCAL_CLUSTER || args.loopbackOnly();
+  const isOnOneMachine = cluster === DEFAULT_DEMO_CLUSTER || args.loopbackOnly();
   const suggestions = new CommandSuggestions(executable, cluster, {
     keyFile: found === null ? "raft.key" : shellQuote(found.path),
     isClusterNamed: specifiedCluster !== null || found !== null,

@@ -60,7 +60,7 @@ const REJECTIONS_INTERVAL_MS = 10_000;
 /** The node whose events are logged, and how it was started. */
 interface EventContext extends MessageContext {
   readonly stopMethod: string;
-  readonly isLocal: boolean;
+  readonly isDemoChild: boolean;
 }
 
 /** The variants of `NodeEvent` that have one of the given types. */
@@ -71,20 +71,20 @@ type EventOf<Type extends NodeEvent["type"]> = Extract<NodeEvent, { readonly typ
  *
  * @param stopMethod - How the user stops the node: "Ctrl-C", or a command if the node has no
  *   terminal.
- * @param isLocal - True if `raft up --local` has started the node.
+ * @param isDemoChild - True if `raft up --local` has started the node.
  */
 export function createEventFormatter(
   self: NodeId,
   cluster: string,
   suggestions: CommandSuggestions,
   stopMethod = "Ctrl-C",
-  isLocal = false,
+  isDemoChild = false,
 ): EventFormatter {
   const context: EventContext = {
     ...commandMessageContext(cluster, suggestions),
     self,
     stopMethod,
-    isLocal,
+    isDemoChild,
   };
   const recentMs = new Map<string, WallMs>();
   const isNew = (record: LogMessage, wallMs: WallMs): boolean => {
@@ -102,9 +102,9 @@ export function createEventFormatter(
       isNetworkDown = event.topic === "network down";
     if (event.type === "diagnostic" && isNetworkDown && isNetworkSymptom(event.diagnostic))
       event = { ...event, isBrief: true };
-    if (isLocal && isRoutineLocalEvent(event)) return [];
+    if (isDemoChild && isRoutineDemoEvent(event)) return [];
     const described =
-      event.type === "started" ? describeStart(event, isLocal) : describe(event, context);
+      event.type === "started" ? describeStart(event, isDemoChild) : describe(event, context);
     const records = [described ?? []].flat().map((record) => ({ ...record, timeMs }));
     if (event.type === "diagnostic" || event.type === "notice")
       return records.filter((record) => isNew(record, timeMs));
@@ -142,7 +142,7 @@ function createRejectionLimit(): (record: LogMessage, wallMs: WallMs) => readonl
  * Reports whether an event is not worth logging under `raft up --local`. Those nodes start
  * together, so they connect to each other almost immediately.
  */
-function isRoutineLocalEvent(event: NodeEvent): boolean {
+function isRoutineDemoEvent(event: NodeEvent): boolean {
   const hasStartedWaiting =
     event.type === "diagnostic" &&
     event.diagnostic.type === "not bootstrapped" &&
@@ -398,18 +398,18 @@ function formatTime(wallMs: WallMs): string | null {
   return new Date(wallMs).toJSON();
 }
 
-function describeStart(event: EventOf<"started">, isLocal: boolean): readonly LogMessage[] {
+function describeStart(event: EventOf<"started">, isDemoChild: boolean): readonly LogMessage[] {
   const { version, id, cluster, clusterId, predecessor, dataDir, existingState, unavailablePort } =
     event;
   const address = formatAddress(event.address);
   const others = (event.otherHosts ?? []).map((host) => formatAddress({ ...event.address, host }));
   // All nodes of `--local` log the same text here, so that the parent process prints it only once.
-  const [subject, directory] = isLocal
+  const [subject, directory] = isDemoChild
     ? [`cluster "${cluster}" on this machine`, dataDir.replace(/.\d+$/, "")]
     : [`node ${id} of cluster "${cluster}" on ${formatList([address, ...others])}`, dataDir];
   const banner = lines(
     `starting ${subject} (raft ${version})`,
-    `Data directory: ${directory} (${formatExistingData(event, isLocal)})`,
+    `Data directory: ${directory} (${formatExistingData(event, isDemoChild)})`,
     event.auth === "key"
       ? "Nodes and clients authenticate with a cluster key."
       : formatMissingKeyRisk(
@@ -430,7 +430,7 @@ function describeStart(event: EventOf<"started">, isLocal: boolean): readonly Lo
   ];
   if (clusterId !== null && predecessor !== null)
     records.push(describeOrigin(clusterId, predecessor));
-  if (unavailablePort !== null && !isLocal) {
+  if (unavailablePort !== null && !isDemoChild) {
     const { port } = event.address;
     const message = `UDP port ${unavailablePort} is already in use, so this node uses port ${port} instead\nThe node has saved this choice and will use port ${port} again after a restart.`;
     records.push(record("network.port_in_use", message, { port }));
@@ -461,13 +461,13 @@ function describeOrigin(
   );
 }
 
-function formatExistingData({ existingState }: EventOf<"started">, isLocal: boolean): string {
+function formatExistingData({ existingState }: EventOf<"started">, isDemoChild: boolean): string {
   if (existingState === null) return "new";
   const created =
     existingState.createdAtMs === null
       ? "cluster not bootstrapped yet"
       : `cluster created ${formatDayAndTime(existingState.createdAtMs)}`;
-  if (isLocal) return created;
+  if (isDemoChild) return created;
   return `${formatEntryCount(existingState.entries)}, ${created}, last used ${formatDayAndTime(existingState.lastUsedMs)}`;
 }
 
@@ -519,14 +519,14 @@ function describeBootstrap(event: EventOf<"bootstrapped">): LogMessage {
  * Formats the message that the node accepts requests. The message must start with "ready:", because
  * scripts wait for that text.
  */
-function formatReady({ suggestions, stopMethod, isLocal }: EventContext): string {
+function formatReady({ suggestions, stopMethod, isDemoChild }: EventContext): string {
   const commands = [`${suggestions.command("send")} "hello"`, suggestions.command("status")];
-  const subject = isLocal ? "the cluster" : "this node";
+  const subject = isDemoChild ? "the cluster" : "this node";
   const heading = `ready: ${subject} accepts requests`;
   if (stopMethod === "Ctrl-C")
     return advice(`${heading} (press Ctrl-C to stop it)\nTry it in another terminal:`, ...commands);
   const usage = advice(`${heading}\nTo append an entry and check the cluster:`, ...commands);
-  if (isLocal) return usage;
+  if (isDemoChild) return usage;
   return `${usage}\n${advice("To stop this node:", stopMethod)}`;
 }
 

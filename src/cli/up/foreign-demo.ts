@@ -23,7 +23,7 @@ export async function checkNoForeignDemo(
   { nodes: [node], isParent, isChild }: UpSettings,
   context: CommandContext,
 ): Promise<void> {
-  const { key, multicastPort, isInLocalCluster: isDemo = false, isInsecure } = node;
+  const { key, multicastPort, isDemo = false, isInsecure } = node;
   if (isChild || key.auth === "key" || (isInsecure && !isParent)) return;
   // A survey takes a second, so skip it unless another user has one of the ports of nodes. A
   // single node conflicts only with a demo, whose nodes listen on 127.0.0.1 alone. A socket that

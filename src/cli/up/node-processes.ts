@@ -6,7 +6,7 @@ import { messageOf } from "../../base/text.ts";
 import type { NodeId } from "../../base/types.ts";
 import { ENV_FILE_VARIABLE, OFF } from "../../client/lookup/variables.ts";
 import { spawnSameBuild } from "../../base/os/same-build.ts";
-import type { LocalClusterControl } from "../../service/pipe.ts";
+import type { DemoControl } from "../../service/pipe.ts";
 import type { CommandContext } from "../command.ts";
 import type { ExitCode } from "../exit-codes.ts";
 import { readLockState } from "../host/node-data.ts";
@@ -23,8 +23,8 @@ interface NodeChild {
   readonly exit: Promise<ExitCode>;
 }
 
-/** The nodes of a local cluster. Other commands may have started some of them. */
-export class NodeProcesses implements LocalClusterControl {
+/** The nodes of a demo. Other commands may have started some of them. */
+export class NodeProcesses implements DemoControl {
   /** The nodes that were killed, or that the page has stopped, since they last started. */
   readonly awaitingRestart = new Set<NodeId>();
   readonly #nodes: readonly NodeSettings[];
@@ -55,7 +55,7 @@ export class NodeProcesses implements LocalClusterControl {
     return this.#children.has(id);
   }
 
-  listNodes(): ReturnType<LocalClusterControl["listNodes"]> {
+  listNodes(): ReturnType<DemoControl["listNodes"]> {
     return this.#nodes.map(({ id, dataDir }) => ({
       id,
       isRunning: this.isChild(id) || readLockState(dataDir) !== null,

@@ -7,7 +7,7 @@ import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { formatVariable, readVariable, variableOf } from "../../client/lookup/variables.ts";
 import type { ArgumentReader } from "../args/argument-reader.ts";
 import { FLAG_VARIABLES } from "../args/options.ts";
-import { isLocalChild, SINGLE_NODE_FLAGS } from "./node-options.ts";
+import { isDemoChild, SINGLE_NODE_FLAGS } from "./node-options.ts";
 import { TLS_FILE_FLAGS, usesTls } from "../service/port-options.ts";
 import { UP_FLAGS, type UpOption } from "./options.ts";
 
@@ -31,7 +31,7 @@ export function withVariables(
     }, args);
   if (args.isSpecified("local")) excluded.push(...SINGLE_NODE_FLAGS);
   // A node of `--local` gets its `--id` from its parent process, and not from the user.
-  if (args.isSpecified("id") && !isLocalChild(machine)) excluded.push("local");
+  if (args.isSpecified("id") && !isDemoChild(machine)) excluded.push("local");
   if (args.isSpecified("size") || args.isSpecified("voters")) excluded.push("size", "voters");
   if (args.isSpecified("log-level")) excluded.push("verbose");
   if (args.isSpecified("print-systemd-unit")) excluded.push("detach", "ui");

@@ -5,7 +5,7 @@ import { DISCOVERY_PORT, defaultPort } from "../../base/hosts.ts";
 import { MAX_MEMBERS, MAX_NODE_ID } from "../../base/limits.ts";
 import { formatDurationArgument } from "../../base/parse.ts";
 import { DEFAULT_VOTER_COUNT } from "../../base/peer-spec.ts";
-import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { DEFAULT_DEMO_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import { OFF } from "../../client/lookup/variables.ts";
 import { DEFAULT_TIMINGS } from "../../node/types.ts";
 import { LOOPBACK_DATAGRAM_BYTES, NETWORK_DATAGRAM_BYTES } from "../../base/os/host.ts";
@@ -50,7 +50,7 @@ export const UP_FLAGS = {
   cluster: customFlag(
     "cluster",
     "Name of the cluster to create or join. If you omit it, raft uses the name in the key file or in an installed systemd service. --local takes a name only from the command line",
-    `"${DEFAULT_CLUSTER}", or "${LOCAL_CLUSTER}" with --local`,
+    `"${DEFAULT_CLUSTER}", or "${DEFAULT_DEMO_CLUSTER}" with --local`,
   ),
   ...pickFlags("peers"),
   "data-dir": customFlag(

@@ -8,7 +8,7 @@ import { isSameFile } from "../../base/os/file-system.ts";
 import { serviceNameOf } from "../../diagnostics/command-suggestions.ts";
 import { formatNodeFlags, formatWipeCommand } from "../../diagnostics/directory-errors.ts";
 import { advice, formatDayAndTime, formatEntryCount, lines } from "../../diagnostics/format.ts";
-import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { DEFAULT_DEMO_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import { absolutePath, type HostEnvironment } from "../../client/lookup/paths.ts";
 import { variableOf } from "../../client/lookup/variables.ts";
 import { findRemoteHolder } from "../../node/remote-holder.ts";
@@ -100,8 +100,8 @@ export async function checkOtherData(
     return;
   }
   if (stopped[0] === undefined) {
-    if (!isChosen && !namesCluster && mayMeanLocalCluster(nodes[0], machine)) {
-      const message = `starting a new ${subject}, which is separate from this machine's cluster "${LOCAL_CLUSTER}"\nIf you meant that cluster, stop this node, and add --cluster ${LOCAL_CLUSTER}.`;
+    if (!isChosen && !namesCluster && mayMeanDemo(nodes[0], machine)) {
+      const message = `starting a new ${subject}, which is separate from this machine's cluster "${DEFAULT_DEMO_CLUSTER}"\nIf you meant that cluster, stop this node, and add --cluster ${DEFAULT_DEMO_CLUSTER}.`;
       log({ event: "storage.other_data_found", message });
     }
     return;
@@ -213,9 +213,9 @@ async function findStoppedNodes(
   const all = findLocalNodes(machine);
   // It is normal to try the demo before starting a real cluster. The user may mean a node of the
   // demo only if that node is missing while the others run.
-  const isDemoRunning = filterRunningNodes(all, LOCAL_CLUSTER).length > 0;
+  const isDemoRunning = filterRunningNodes(all, DEFAULT_DEMO_CLUSTER).length > 0;
   const unlocked = all
-    .filter((node) => node.cluster !== LOCAL_CLUSTER || (isDemoRunning && node.id === id))
+    .filter((node) => node.cluster !== DEFAULT_DEMO_CLUSTER || (isDemoRunning && node.id === id))
     .filter(({ state, directory }) => state === "stopped" && readInitialVoters(directory) !== null);
   const holders = await Promise.all(unlocked.map(({ directory }) => findRemoteHolder(directory)));
   const rank = (node: LocalNode): number =>
@@ -224,13 +224,10 @@ async function findStoppedNodes(
 }
 
 /** Reports whether the cluster of `raft up --local` is running, or has the ID of a new node. */
-function mayMeanLocalCluster(
-  { id, key, dataDir }: NodeSettings,
-  machine: HostEnvironment,
-): boolean {
-  if (key.cluster === LOCAL_CLUSTER || readLocalIdentity(dataDir) !== null) return false;
+function mayMeanDemo({ id, key, dataDir }: NodeSettings, machine: HostEnvironment): boolean {
+  if (key.cluster === DEFAULT_DEMO_CLUSTER || readLocalIdentity(dataDir) !== null) return false;
   return findLocalNodes(machine)
-    .filter((node) => node.cluster === LOCAL_CLUSTER)
+    .filter((node) => node.cluster === DEFAULT_DEMO_CLUSTER)
     .filter((node) => node.state === "running here" || (node.state === "stopped" && node.id === id))
     .some(({ directory }) => readInitialVoters(directory) !== null);
 }

@@ -16,7 +16,7 @@ import type { ServiceReport } from "../../formats/status-report.ts";
 import { PARENT_VARIABLE, type ParentInfo } from "../../service/child.ts";
 import { SERVICE_STDIO } from "../../service/pipe-streams.ts";
 import { type HostOptions, ServiceHost } from "../../service/host.ts";
-import type { LocalClusterControl } from "../../service/pipe.ts";
+import type { DemoControl } from "../../service/pipe.ts";
 import { formatKeyFile } from "../../network/transport/key-file.ts";
 import { FLAG_VARIABLES } from "../args/options.ts";
 import type { CommandContext } from "../command.ts";
@@ -66,7 +66,7 @@ interface InheritedSettings {
   readonly loopbackOnly: boolean;
   readonly logLevel: LogLevel;
   /** The options that decide which accounts the ports serve without a key. */
-  readonly access: Pick<NodeOptions, "isInsecure" | "isInLocalCluster">;
+  readonly access: Pick<NodeOptions, "isInsecure" | "isDemo">;
 }
 
 /** The services of one `raft up`. There are none until `start` is called. */
@@ -86,13 +86,13 @@ export class Services implements NodeServices {
    * Starts the services. Resolves when each is listening or has failed, or after 5 s.
    *
    * @param node - The node that runs in this process, or null for `up --local`.
-   * @param localCluster - The nodes of `up --local`, which only the page may restart.
+   * @param demo - The nodes of `up --local`, which only the page may restart.
    */
   async start(
     services: readonly ServiceSettings[],
     inherited: InheritedSettings,
     node: NodeHandle | null,
-    localCluster?: LocalClusterControl,
+    demo?: DemoControl,
   ): Promise<void> {
     for (const service of services) {
       const { kind, address } = service;
@@ -105,7 +105,7 @@ export class Services implements NodeServices {
         describeNode: (withMetrics) => node && this.#describe(node, withMetrics),
         revocations: (known) => node && node.revocations(known),
         connectStore: kind === "store" ? (send) => node!.connectStore(send) : undefined,
-        localCluster: kind === "ui" ? localCluster : undefined,
+        demo: kind === "ui" ? demo : undefined,
         ...relayLog(service, this.#log),
       };
       this.#hosts.set(kind, new ServiceHost(options, this.#context.clock));
@@ -190,7 +190,7 @@ function spawnService(
     nodeId: report?.id ?? null,
     incarnation: report?.incarnation ?? null,
     clusterId: report?.clusterId ?? null,
-    policy: { isDemo: access.isInLocalCluster === true, isInsecure: access.isInsecure },
+    policy: { isDemo: access.isDemo === true, isInsecure: access.isInsecure },
   };
   return spawnSameBuild(context, [...SERVICES[kind].command, ...args, ...peerArgs], {
     env: {

@@ -14,8 +14,8 @@ import {
 import { LookupError } from "./lookup-error.ts";
 import type { HostEnvironment } from "./paths.ts";
 
-/** The default name of a cluster that `up --local N` starts. */
-export const LOCAL_CLUSTER = "local";
+/** The default name of a demo, which is a cluster that `up --local N` starts. */
+export const DEFAULT_DEMO_CLUSTER = "local";
 
 /** A cluster and the key with which a client connects to it. */
 export interface ChosenCluster {

@@ -10,7 +10,7 @@ import type { ClusterId, NodeId } from "../../base/types.ts";
 import { isReadable } from "../../base/os/file-system.ts";
 import { logIdOf } from "../../formats/cluster-id.ts";
 import { IDENTITY_FILE } from "../../storage/directory/files.ts";
-import { LOCAL_CLUSTER } from "./cluster-choice.ts";
+import { DEFAULT_DEMO_CLUSTER } from "./cluster-choice.ts";
 import { readStoredIdentity } from "./node-directories.ts";
 import { type DirectoryReader, type LocalNode, scanNodes } from "./node-scan.ts";
 import type { HostEnvironment } from "./paths.ts";
@@ -61,7 +61,7 @@ export function isOutOfReach({ state, holder, identity }: LocalNode): boolean {
 
 /** Reports whether a node belongs to `raft up --local`, or has never been part of a cluster. */
 export function isDemoOrUnused({ cluster, identity }: LocalNode): boolean {
-  return cluster === LOCAL_CLUSTER || identity?.bootstrapRecord === null;
+  return cluster === DEFAULT_DEMO_CLUSTER || identity?.bootstrapRecord === null;
 }
 
 /** Returns the IDs of the nodes of `cluster` that run here, or are stopped and have been used. */

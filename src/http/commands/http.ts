@@ -17,7 +17,7 @@ import type { ParentNode } from "../parent-node.ts";
 import { Problem } from "../problem.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
-import { LOCAL_CLUSTER } from "../../client/lookup/cluster-choice.ts";
+import { DEFAULT_DEMO_CLUSTER } from "../../client/lookup/cluster-choice.ts";
 import type { HostEnvironment } from "../../client/lookup/paths.ts";
 import { type ParentLink, runService } from "../../service/child.ts";
 import { endpointUrls, listeningHosts } from "../../service/endpoint.ts";
@@ -157,7 +157,7 @@ function watchForDemo(
   client: CommandClient["client"],
   machine: HostEnvironment,
 ): () => ParentLink["policy"] {
-  let isDemo = cluster === LOCAL_CLUSTER;
+  let isDemo = cluster === DEFAULT_DEMO_CLUSTER;
   let isKnown = false;
   return () => {
     if (!isKnown)

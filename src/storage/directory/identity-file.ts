@@ -93,7 +93,7 @@ export const identityFields = struct({
    * run yet. `raft up` then starts it without a key only on request.
    */
   requiresKey: bool,
-  /** True if `raft up --local` has created the node, which then stays on loopback. */
+  /** True if the node belongs to a demo (`raft up --local`), and therefore stays on loopback. */
   isLocal: optional(bool),
   /** The wall-clock time of the node's latest start or clean shutdown. */
   lastUsedMs: finiteNumber,

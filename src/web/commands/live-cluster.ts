@@ -68,7 +68,7 @@ interface Connection extends ActionDependencies {
 export class LiveCluster implements LiveSource {
   readonly #args: ArgumentReader<ClientOption>;
   readonly #context: CommandContext;
-  readonly #localCluster: ParentLink | undefined;
+  readonly #demo: ParentLink | undefined;
   #localNodes: LiveUpdate["localNodes"] = [];
   /** True while a request for `#localNodes` is pending. */
   #isListing = false;
@@ -77,15 +77,11 @@ export class LiveCluster implements LiveSource {
   /** The name of the cluster, once a cluster of that name has been replaced. */
   #fixedName: string | null = null;
 
-  /** @param localCluster - The connection to `raft up --local`, if that serves the page. */
-  constructor(
-    args: ArgumentReader<ClientOption>,
-    context: CommandContext,
-    localCluster?: ParentLink,
-  ) {
+  /** @param demo - The connection to `raft up --local`, if that serves the page. */
+  constructor(args: ArgumentReader<ClientOption>, context: CommandContext, demo?: ParentLink) {
     this.#args = args;
     this.#context = context;
-    this.#localCluster = localCluster;
+    this.#demo = demo;
   }
 
   async update(cursor: number): Promise<LiveUpdate> {
@@ -104,7 +100,7 @@ export class LiveCluster implements LiveSource {
   async perform(action: Action, generation: number | null): Promise<ActionResult> {
     const connection = await this.#connection.promise;
     if (generation === null || generation === connection.constants.generation)
-      return performAction(action, { ...connection, localCluster: this.#localCluster });
+      return performAction(action, { ...connection, demo: this.#demo });
     return PREVIOUS_CLUSTER;
   }
 
@@ -144,7 +140,7 @@ export class LiveCluster implements LiveSource {
     const { clock } = this.#context;
     const formatter = createPageFormatter(commandClient, this.#context);
     const collector = new Collector(cluster, client, formatter.formatHealth, clock);
-    const uiCommand = this.#localCluster === undefined ? suggestions.command("ui") : null;
+    const uiCommand = this.#demo === undefined ? suggestions.command("ui") : null;
     const constants = { generation: this.#generation++, servingNode, uiCommand };
     this.#connection.resolve({ client, collector, formatter, clock, constants });
     const replaced = new AbortController();
@@ -166,9 +162,9 @@ export class LiveCluster implements LiveSource {
   }
 
   async #refreshLocalNodes(): Promise<void> {
-    if (this.#localCluster === undefined || this.#isListing) return;
+    if (this.#demo === undefined || this.#isListing) return;
     this.#isListing = true;
-    this.#localNodes = await this.#localCluster.listNodes();
+    this.#localNodes = await this.#demo.listNodes();
     this.#isListing = false;
   }
 

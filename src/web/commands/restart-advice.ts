@@ -1,4 +1,4 @@
-/** Adapts the advice of `raft status` to a page that can restart the nodes of its local cluster. */
+/** Adapts the advice of `raft status` to a page that can restart the nodes of its demo. */
 
 import { formatNodes } from "../../base/lists.ts";
 import { capitalize } from "../../base/text.ts";

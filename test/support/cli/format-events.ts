@@ -11,9 +11,9 @@ import { suggestions } from "./sample-data.ts";
 export function formatEvents(
   nodeId: number,
   events: readonly (readonly [number, NodeEvent])[],
-  isLocal = false,
+  isDemoChild = false,
 ): string {
-  const formatEvent = createEventFormatter(nodeId, "raft", suggestions, "Ctrl-C", isLocal);
+  const formatEvent = createEventFormatter(nodeId, "raft", suggestions, "Ctrl-C", isDemoChild);
   return events
     .flatMap(([wallMs, event]) => formatEvent(event, wallMs))
     .map(({ message }) => message)

@@ -46,7 +46,7 @@ const SERVER_GONE = [
   text("If it has stopped, run this command and open the new address:"),
 ];
 
-const LOCAL_CLUSTER_GONE = [
+const DEMO_GONE = [
   text(
     "raft up --local has stopped, or the SSH connection to it has ended. You can still replay the events so far.",
   ),
@@ -89,11 +89,7 @@ export function verdictOf(state: LiveState, isPaused: boolean): HealthVerdict {
       raftUi,
     ]);
   if (update?.uiCommand === null && (connection === "rejected" || connection === "disconnected"))
-    return failure(
-      "Disconnected",
-      "raft up --local no longer serves this page.",
-      LOCAL_CLUSTER_GONE,
-    );
+    return failure("Disconnected", "raft up --local no longer serves this page.", DEMO_GONE);
   if (connection === "rejected")
     return failure("Token expired", "raft ui no longer accepts this page's token.", TOKEN_EXPIRED);
   if (connection === "denied")

@@ -1,7 +1,7 @@
 /** Tests the output of `raft up --local`, where several nodes log to one terminal. */
 
 import { describe, expect, it } from "vitest";
-import { withoutDuplicates } from "../../../../src/cli/up/local-cluster.ts";
+import { withoutDuplicates } from "../../../../src/cli/up/demo.ts";
 import { formatEvents } from "../../../support/cli/format-events.ts";
 import { localTime, peer } from "../../../support/cli/sample-data.ts";
 

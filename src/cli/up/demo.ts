@@ -1,5 +1,5 @@
 /**
- * Runs the N nodes of `raft up --local N`, each as a child process.
+ * Runs the demo: the N nodes of `raft up --local N`, each as a child process.
  *
  * The parent process merges the nodes' log messages and labels each message with its node ID. The
  * nodes stop when the parent exits, even if it is killed.
@@ -39,13 +39,13 @@ const NODE_CHECK_INTERVAL_MS = 200;
 const SHARE_INTERVAL_MS = 200;
 
 /**
- * Starts the nodes of the local cluster that are not running yet, and waits until they exit. With
+ * Starts the nodes of the demo that are not running yet, and waits until they exit. With
  * `--ui`, also waits while the page has nodes to show or to restart.
  *
  * @throws {CommandError} If a node fails, or the existing data belongs to a cluster of another
  *   size.
  */
-export async function runLocalCluster(
+export async function runDemo(
   settings: UpSettings,
   log: Logger,
   context: CommandContext,
@@ -124,7 +124,7 @@ function checkNotRunningElsewhere({ nodes }: UpSettings): void {
 }
 
 /**
- * Connects a node of the local cluster to its parent process. Calls `stop` when standard input
+ * Connects a node of the demo to its parent process. Calls `stop` when standard input
  * closes, which happens however the parent exits.
  */
 export function followParent(services: Services, stop: () => void): void {
@@ -202,8 +202,8 @@ function checkClusterSize({ nodes }: UpSettings): void {
   for (const { dataDir, hasCustomDataDir } of nodes) {
     const initialVoters = readInitialVoters(dataDir);
     if (initialVoters === null) continue;
-    const isLocal = initialVoters.every((voter, index) => voter === index + 1);
-    if (isLocal && initialVoters.length === nodes.length) return;
+    const areConsecutive = initialVoters.every((voter, index) => voter === index + 1);
+    if (areConsecutive && initialVoters.length === nodes.length) return;
     const directory = hasCustomDataDir ? ", and another directory with --data-dir DIR" : "";
     throw new CommandError(
       `cannot start a ${nodes.length}-node cluster, because this machine already has the data of cluster "${key.cluster}" with ${formatNodes(initialVoters)}\n` +
