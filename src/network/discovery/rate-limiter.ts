@@ -1,5 +1,6 @@
 /** Rate limits for the work that unauthenticated datagrams can cause. */
 
+import { TokenBucket } from "../../base/token-bucket.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { evictOldest } from "./bounded-map.ts";
 
@@ -43,31 +44,5 @@ export class HostRateLimiter {
     this.#hosts.set(host, bucket);
     evictOldest(this.#hosts, MAX_TRACKED_HOSTS);
     return bucket.tryConsume(nowMs) && this.#total.tryConsume(nowMs);
-  }
-}
-
-/**
- * A token bucket that allows `burst` actions at once and `perSecond` actions per second on average.
- */
-export class TokenBucket {
-  readonly #burst: number;
-  readonly #perSecond: number;
-  #tokens: number;
-  #lastRefillMs: MonotonicMs = 0;
-
-  constructor(burst: number, perSecond: number) {
-    this.#burst = burst;
-    this.#perSecond = perSecond;
-    this.#tokens = burst;
-  }
-
-  /** Removes `count` tokens and returns true, or returns false if the bucket has too few. */
-  tryConsume(nowMs: MonotonicMs, count = 1): boolean {
-    const elapsedMs = Math.max(0, nowMs - this.#lastRefillMs);
-    this.#tokens = Math.min(this.#burst, this.#tokens + (elapsedMs * this.#perSecond) / 1_000);
-    this.#lastRefillMs = nowMs;
-    if (this.#tokens < count) return false;
-    this.#tokens -= count;
-    return true;
   }
 }

@@ -5,7 +5,7 @@
  */
 
 import type { LogIndex, MonotonicMs, NodeId } from "../../base/types.ts";
-import { TokenBucket } from "../../network/discovery/rate-limiter.ts";
+import { TokenBucket } from "../../base/token-bucket.ts";
 import type { Clock } from "../../base/os/clock.ts";
 import { withLastIndex } from "../../formats/traced-message.ts";
 import type { Core } from "../../raft/core.ts";

@@ -14,7 +14,7 @@ import type { Steps } from "../../base/steps.ts";
 import type { LogIndex, MonotonicMs, WallMs } from "../../base/types.ts";
 import { RECORD_KIND, recordHeadersOf } from "../../formats/record.ts";
 import type { AppendRequest } from "../../formats/requests.ts";
-import { TokenBucket } from "../../network/discovery/rate-limiter.ts";
+import { TokenBucket } from "../../base/token-bucket.ts";
 import type { DiskLog } from "../../storage/log/disk-log.ts";
 import {
   elapsedBetween,
