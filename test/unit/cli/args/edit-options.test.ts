@@ -1,4 +1,4 @@
-/** Tests the changes to a command line that a message suggests. */
+/** Tests the changes to the options of a command line. */
 import { describe, expect, it } from "vitest";
 import { editOptions, type OptionEdits } from "../../../../src/cli/args/edit-options.ts";
 
@@ -13,6 +13,15 @@ describe("editOptions", () => {
       expect(edit(line, { remove: ["id", "data-dir"] })).toBe("up -dv --etcd");
     },
   );
+
+  it.each([
+    ["up -d --id 1", "up --id 1"],
+    ["up -vd --id=1 --detach", "up -v --id=1"],
+    ["up --detach --id 1 -dvd", "up --id 1 -v"],
+    ["up -d --data-dir - --cluster=-d", "up --data-dir - --cluster=-d"],
+  ])("removes each spelling of a flag, and nothing else, from: %s", (line, expected) => {
+    expect(edit(line, { removeFlags: { detach: { alias: "d" } } })).toBe(expected);
+  });
 
   it.each([
     ["wipe 1", "wipe 1 --cluster a"],

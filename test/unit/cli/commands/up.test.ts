@@ -1,47 +1,14 @@
-/** Tests the helpers of `raft up --detach`, and the behavior of `raft up` under sudo. */
+/** Tests the behavior of `raft up` under sudo. */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { logTailLines, withoutDetach, upCommand } from "../../../../src/cli/commands/up.ts";
+import { upCommand } from "../../../../src/cli/commands/up.ts";
 import { findNodesOfBothUsers } from "../../../../src/cli/host/local-nodes.ts";
 import { fakeCommandContext, fakeHost } from "../../../support/cli/fake-command-context.ts";
 import { createNodeDirectory } from "../../../support/cli/node-directory.ts";
 import { runCommand } from "../../../support/cli/run-command.ts";
 import { temporaryDirectory } from "../../../support/temporary-directory.ts";
-
-describe("logTailLines", () => {
-  it("returns the last 30 lines of a node's output, with control characters escaped", () => {
-    const log =
-      Array.from({ length: 38 }, (_, index) => `line ${index}\n`).join("") + "\u001b[2J\n";
-    const lines = logTailLines(new TextEncoder().encode(log));
-    expect([lines.length, lines[0], lines.at(-1)]).toEqual([30, "line 9", "\\x1b[2J"]);
-    expect(logTailLines(new Uint8Array())).toEqual([]);
-  });
-
-  it("keeps whole warnings, but only the first line of a few routine events", () => {
-    const time = "2026-11-14T13:05:02.318Z";
-    const kept = [
-      `${time} WARN  [network.down] node 1 | no network`,
-      `${time} WARN  [network.down] node 1 |   No restart is needed.`,
-      `${time} INFO  [node.ready] ready`,
-      JSON.stringify({ time, event: "process.failed", message: "failed" }),
-    ];
-    const omitted = [
-      `${time} INFO  [node.ready]   To append an entry:`,
-      `${time} INFO  [peer.connected] connected`,
-      JSON.stringify({ time, event: "peer.connected", message: "connected" }),
-    ];
-    expect(logTailLines(Buffer.from([...kept, ...omitted].join("\n")))).toEqual(kept);
-  });
-});
-
-describe("withoutDetach", () => {
-  it("removes -d and --detach from the arguments for the background process", () => {
-    expect(withoutDetach(["up", "--id", "1", "-d"])).toEqual(["up", "--id", "1"]);
-    expect(withoutDetach(["up", "-vd", "--id=1", "--detach"])).toEqual(["up", "-v", "--id=1"]);
-  });
-});
 
 describe("raft up with sudo", () => {
   const root = temporaryDirectory("sudo", afterAll);
