@@ -12,7 +12,8 @@ import {
 import { GatewayClient, startGateway } from "../support/e2e/http-fixture.ts";
 import { writeExecutable } from "../support/programs.ts";
 
-const GUIDE = readFileSync(join(import.meta.dirname, "../../src/docs/locks.md"), "utf8");
+const DOCS = join(import.meta.dirname, "../../src/docs");
+const GUIDE = readFileSync(join(DOCS, "locks.md"), "utf8");
 
 let fixture: ProcessFixture;
 beforeAll(async () => {
@@ -129,7 +130,7 @@ while True: election.lead("cut-off", step); print("stopped", flush=True)`;
   it.skipIf(Bun.which("jq") === null)(
     "process each entry, and resume after a failure",
     async () => {
-      const script = saveExample("Process each entry");
+      const script = join(DOCS, "examples/each-entry");
       const start = (command: string) =>
         fixture.start(["lock", "hook", "--ttl", "60s", "--", script, "sh", "-c", command]);
       await fixture.mustRun(["send", "one", "two", "three"]);

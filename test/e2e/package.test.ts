@@ -145,8 +145,9 @@ describe("the npm package", () => {
     expect(examples.length).toBeGreaterThan(40);
     const blocks = DOCUMENTS.map(readDocument).flatMap(samplesInDocument);
     project.write("samples", sampleModules([...examples, ...blocks], compiled, server));
-    // One block imports the example service under the name that its guide gives it.
-    project.write("samples", { "service.ts": readDocument("src/docs/examples/service.ts") });
+    // The guides link to these programs instead of listing them.
+    for (const name of ["service.ts", "main.ts"])
+      project.write("samples", { [name]: readDocument(`src/docs/examples/${name}`) });
     project.compile("samples", { noEmit: true });
   });
 });

@@ -144,17 +144,22 @@ describe("the pointers to guides in messages and help texts", () => {
   });
 });
 
-describe("the guides' listings", () => {
-  it("contain each program of src/docs/examples unchanged, after the name to save it under", () => {
-    const guides = ["state-machines", "locks"].map((name) => readDocument(`src/docs/${name}.md`));
-    const pattern = / as\s`([\w-]+)\.ts`:\n\n```ts\n(.*?)^```/gms;
-    const listings = [...guides.join("").matchAll(pattern)];
-    const files = readdirSync(join(root, "src/docs/examples")).filter((name) =>
-      name.endsWith(".ts"),
-    );
-    expect(Object.fromEntries(listings.map(([, name, code]) => [`${name}.ts`, code]))).toEqual(
-      Object.fromEntries(files.map((name) => [name, readDocument(`src/docs/examples/${name}`)])),
-    );
+describe("the programs of src/docs/examples", () => {
+  const tutorial = readDocument("src/docs/state-machines.md");
+  const listings = [...tutorial.matchAll(/ as\s`([\w-]+\.ts)`:\n\n```ts\n(.*?)^```/gms)];
+
+  it("equal their listings in the tutorial", () => {
+    for (const [, name, code] of listings)
+      expect.soft(code, name).toBe(readDocument(`src/docs/examples/${name}`));
+  });
+
+  it("are each listed in the tutorial, or linked from a guide", () => {
+    const listed = listings.map(([, name]) => name);
+    const links = guidePaths.flatMap((path) => partsOf(readDocument(path)).links);
+    const files = readdirSync(join(root, "src/docs/examples"));
+    const isMissing = (name: string) =>
+      !listed.includes(name) && !links.includes(`examples/${name}`);
+    expect(files.filter(isMissing)).toEqual([]);
   });
 });
 

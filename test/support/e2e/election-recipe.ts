@@ -1,25 +1,22 @@
-/** Takes the examples for locks over HTTP from `raft help locks`, so that tests can run them. */
+/** Reads `election.py` and the guide's examples for locks over HTTP, so that tests can run them. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { GatewayClient } from "./http-fixture.ts";
 
-const GUIDE = readFileSync(join(import.meta.dirname, "../../../src/docs/locks.md"), "utf8");
+const DOCS = join(import.meta.dirname, "../../../src/docs");
+const GUIDE = readFileSync(join(DOCS, "locks.md"), "utf8");
 const GUIDE_GATEWAY = "127.0.0.1:8080";
 
-const [recipe = "", service = ""] = GUIDE.matchAll(/^```python\n(.*?)^```/gms).map(
-  ([, code]) => code,
-);
-
-/** The Python module that the guide saves as `election.py`. */
-export const ELECTION_RECIPE: string = recipe;
-/** The Python program that uses `election.py`. */
-export const ELECTION_SERVICE: string = service;
+/** The code of the Python module `election.py`. */
+export const ELECTION_RECIPE: string = readFileSync(join(DOCS, "examples/election.py"), "utf8");
+/** The guide's Python program that uses `election.py`. */
+export const ELECTION_SERVICE: string = /^```python\n(.*?)^```/ms.exec(GUIDE)![1]!;
 
 /** Saves `election.py` in `directory`, with the given gateways and the shortest TTL. */
 export function saveElectionRecipe(directory: string, gateways: readonly GatewayClient[]): void {
   const hosts = gateways.map(({ port }) => `127.0.0.1:${port}`).join('", "');
-  const code = recipe.replace(GUIDE_GATEWAY, hosts).replace("ttl=15s", "ttl=5s");
+  const code = ELECTION_RECIPE.replace(GUIDE_GATEWAY, hosts).replace("ttl=15s", "ttl=5s");
   writeFileSync(join(directory, "election.py"), code);
 }
 
