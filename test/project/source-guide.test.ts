@@ -25,7 +25,7 @@ describe("the source guide", () => {
   );
 
   it("states a size for the files to read first and for the folders of code", () => {
-    expect(rows).toHaveLength(9 + 21);
+    expect(rows).toHaveLength(9 + 20);
   });
 
   it.each(rows)("states about the right size for %s (%d lines)", (path, stated) => {

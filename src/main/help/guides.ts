@@ -84,7 +84,11 @@ export const GUIDES: readonly Guide[] = [
   {
     name: "locks",
     description: "Locks, fencing tokens and leader election",
-    load: () => import("../../docs/locks.md", { with: { type: "text" } }),
+    async load() {
+      const page = await import("../../docs/locks.md", { with: { type: "text" } });
+      const { LOCK_EXAMPLES } = await import("./lock-examples.ts");
+      return { default: `${page.default}\n${LOCK_EXAMPLES}` };
+    },
   },
   {
     name: "library",
