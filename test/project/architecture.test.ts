@@ -16,7 +16,8 @@ const SIDE_EFFECTS = [
   ["src/network/transport/udp-socket.ts", 'import { createSocket } from "node:dgram";'],
   ["src/http/listeners.ts", 'import { createServer } from "node:http";'],
   ["src/base/os/a.ts", 'import { readFileSync } from "node:fs";'],
-  ["src/base/os/a.ts", 'import { dlopen } from "bun:ffi";'],
+  ["src/base/os/a.ts", 'import { ptr } from "bun:ffi";'],
+  ["src/base/os/posix/libc.ts", "ffi.dlopen(name, functions);"],
   ["src/base/os/clock.ts", "const nowMs = Date.now();"],
   ["src/base/os/entropy.ts", 'import { randomBytes } from "node:crypto";'],
   ["src/main/main.ts", "process.exit(1);"],
@@ -87,6 +88,8 @@ const INVALID: readonly Files[] = [
   { "src/raft/a.ts": "export const a = await b;" },
   { "src/client/a.ts": "const { now } = Date;" },
   { "src/base/os/clock.ts": "process.exit(1);" },
+  { "src/base/os/a.ts": 'import { dlopen } from "bun:ffi";' },
+  { "src/base/os/posix/a.ts": "loadFfi().dlopen(name, functions);" },
   ...SIDE_EFFECTS.map(([, code]) => ({ "src/client/a.ts": code })),
 ];
 

@@ -1,8 +1,8 @@
 /** Inspects other processes and the running kernel. Most of the functions work only on Linux. */
 
 import * as fs from "node:fs";
-import { dlopen } from "bun:ffi";
 import { orNull } from "./disk.ts";
+import { fileLockLibc, IS_LINUX } from "./posix/libc.ts";
 
 const F_GETLK = 5;
 /** The size of `struct flock` on 64-bit Linux and the offset of `l_pid`, in 32-bit words. */
@@ -19,16 +19,14 @@ const FLOCK_PID_WORD = 6;
  *   runs on another machine or in a PID namespace that the caller cannot see.
  */
 export function lockOwnerPid(path: string): number | null {
-  const fcntl = { args: ["i32", "i32", "ptr"], returns: "i32" } as const;
-  const libc = orNull(() => dlopen("libc.so.6", { fcntl }));
+  const libc = IS_LINUX ? orNull(fileLockLibc) : null;
   if (libc === null) return null;
   // Do not follow a symbolic link, which could lead to a file that an unrelated process has locked.
   const fd = orNull(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW));
   // A zeroed `struct flock` asks for a lock that conflicts with reading the entire file.
   const flock = new Int32Array(FLOCK_WORDS);
-  const succeeded = fd !== null && libc.symbols.fcntl(fd, F_GETLK, flock) === 0;
+  const succeeded = fd !== null && libc.fcntl(fd, F_GETLK, flock) === 0;
   if (fd !== null) fs.closeSync(fd);
-  libc.close();
   const pid = flock[FLOCK_PID_WORD] ?? 0;
   return succeeded && pid > 0 ? pid : null;
 }

@@ -1,7 +1,6 @@
 /** Implements the `Disk` interface on the file system of the operating system. */
 
 import * as fs from "node:fs";
-import { dlopen } from "bun:ffi";
 import { basename, join } from "node:path";
 import type { CallbackRunner } from "../types.ts";
 import {
@@ -15,6 +14,7 @@ import {
 import { withDiskErrors } from "./file-errors.ts";
 import { createExclusively, openRegularFile } from "./file-ownership.ts";
 import { retryWhileFileBusy, makeDirectory, isDirectory } from "./file-system.ts";
+import { preallocationLibc } from "./posix/libc.ts";
 import {
   DIRECTORY_SYNC_UNSUPPORTED,
   maybeFullSync,
@@ -76,19 +76,10 @@ export function openInputFile(path: string): DiskFile {
   return new RealFile(basename(path), path, fd, (run) => run(), true);
 }
 
-/** The C function fallocate. It is loaded on first use, because most processes never need it. */
-let fallocate: ((fd: number, mode: number, from: number, bytes: number) => number) | undefined;
-
 function tryFallocate(fd: number, bytes: number): boolean {
   if (process.platform !== "linux") return false;
-  const args = ["i32", "i32", "i64", "i64"] as const;
-  try {
-    fallocate ??= dlopen("libc.so.6", { fallocate: { args, returns: "i32" } }).symbols.fallocate;
-  } catch {
-    // Without the C library, the caller preallocates the file by writing zeros.
-    return false;
-  }
-  return fallocate(fd, 0, 0, bytes) === 0;
+  // Without the C library, the caller preallocates the file by writing zeros.
+  return orNull(preallocationLibc)?.fallocate(fd, 0, 0, bytes) === 0;
 }
 
 class RealDisk implements Disk {

@@ -5,16 +5,13 @@
  * script that runs the command. If SIGHUP was ignored at startup (`nohup`), it stays ignored.
  */
 
-import { dlopen } from "bun:ffi";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { orNull } from "./disk.ts";
+import { signalLibc } from "./posix/libc.ts";
 
 /** A signal that asks a command to shut down. */
 export type TerminationSignal = "SIGINT" | "SIGTERM" | "SIGHUP";
-
-/** The name of the C library. musl accepts the glibc name too. Windows has no such library. */
-export const LIBC = process.platform === "darwin" ? "libSystem.B.dylib" : "libc.so.6";
 
 /** The environment variable that marks a background process, which must survive SIGHUP. */
 export const DETACHED_VARIABLE = "RAFT_DETACHED";
@@ -55,12 +52,6 @@ export function exitBySignal(signal: TerminationSignal): void {
   process.kill(process.pid, signal);
 }
 
-function openSigaction() {
-  return dlopen(LIBC, { sigaction: { args: ["i32", "ptr", "ptr"], returns: "i32" } }).symbols;
-}
-
-let libc: ReturnType<typeof openSigaction> | undefined;
-
 /**
  * Reports whether this process was started with `signal` ignored. The result is only valid if
  * nothing but `onTerminationSignal` has changed the signal's disposition. Always false on Windows.
@@ -70,7 +61,7 @@ export function wasIgnoredAtStartup(signal: number): boolean {
   try {
     // The handler is the first field of `struct sigaction`, and SIG_IGN is 1.
     const action = new BigUint64Array(32);
-    (libc ??= openSigaction()).sigaction(signal, null, action);
+    signalLibc().sigaction(signal, null, action);
     return action[0] === 1n;
   } catch {
     // Calls into the C library fail if the address space is limited (`ulimit -v`). On Linux, read

@@ -1,14 +1,12 @@
 /**
  * Makes files and directories durable. On macOS that takes fcntl(F_FULLFSYNC), because fsync leaves
  * the data in the drive's cache.
- *
- * The client library also runs on Node.js, so this file looks for `bun:ffi` at run time.
  */
 
-import type * as Ffi from "bun:ffi";
 import * as fs from "node:fs";
 import { constants } from "node:os";
 import { DiskFailure, orNull, toDiskError } from "./disk.ts";
+import { fullSyncLibc, loadFfi } from "./posix/libc.ts";
 
 const F_FULLFSYNC = 51;
 
@@ -30,11 +28,8 @@ const FULL_SYNC_REJECTED =
 const callFullSync = process.platform === "darwin" ? orNull(loadFullSync) : null;
 
 function loadFullSync(): (fd: number) => number {
-  const { dlopen, read } = process.getBuiltinModule("bun:ffi") as typeof Ffi;
-  const { fcntl, __error: locateErrno } = dlopen("libSystem.B.dylib", {
-    fcntl: { args: ["i32", "i32"], returns: "i32" },
-    __error: { args: [], returns: "ptr" },
-  }).symbols;
+  const { read } = loadFfi();
+  const { fcntl, __error: locateErrno } = fullSyncLibc();
   // Look up the address in advance, so that no other call can change errno before it is read.
   const errno = locateErrno()!;
   return (fd) => (fcntl(fd, F_FULLFSYNC) === -1 ? read.i32(errno) || constants.errno.EIO : 0);

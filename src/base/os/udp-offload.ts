@@ -1,12 +1,7 @@
-/**
- * Enables segmentation offload on a UDP socket of Linux (udp(7)), which `node:dgram` cannot do.
- *
- * The client library also runs on Node.js, so this file looks for `bun:ffi` at run time. It does so
- * on first use, because a process that sends only small messages never needs it.
- */
+/** Enables segmentation offload on a Linux UDP socket (udp(7)), which `node:dgram` cannot do. */
 
-import type * as Ffi from "bun:ffi";
 import { OFFLOAD_VARIABLE } from "./host.ts";
+import { socketOptionLibc } from "./posix/libc.ts";
 
 const SOL_UDP = 17;
 const UDP_SEGMENT = 103;
@@ -34,9 +29,7 @@ function bindSetsockopt() {
   const isOff = process.env[OFFLOAD_VARIABLE]?.trim().toLowerCase() === "off";
   if (process.platform !== "linux" || isOff) return null;
   try {
-    const { dlopen } = process.getBuiltinModule("bun:ffi") as typeof Ffi;
-    const signature = { args: ["i32", "i32", "i32", "ptr", "u32"], returns: "i32" } as const;
-    return dlopen("libc.so.6", { setsockopt: signature }).symbols.setsockopt;
+    return socketOptionLibc().setsockopt;
   } catch {
     // The runtime is Node.js, or Bun without its JIT compiler, which `bun:ffi` needs.
     return null;

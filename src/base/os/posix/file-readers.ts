@@ -2,9 +2,9 @@
 
 import { realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import { CString, dlopen, read } from "bun:ffi";
+import { CString, read } from "bun:ffi";
 import { orNull } from "../disk.ts";
-import { LIBC } from "../signals.ts";
+import { permissionLibc } from "./libc.ts";
 
 const [READ, SEARCH] = [4, 1];
 /** The kinds of entries in an access control list, apart from the owner's and the others'. */
@@ -62,7 +62,8 @@ function hasPermission(uid: number, groups: Uint32Array, path: string, wanted: n
 function readAcl(path: string): readonly AclEntry[] | null {
   const bytes = Buffer.allocUnsafe(MAX_ACL_BYTES);
   const name = Buffer.from("system.posix_acl_access\0");
-  const size = Number(library().getxattr(Buffer.from(`${path}\0`), name, bytes, bytes.length));
+  const { getxattr } = permissionLibc();
+  const size = Number(getxattr(Buffer.from(`${path}\0`), name, bytes, bytes.length));
   if (size < 0) return null;
   return Array.from({ length: (size - ACL_HEADER_BYTES) / ACL_ENTRY_BYTES }, (_, index) => {
     const at = ACL_HEADER_BYTES + index * ACL_ENTRY_BYTES;
@@ -72,7 +73,7 @@ function readAcl(path: string): readonly AclEntry[] | null {
 }
 
 function groupsOf(uid: number): Uint32Array {
-  const { getpwuid, getgrouplist } = library();
+  const { getpwuid, getgrouplist } = permissionLibc();
   const account = getpwuid(uid);
   if (account === null) return new Uint32Array();
   // Copy the name, because the lookup of the groups may reuse the memory of `account`.
@@ -81,18 +82,4 @@ function groupsOf(uid: number): Uint32Array {
   const count = Int32Array.of(groups.length);
   const found = getgrouplist(name, read.u32(account, PASSWD_GID_OFFSET), groups, count);
   return groups.subarray(0, found < 0 ? 0 : count[0]);
-}
-
-function openLibrary() {
-  return dlopen(LIBC, {
-    getgrouplist: { args: ["ptr", "u32", "ptr", "ptr"], returns: "i32" },
-    getpwuid: { args: ["u32"], returns: "ptr" },
-    getxattr: { args: ["ptr", "ptr", "ptr", "usize"], returns: "i64" },
-  }).symbols;
-}
-
-let symbols: ReturnType<typeof openLibrary> | undefined;
-
-function library(): ReturnType<typeof openLibrary> {
-  return (symbols ??= openLibrary());
 }

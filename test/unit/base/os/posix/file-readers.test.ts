@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { dlopen } from "bun:ffi";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { mayRead } from "../../../../../src/base/os/posix/file-readers.ts";
-import { LIBC } from "../../../../../src/base/os/signals.ts";
+import { LIBC } from "../../../../../src/base/os/posix/libc.ts";
 
 /** The ID of the account "nobody", and of its group. */
 const ID = 65_534;
