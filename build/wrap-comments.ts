@@ -2,23 +2,25 @@
 
 const MAX_COLUMNS = 100;
 
+/** Matches a TSDoc comment with text on its first and last lines, and no code on either. */
+const COMPACT_COMMENT = /^( *)\/\*\* ((?:(?!\*\/).|\n *\* {2}(?=[^\s@]))+) \*\/$/gm;
+
 /**
  * Breaks each comment line that is wider than 100 columns. If the next line continues the
  * paragraph, the overflow moves to the start of that line. Indented lines, such as diagrams, are
- * not changed.
+ * not changed. A TSDoc comment that needs several lines gets its delimiters on lines of their own.
  */
 export function wrapComments(source: string): string {
-  const lines = source.split("\n");
+  const lines = source.replace(COMPACT_COMMENT, expandComment).split("\n");
   for (let i = 0; i < lines.length; i++) {
     const line = lines[i] ?? "";
-    const opening = /^(\s*)(\/\*\*|\*|\/\/)( +)(?=\S)/.exec(line);
+    const opening = /^\s*(?:\*|\/\/)( +)(?=\S)/.exec(line);
     if (line.length <= MAX_COLUMNS || opening === null || /https?:\S{60}/.test(line)) continue;
-    if ((opening[3] ?? "").length >= 4) continue;
-    const [lead, indent = "", marker = "", padding = ""] = opening;
-    const prefix = marker === "/**" ? `${indent} * ${padding}` : `${indent}${marker}${padding}`;
+    if ((opening[1] ?? "").length >= 4) continue;
+    const [prefix] = opening;
     const text = line.trimEnd().replace(/ \*\/$/, "");
     const cut = text.lastIndexOf(" ", MAX_COLUMNS);
-    if (cut <= lead.length) continue;
+    if (cut <= prefix.length) continue;
     const rest = line.slice(cut + 1);
     const next = lines[i + 1] ?? "";
     const closes = line.trimEnd().endsWith("*/");
@@ -29,4 +31,12 @@ export function wrapComments(source: string): string {
     else lines.splice(i + 1, 0, prefix + rest);
   }
   return lines.join("\n");
+}
+
+/** Puts a comment on one line if it fits, and otherwise makes it a block, to be wrapped later. */
+function expandComment(_comment: string, indent: string, body: string): string {
+  const text = body.replaceAll(/\n *\* +/g, " ");
+  const oneLine = `${indent}/** ${text} */`;
+  if (oneLine.length <= MAX_COLUMNS) return oneLine;
+  return `${indent}/**\n${indent} * ${text}\n${indent} */`;
 }

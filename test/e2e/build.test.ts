@@ -148,11 +148,16 @@ describe("wrapComments", () => {
   it("wraps a comment that is too wide, and leaves code lines unchanged", () => {
     const words = "a word ".repeat(16).trim();
     const wrapped = wrapComments(`/** ${words} */\nconst a = "${words}";\n`);
-    const lines = wrapped.split("\n");
-    expect(lines).toHaveLength(4);
-    expect(lines[0]?.length).toBeLessThanOrEqual(100);
-    expect(lines[1]).toMatch(/^ \* {2}\w.* \*\/$/);
-    expect(lines[2]).toBe(`const a = "${words}";`);
+    const [start, end] = [words.slice(0, 97), words.slice(98)];
+    expect(wrapped).toBe(`/**\n * ${start}\n * ${end}\n */\nconst a = "${words}";\n`);
     expect(wrapComments(wrapped)).toBe(wrapped);
+  });
+
+  it("rejoins a comment whose last words are on an indented line", () => {
+    const words = "word ".repeat(18).trim();
+    expect(wrapComments(`  /** ${words}\n   *  end. */\n`)).toBe(
+      `  /**\n   * ${words} end.\n   */\n`,
+    );
+    expect(wrapComments("/** A short\n *  one. */\n")).toBe("/** A short one. */\n");
   });
 });
