@@ -182,7 +182,7 @@ function readBytes(
     `the ${field} of ${describe()} is not valid ${isBase64 ? "base64" : "Unicode"}`,
     isForeignBase64
       ? LIST_FORM
-      : `Text belongs into "${field}", and other bytes into "${binaryField}", in one line and with padding.`,
+      : `Put text in "${field}". Put binary data in "${binaryField}", as padded base64 on one line.`,
   );
 }
 

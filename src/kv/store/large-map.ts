@@ -33,8 +33,8 @@ export class LargeMap<Key, Value extends object | number> {
   /** Adds an entry at the end, or replaces the value of an existing one. */
   set(key: Key, value: Value): void {
     const parts = this.#parts;
-    // Only a key that is in no full or older part may go into the last one.
     if (parts.at(-1)!.size === this.#maxPartSize) parts.push(new Map());
+    // An existing key stays in its part, so that it keeps its order. A new key goes into the last.
     let position = 0;
     while (position < parts.length - 1 && !parts[position]!.has(key)) position++;
     parts[position]!.set(key, value);

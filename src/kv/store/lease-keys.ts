@@ -17,7 +17,10 @@ export class LeaseKeys {
     this.#records = records;
   }
 
-  /** Attaches a version that has become current to its lease, if it has one. */
+  /**
+   * Adds the record at `address` to the front of its lease's list. Does nothing if it has no lease.
+   * Call this method when the record becomes the current version of its key.
+   */
   attach(address: RecordAddress): void {
     const lease = this.#records.lease(address);
     if (lease === 0n) return;
@@ -25,8 +28,12 @@ export class LeaseKeys {
     this.#join(lease, NO_ADDRESS, address);
   }
 
-  /** Detaches a version that was current from its lease. Returns that lease, or 0 if it has
-   *  none. */
+  /**
+   * Removes the record at `address` from its lease's list. Call this method when the record stops
+   * being the current version of its key.
+   *
+   * @returns The ID of the lease, or 0 if the record has none.
+   */
   detach(address: RecordAddress): LeaseId {
     const records = this.#records;
     const lease = records.lease(address);

@@ -73,7 +73,11 @@ export function findSession(
   return evictedRequests.get(request.clientId);
 }
 
-/** Keeps the leader from appending a chosen request ID that it could have forgotten, or might. */
+/**
+ * Delays a request with a user-chosen ID if the leader cannot guarantee to append it only once.
+ * That is the case while the IDs that a snapshot lacks are still unknown, because the request may
+ * be a retry. It is also the case if IDs arrive too fast for the leader to remember each of them.
+ */
 export class RequestIdGuard {
   readonly #deps: RequestIdGuardDependencies;
   readonly #rate = new TokenBucket(MAX_REQUEST_IDS_PER_SECOND, MAX_REQUEST_IDS_PER_SECOND);
@@ -127,7 +131,11 @@ export class RequestIdGuard {
     return this.#search;
   }
 
-  /** Reads the segments before the snapshot, newest first, and brings the search's end closer. */
+  /**
+   * Collects the evicted IDs from the segments before the snapshot, newest first. The records that
+   * remain unread are older after each segment, so their IDs expire sooner. The method moves
+   * `search.endMs` back accordingly, which shortens the time in which unknown IDs are rejected.
+   */
   *#searchLog(search: Search): Steps<void> {
     const { log, clusterClock } = this.#deps;
     const { evicted } = search;

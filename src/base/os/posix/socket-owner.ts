@@ -80,7 +80,9 @@ export function toLocalUser(
 ): LocalUser {
   const ownUid = process.geteuid?.();
   if (owner === 0 || owner === ownUid) return "owner";
-  // If this process has that ID too, the nodes of a demo could not even recognize each other.
+  // The kernel reports all unmapped accounts under one user ID. If this process runs under that ID,
+  // it cannot tell its own user from the others. Without a key, such an owner counts as unknown,
+  // because the nodes of a demo would otherwise reject each other.
   const isIndistinct = owner === "unmapped" && ownUid === unmappedUid() && !hasKey;
   if (owner === "unknown" || isIndistinct) return "unknown";
   return typeof owner === "number" ? "other" : "unidentified";
