@@ -32,8 +32,9 @@ export function fallbackPorts(seed: number): readonly number[] {
 /** A version of the Internet Protocol. */
 export type IpFamily = "IPv4" | "IPv6";
 
-/** The length of the prefix of an IPv6 link (RFC 4291 §2.5.1), whatever a machine's netmask
- *  says. */
+/**
+ * The length of the prefix of an IPv6 link (RFC 4291 §2.5.1), whatever a machine's netmask says.
+ */
 export const IPV6_LINK_BITS = 64;
 
 /** The address that stands for all interfaces, in each family. */

@@ -53,8 +53,10 @@ export function formatDurationArgument(durationMs: number): string {
   return durationMs % 1_000 === 0 ? `${durationMs / 1_000}s` : `${durationMs}ms`;
 }
 
-/** Parses a timeout as {@link parseDuration} does, but rejects a number below 100 without a unit,
- *  because the user probably meant seconds. */
+/**
+ * Parses a timeout as {@link parseDuration} does, but rejects a number below 100 without a unit,
+ * because the user probably meant seconds.
+ */
 export function parseTimeout(text: string): Parsed<number> {
   if (!/^[1-9]\d?$/.test(text)) return parseDuration(text);
   return parseFailure(`add a unit, either ${text}s for seconds or ${text}ms for milliseconds`);

@@ -3,8 +3,10 @@
 import type { RaftErrorCode } from "../client/errors.ts";
 import type { StartErrorCode } from "../node/start-error.ts";
 
-/** The exit codes; see {@link EXIT_MEANINGS}. Commands that run another program pass on its exit
- *  code, and use 124 to 127 for their own failures, as timeout(1) does. */
+/**
+ * The exit codes; see {@link EXIT_MEANINGS}. Commands that run another program pass on its exit
+ * code, and use 124 to 127 for their own failures, as timeout(1) does.
+ */
 export type ExitCode =
   | 0
   | 1

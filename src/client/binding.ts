@@ -62,8 +62,10 @@ export class ClusterBinding {
     return this.#clusterId;
   }
 
-  /** Whether the client is connected to a second cluster. The caller must then poll all nodes,
-   *  because `conflict` depends on which of them still respond. */
+  /**
+   * Whether the client is connected to a second cluster. The caller must then poll all nodes,
+   * because `conflict` depends on which of them still respond.
+   */
   get isContested(): boolean {
     return this.#contestedSinceMs !== null;
   }

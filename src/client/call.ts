@@ -119,8 +119,10 @@ export interface Attempt {
   readonly call: Call;
   readonly sentMs: MonotonicMs;
   readonly to: NodeConnection;
-  /** The value of `to.remote` at the time of sending. The transport replaces that object when it
-   *  starts to reach the node at another address. */
+  /**
+   * The value of `to.remote` at the time of sending. The transport replaces that object when it
+   * starts to reach the node at another address.
+   */
   readonly remote: Remote;
   /** The time for which the request is known to have been uploading. It is 0 on a fast link. */
   uploadMs: number;

@@ -25,8 +25,10 @@ export function groupByCluster(
     .sort((a, b) => (a.cluster < b.cluster ? -1 : 1));
 }
 
-/** Separates clusters that have the same name and key. If there is only one, nodes that have no
- *  cluster ID yet are counted as part of it. */
+/**
+ * Separates clusters that have the same name and key. If there is only one, nodes that have no
+ * cluster ID yet are counted as part of it.
+ */
 function splitByClusterId(
   discovered: readonly DiscoveredNode[],
 ): readonly (readonly DiscoveredNode[])[] {

@@ -24,8 +24,9 @@ export class Downloads {
   readonly #network: Pick<ClientNetwork, "isReceiving">;
   /** For each node, the attempt ID of its latest large response. */
   readonly #answeredIds = new WeakMap<NodeConnection, number>();
-  /** For each overdue attempt, the ID of the first attempt that was sent after it became
-   *  overdue. */
+  /**
+   * For each overdue attempt, the ID of the first attempt that was sent after it became overdue.
+   */
   readonly #laterIds = new WeakMap<Attempt, number>();
 
   constructor(network: Pick<ClientNetwork, "isReceiving">) {

@@ -1,5 +1,7 @@
-/** Defines what a client needs from its environment: a clock, entropy and a network. The simulator
- *  and the tests supply their own implementations. */
+/**
+ * Defines what a client needs from its environment: a clock, entropy and a network. The simulator
+ * and the tests supply their own implementations.
+ */
 
 import type { Address } from "../base/hosts.ts";
 import type { MonotonicMs } from "../base/types.ts";

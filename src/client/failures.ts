@@ -244,8 +244,10 @@ function rejectionCode({ code }: Rejection): "PERMISSION_DENIED" | "REJECTED" {
   return code === "forbidden" ? "PERMISSION_DENIED" : "REJECTED";
 }
 
-/** Returns the node's response if `error` is the rejection of a request other than an append.
- *  Returns null for any other error. */
+/**
+ * Returns the node's response if `error` is the rejection of a request other than an append.
+ * Returns null for any other error.
+ */
 export function rejectionOf(error: unknown): Rejection | null {
   if (!(error instanceof RaftError) || isError(error.cause)) return null;
   return (error.cause as Rejection | undefined) ?? null;
@@ -353,8 +355,10 @@ function interruptedError(
   });
 }
 
-/** Returns the error for an operation that has started, but whose progress could not be checked
- *  because of `cause`. The advice of `cause` is replaced, because something may have changed. */
+/**
+ * Returns the error for an operation that has started, but whose progress could not be checked
+ * because of `cause`. The advice of `cause` is replaced, because something may have changed.
+ */
 export function progressUnknownError(heading: string, cause: RaftError, advice: string): RaftError {
   return reworded(cause, `${heading}: ${cause.summary}`, { advice, cause });
 }

@@ -19,8 +19,10 @@ const MAX_BACKOFF_MS = 250;
 const MAX_AGE_DELAY_MS = 500;
 /** The assumed response time until the client has measured one. */
 const INITIAL_RESPONSE_TIMEOUT_MS = 100;
-/** The margin of the response timeout, in mean deviations. It is twice the value in RFC 6298,
- *  because the event loop of a node can stall. */
+/**
+ * The margin of the response timeout, in mean deviations. It is twice the value in RFC 6298,
+ * because the event loop of a node can stall.
+ */
 const MARGIN_DEVIATIONS = 8;
 /** The smallest margin of the response timeout, for response times that hardly vary. */
 const MIN_MARGIN_MS = 2 * MIN_RETRY_DELAY_MS;

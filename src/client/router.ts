@@ -9,8 +9,10 @@ import { type FailureDetector, SUSPICION_MS } from "./failure-detector.ts";
 import type { LeaderTracker, NodeFilter } from "./leader-tracker.ts";
 import type { MachineRefusals } from "./machine-refusals.ts";
 
-/** After this many attempts without a response, a call alternates between sending to the leader
- *  directly and asking another node to forward the request. */
+/**
+ * After this many attempts without a response, a call alternates between sending to the leader
+ * directly and asking another node to forward the request.
+ */
 const MAX_DIRECT_ATTEMPTS = 3;
 /** The time for which calls that prefer the leader start elsewhere after it has failed one. */
 const AVOID_LEADER_MS = 5_000;
@@ -24,8 +26,10 @@ export interface RequestRoute {
 
 /** Routes the calls of one client, and steers them away from nodes that have failed. */
 export class Router {
-  /** The node that most recently served a call for any node. Later such calls try this node first,
-   *  so that a reader gets consecutive pages from the same node. */
+  /**
+   * The node that most recently served a call for any node. Later such calls try this node first,
+   * so that a reader gets consecutive pages from the same node.
+   */
   preferredNode: NodeConnection | null = null;
   readonly #tracker: LeaderTracker;
   readonly #detector: FailureDetector;

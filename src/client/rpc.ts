@@ -88,8 +88,10 @@ export class RpcClient {
   readonly #timer: CallTimer;
   /** The `user@host` name under which nodes log this client's administrative requests. */
   readonly #userHost: string | null;
-  /** The unfinished calls, oldest first. This order ensures that the requests of a session are
-   *  retransmitted in the order of their sequence numbers. */
+  /**
+   * The unfinished calls, oldest first. This order ensures that the requests of a session are
+   * retransmitted in the order of their sequence numbers.
+   */
   readonly #calls = new Set<Call>();
   /** The attempts that may still receive a response, by attempt ID. */
   readonly #attempts = new Map<number, Attempt>();
@@ -308,8 +310,10 @@ export class RpcClient {
     call.handleResult(response.type === "records" ? copyPage(response) : response, nowMs);
   }
 
-  /** Handles a node's shutdown notice. The notice also completes any stop request for that process,
-   *  because the process can no longer repeat a response that was lost. */
+  /**
+   * Handles a node's shutdown notice. The notice also completes any stop request for that process,
+   * because the process can no longer repeat a response that was lost.
+   */
   #handleShutdown(from: NodeConnection, reason: string, nowMs: MonotonicMs): void {
     const { bootId } = from.remote.identity;
     this.#detector.handleShutdown(from);
@@ -355,8 +359,10 @@ export class RpcClient {
     this.#backOff(call, nowMs, call.rejections++);
   }
 
-  /** Retries the calls that can make progress because the client has connected to a node, has
-   *  learned of a new leader, or has learned a commit index at which a session can start. */
+  /**
+   * Retries the calls that can make progress because the client has connected to a node, has
+   * learned of a new leader, or has learned a commit index at which a session can start.
+   */
   #handleRouteChange(): void {
     const { leader } = this.tracker;
     let hasStalledCall = false;
@@ -467,8 +473,10 @@ export class RpcClient {
     );
   }
 
-  /** Reports whether all attempts were rejected and no response could arrive before the deadline.
-   *  Another attempt would then only change the outcome from "not applied" to "unknown". */
+  /**
+   * Reports whether all attempts were rejected and no response could arrive before the deadline.
+   * Another attempt would then only change the outcome from "not applied" to "unknown".
+   */
   #isTooLateToRetry(call: Call, nowMs: MonotonicMs): boolean {
     const responseTimeoutMs = this.#retryPolicy.responseTimeoutMs(call.request) ?? Infinity;
     const marginMs = Math.min(MAX_DEADLINE_MARGIN_MS, responseTimeoutMs);
@@ -477,8 +485,10 @@ export class RpcClient {
     );
   }
 
-  /** Sends a harmless query in place of the call's request. The call continues as soon as the node
-   *  responds. */
+  /**
+   * Sends a harmless query in place of the call's request. The call continues as soon as the node
+   * responds.
+   */
   #probe(call: Call, to: NodeConnection, nowMs: MonotonicMs): void {
     if (!this.#detector.hasStopped(to)) this.#probed.add(to);
     this.#sendQuery([to], { type: "leader" });
@@ -532,8 +542,10 @@ export class RpcClient {
     });
   }
 
-  /** Returns the time by which a node must have responded to a long poll that it has received.
-   *  Returns -Infinity if the call is not a long poll, or if the request may have been lost. */
+  /**
+   * Returns the time by which a node must have responded to a long poll that it has received.
+   * Returns -Infinity if the call is not a long poll, or if the request may have been lost.
+   */
   #longPollEndMs({ request, traits, lastAttemptId }: Call, nextHop: NodeConnection): MonotonicMs {
     const waitMs = longPollMs(request);
     const attempt = this.#attempts.get(lastAttemptId);
@@ -605,8 +617,10 @@ class CallbackCall<R extends Request> extends Call<R> {
   }
 }
 
-/** Copies the records of a read response, because the frame's buffer is reused after the handler
- *  returns. */
+/**
+ * Copies the records of a read response, because the frame's buffer is reused after the handler
+ * returns.
+ */
 function copyPage(page: ResponseTo<ReadRequest>): ResponseTo<ReadRequest> {
   const bytes = acquireBuffer(page.bytes.length);
   bytes.set(page.bytes);

@@ -80,8 +80,10 @@ export interface LogEntry {
  * request the next page.
  */
 export interface LogPage {
-  /** The index at which to continue reading. Never compute it from an entry's index: the page may
-   *  end with internal entries, and indexes jump after a restore or recovery. */
+  /**
+   * The index at which to continue reading. Never compute it from an entry's index: the page may
+   * end with internal entries, and indexes jump after a restore or recovery.
+   */
   readonly next: LogIndex;
   /**
    * True if the node that served this page has not learned the commit index from a leader, as after
@@ -236,17 +238,21 @@ export interface ClusterStatus {
   /** The time since the leader was elected, in milliseconds. Null if it is not known. */
   readonly leaderSinceMs: number | null;
   readonly term: Term;
-  /** True if there is a leader, no member is still joining, and every voter is connected to the
-   *  others, may vote, makes progress, and has an intact log and free disk space. No service of a
-   *  member may be down, and the key-value store, if there is one, must accept reads and writes.
-   *  No TLS port may reject its clients because of a wrong clock or an expired certificate.
-   *  No member may be connected to a second cluster with the same name. */
+  /**
+   * True if there is a leader, no member is still joining, and every voter is connected to the
+   * others, may vote, makes progress, and has an intact log and free disk space. No service of a
+   * member may be down, and the key-value store, if there is one, must accept reads and writes. No
+   * TLS port may reject its clients because of a wrong clock or an expired certificate. No member
+   * may be connected to a second cluster with the same name.
+   */
   readonly healthy: boolean;
   /** The number of voters in the configuration. */
   readonly voters: number;
   readonly reachableVoters: number;
-  /** The number of voters that may fail without loss of quorum. Only voters that meet the
-   *  conditions of `healthy`, apart from those on services, count toward the quorum. */
+  /**
+   * The number of voters that may fail without loss of quorum. Only voters that meet the conditions
+   * of `healthy`, apart from those on services, count toward the quorum.
+   */
   readonly failureTolerance: number;
   /** The initial members that must still start before the cluster can be bootstrapped. */
   readonly waitingFor: readonly NodeId[];

@@ -102,8 +102,10 @@ export function formatFileRemoved(
   );
 }
 
-/** Explains why a data directory cannot be used. Suggests another directory only if this one cannot
- *  contain the node's data, because the node would otherwise start empty and forget its votes. */
+/**
+ * Explains why a data directory cannot be used. Suggests another directory only if this one cannot
+ * contain the node's data, because the node would otherwise start empty and forget its votes.
+ */
 export function explainUnusable(path: string, error: unknown): string {
   const isNotDirectory = error instanceof DiskFailure && error.code === "ENOTDIR";
   const remedy = isNotDirectory ? "\nChoose another directory with --data-dir DIR." : "";

@@ -119,8 +119,10 @@ export function spellNumber(count: number): string {
   return NUMBER_WORDS[count] ?? String(count);
 }
 
-/** Formats a user or host name that another machine supplied. A name with unusual characters is
- *  quoted, after `noun` if one is given, so that it cannot be mistaken for part of the message. */
+/**
+ * Formats a user or host name that another machine supplied. A name with unusual characters is
+ * quoted, after `noun` if one is given, so that it cannot be mistaken for part of the message.
+ */
 export function formatRemoteName(name: string, noun?: string): string {
   if (/^[\p{L}\p{N} ._@-]*$/u.test(name)) return name;
   const quoted = `"${name.replaceAll('"', '\\"')}"`;
@@ -165,8 +167,10 @@ export function labeled(label: "error" | "warning" | "note", message: string): s
   return `${label}: ${indentContinuation(message)}`;
 }
 
-/** Formats a message without a label: the first line becomes a sentence, and the remaining lines
- *  are indented. */
+/**
+ * Formats a message without a label: the first line becomes a sentence, and the remaining lines are
+ * indented.
+ */
 export function asParagraph(message: string): string {
   return indentContinuation(asSentences(message));
 }

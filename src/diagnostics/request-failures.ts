@@ -78,8 +78,9 @@ export function formatTrimBlockedByStateMachine(
   return `cannot trim before index ${firstEntry} because state machine "${name}" needs the entries from index ${firstIndex} on`;
 }
 
-/** Returns the state machine that a rejected trim or a "retention blocked" warning names, if
- *  any. */
+/**
+ * Returns the state machine that a rejected trim or a "retention blocked" warning names, if any.
+ */
 export function parseBlockingStateMachine(text: string): string | null {
   return /state machine "([\w.-]+)"/.exec(text)?.[1] ?? null;
 }

@@ -137,8 +137,10 @@ export const requests = variants({
   retention: [8, { replacesIndex: nullable(uint), policy: retentionPolicy }],
   /** Deletes all entries before the index `firstEntry`. */
   trim: [9, { firstEntry: positiveInteger }],
-  /** Asks a member for its table of client sessions, which a backup needs to remember the request
-   *  IDs of trimmed entries. */
+  /**
+   * Asks a member for its table of client sessions, which a backup needs to remember the request
+   * IDs of trimmed entries.
+   */
   sessions: [10, {}],
   /** Tells a node to stop waiting for these successor clusters, which the user has deleted. */
   resume: [11, { successors: list(id16, MAX_SUCCESSORS_PER_REQUEST) }],

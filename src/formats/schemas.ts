@@ -49,8 +49,10 @@ export const retentionPolicy = struct({ bytes: nullable(uint), ageMs: nullable(u
 /** A cluster that was restored or recovered from the log of this cluster. */
 export const successorCluster = struct({
   clusterId: id16,
-  /** True if this cluster continues despite the successor, because it has had a leader since or
-   *  because the user has run `raft resume`. */
+  /**
+   * True if this cluster continues despite the successor, because it has had a leader since or
+   * because the user has run `raft resume`.
+   */
   resumed: bool,
 });
 

@@ -36,8 +36,9 @@ export function addMonitoringRoutes(
   { client, kv, node, version, clock, tls }: RouteDependencies,
 ): void {
   const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));
-  /** Resolves with the reason if the cluster accepts only appends from this machine, or else
-   *  null. */
+  /**
+   * Resolves with the reason if the cluster accepts only appends from this machine, or else null.
+   */
   const checkReady = coalesce(clock, async (): Promise<string | null> => {
     // Read past the end of the log. The read returns no entries, but it succeeds only if a quorum
     // confirms that the node is up to date.

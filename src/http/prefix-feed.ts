@@ -87,8 +87,9 @@ export class PrefixFeed {
     return promise.finally(removeAbortHandler);
   }
 
-  /** Ends the polls, drops the cached pages, and fails all current and future reads with
-   *  `error`. */
+  /**
+   * Ends the polls, drops the cached pages, and fails all current and future reads with `error`.
+   */
   close(error?: Error): void {
     this.#closing.abort(error);
     for (const waiter of this.#waiters) waiter.reject(this.#closing.signal.reason);
@@ -126,8 +127,9 @@ export class PrefixFeed {
     this.#isCatchingUp = false;
   }
 
-  /** Returns the waiting followers that are live, or those that lag behind, oldest position
-   *  first. */
+  /**
+   * Returns the waiting followers that are live, or those that lag behind, oldest position first.
+   */
   #listWaiters(isLive: boolean): Waiter[] {
     return [...this.#waiters]
       .filter(({ position }) => this.#isLive(position) === isLive)

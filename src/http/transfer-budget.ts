@@ -135,8 +135,9 @@ export class TransferBudget {
     return transfer;
   }
 
-  /** Changes the number of a user's exchanges that are sending a page, and returns the new
-   *  number. */
+  /**
+   * Changes the number of a user's exchanges that are sending a page, and returns the new number.
+   */
   #countSenders(page: ArrayBufferLike, { label }: PoolUser, change: 1 | -1): number {
     const counts = this.#senders.get(page) ?? new Map<string, number>();
     const count = (counts.get(label) ?? 0) + change;

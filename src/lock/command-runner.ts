@@ -109,8 +109,10 @@ export class CommandRunner {
 /** Starts one watchdog process, exchanges messages with it, and cleans up if it dies. */
 class WatchdogProcess {
   readonly #dependencies: RunnerDependencies;
-  /** Children that the shell created before it executed raft, for example the reader in
-   *  `raft lock ... > >(tee log)`. */
+  /**
+   * Children that the shell created before it executed raft, for example the reader in `raft lock
+   * ... > >(tee log)`.
+   */
   readonly #unrelatedChildren: readonly number[];
   readonly #child: ChildProcess;
   /** The messages to send when the watchdog is ready, or null once it is ready. */

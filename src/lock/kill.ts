@@ -6,8 +6,9 @@ import { sendSignal } from "../base/os/posix/signals.ts";
 
 /** The interval at which SIGKILL is repeated, for processes that were forked in the meantime. */
 const KILL_INTERVAL_MS = 20;
-/** The time for which a process that cannot be killed may still exit, as when its child has
- *  died. */
+/**
+ * The time for which a process that cannot be killed may still exit, as when its child has died.
+ */
 const GIVE_UP_MS = 1_000;
 
 /**

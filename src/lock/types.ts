@@ -80,8 +80,9 @@ export interface RunningCommand {
   readonly forwardSignal: (signal: number, isStop: boolean) => void;
   /** A promise that resolves if the command gets SIGTERM because its lease was not renewed. */
   readonly leaseExpiring: Promise<void>;
-  /** The result of the run. It is available once all descendants have exited, or cannot be
-   *  killed. */
+  /**
+   * The result of the run. It is available once all descendants have exited, or cannot be killed.
+   */
   readonly result: Promise<RunResult>;
 }
 

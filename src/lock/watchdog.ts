@@ -127,8 +127,10 @@ class SupervisedRun {
    */
   readonly #stoppingPids = new Set<number>();
   #isKilling = false;
-  /** The reason for the SIGKILL to report when the run finishes. Null if there was none, or it
-   *  failed. */
+  /**
+   * The reason for the SIGKILL to report when the run finishes. Null if there was none, or it
+   * failed.
+   */
   #killCause: KillCause | null = null;
   #isFinished = false;
   #cancelTimer = (): void => {};
@@ -182,8 +184,9 @@ class SupervisedRun {
     if (IS_LINUX || this.#exitCode === null) this.#checkProcesses();
   }
 
-  /** Reaps exited children, and finishes the run if the command and all other processes are
-   *  gone. */
+  /**
+   * Reaps exited children, and finishes the run if the command and all other processes are gone.
+   */
   #checkProcesses(): void {
     if (this.#pid === null || this.#isFinished) return;
     const { exits, hasChildren } = reapChildren();
@@ -277,8 +280,9 @@ class SupervisedRun {
     this.#clock.after(TRACK_INTERVAL_MS, () => this.#poll());
   }
 
-  /** Records the command's current processes. Call it before a signal that can make them
-   *  orphans. */
+  /**
+   * Records the command's current processes. Call it before a signal that can make them orphans.
+   */
   #track(): void {
     if (IS_LINUX) return;
     this.#processes.listAll();

@@ -45,8 +45,9 @@ export function socketHostsOf({
   return host === "::" ? { host, secondHost: "127.0.0.1" } : { host };
 }
 
-/** Returns the addresses at which the node can be reached, all in its family, the best one
- *  first. */
+/**
+ * Returns the addresses at which the node can be reached, all in its family, the best one first.
+ */
 export function nodeHostsOf(env: NodeEnvironment, options: NodeOptions): readonly string[] {
   const { host } = socketHostsOf(options);
   if (!isWildcard(host)) return [host];

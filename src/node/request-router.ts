@@ -79,8 +79,10 @@ export interface RequestRouterDependencies {
 
 /** Decodes requests, checks their permissions, and passes them to the replica or to the leader. */
 export class RequestRouter {
-  /** The number of rejections of clients' append requests, by error code. The rejection of a
-   *  forwarded request is counted only on the node that the client sent it to. */
+  /**
+   * The number of rejections of clients' append requests, by error code. The rejection of a
+   * forwarded request is counted only on the node that the client sent it to.
+   */
   readonly rejectedAppends: Partial<Record<RejectionCode, number>> = {};
   readonly #deps: RequestRouterDependencies;
   readonly #audit: AdminAudit;

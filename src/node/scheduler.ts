@@ -60,8 +60,10 @@ export class LoopScheduler {
     });
   }
 
-  /** Schedules an iteration for `deadlineMs` at the latest. Deadlines move into the future with
-   *  every datagram, so a timer that is only slightly early is left as it is. */
+  /**
+   * Schedules an iteration for `deadlineMs` at the latest. Deadlines move into the future with
+   * every datagram, so a timer that is only slightly early is left as it is.
+   */
   scheduleBy(deadlineMs: MonotonicMs, nowMs: MonotonicMs): void {
     // A deadline of 0 means "as soon as possible". Raise it to now, so that it is not measured as a
     // long pause.

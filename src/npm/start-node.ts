@@ -36,36 +36,52 @@ export interface StartOptions {
   readonly key: ClusterKey;
   /** The directory for the node's log, term, vote and identity. It is created if necessary. */
   readonly dataDir: string;
-  /** The IDs of the nodes that bootstrap the cluster. All of these nodes must specify the same
-   *  IDs. The option has no effect after the bootstrap. Default: this node and its `peers`, if
-   *  each has an ID and they are at least three nodes, and otherwise `[1, 2, 3]`. */
+  /**
+   * The IDs of the nodes that bootstrap the cluster. All of these nodes must specify the same IDs.
+   * The option has no effect after the bootstrap. Default: this node and its `peers`, if each has
+   * an ID and they are at least three nodes, and otherwise `[1, 2, 3]`.
+   */
   readonly initialVoters?: readonly NodeId[];
-  /** If true, a node without data never bootstraps a cluster, and waits to be added to the existing
-   *  one. Set it once the cluster has formed. It overrides `initialVoters`. Default: false. */
+  /**
+   * If true, a node without data never bootstraps a cluster, and waits to be added to the existing
+   * one. Set it once the cluster has formed. It overrides `initialVoters`. Default: false.
+   */
   readonly joinOnly?: boolean;
-  /** Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
-   *  or ID=HOST:PORT. */
+  /**
+   * Nodes to contact in addition to those that discovery finds. Each has the form HOST, HOST:PORT
+   * or ID=HOST:PORT.
+   */
   readonly peers?: readonly string[];
-  /** The local IP address to listen on. By default, the node listens on all IPv4 addresses. With
-   *  `"::"` or an IPv6 address, it talks to its peers in IPv6, as all nodes of the cluster must. */
+  /**
+   * The local IP address to listen on. By default, the node listens on all IPv4 addresses. With
+   * `"::"` or an IPv6 address, it talks to its peers in IPv6, as all nodes of the cluster must.
+   */
   readonly listen?: string | null;
-  /** The UDP port, or 0 to let the operating system choose. By default, the node uses 7400 plus
-   *  its ID. If that port is taken, it picks a free one from 7401 to 7499 and keeps it. */
+  /**
+   * The UDP port, or 0 to let the operating system choose. By default, the node uses 7400 plus its
+   * ID. If that port is taken, it picks a free one from 7401 to 7499 and keeps it.
+   */
   readonly port?: number | null;
   /** If true, the node uses only the loopback interface, so other machines cannot reach it. */
   readonly loopbackOnly?: boolean;
-  /** If true, a node with `unauthenticatedKey` lets every machine read and write the data. By
-   *  default, a machine without a member may only append entries and ask for the status. */
+  /**
+   * If true, a node with `unauthenticatedKey` lets every machine read and write the data. By
+   * default, a machine without a member may only append entries and ask for the status.
+   */
   readonly insecure?: boolean;
   /** The maximum size of a datagram to another machine, in bytes. Default: 1,200. */
   readonly mtuBytes?: number | null;
-  /** The heartbeat interval and the election timeout, which must be the same on all nodes.
-   *  Default: `DEFAULT_TIMINGS`. */
+  /**
+   * The heartbeat interval and the election timeout, which must be the same on all nodes. Default:
+   * `DEFAULT_TIMINGS`.
+   */
   readonly timings?: RaftTimings;
   /** The UDP port for discovery. Default: 7400. */
   readonly multicastPort?: number;
-  /** Receives the node's events, such as elections and warnings. The node itself prints nothing.
-   *  While the program is blocked, the node keeps the latest 1,000 events for it. */
+  /**
+   * Receives the node's events, such as elections and warnings. The node itself prints nothing.
+   * While the program is blocked, the node keeps the latest 1,000 events for it.
+   */
   readonly onEvent?: NodeEventListener;
   /** Awaited at the start of a graceful shutdown, while the node still serves requests. */
   readonly beforeStop?: () => Promise<void>;

@@ -84,8 +84,10 @@ export interface SendAction {
   readonly round: number;
   /** The first index to send. The message starts with the record that contains this entry. */
   readonly fromIndex: LogIndex;
-  /** The size limit for the records in bytes, which can be 0 or less. The first record is sent even
-   *  if it is larger. */
+  /**
+   * The size limit for the records in bytes, which can be 0 or less. The first record is sent even
+   * if it is larger.
+   */
   readonly maxBytes: number;
   /** The leader's commit index, to be sent as `leaderCommit`. */
   readonly commitIndex: LogIndex;

@@ -185,8 +185,10 @@ export interface LeaderState {
   proposedBytes: number;
   /** The time at which the commit index last advanced. */
   lastCommitMs: MonotonicMs;
-  /** The entry whose time to commit is being measured, for the election timeout and to detect
-   *  stalled commits. Null if all entries are committed. */
+  /**
+   * The entry whose time to commit is being measured, for the election timeout and to detect
+   * stalled commits. Null if all entries are committed.
+   */
   commitSample: { readonly index: LogIndex; readonly startedMs: MonotonicMs } | null;
   transfer: LeadershipTransfer | null;
   /**

@@ -1,5 +1,7 @@
-/** `raft backup` on file systems that refuse operations, as SMB, NFS, sshfs and exFAT do. strace
- *  injects the errors. */
+/**
+ * `raft backup` on file systems that refuse operations, as SMB, NFS, sshfs and exFAT do. strace
+ * injects the errors.
+ */
 import { chmodSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";

@@ -1,5 +1,6 @@
-/** Size limits, names that are easy to confuse and the start of a trimmed log, on a real
- *  cluster. */
+/**
+ * Size limits, names that are easy to confuse and the start of a trimmed log, on a real cluster.
+ */
 import { describe, expect, it } from "vitest";
 import {
   MAX_ENTRIES_PER_RECORD,

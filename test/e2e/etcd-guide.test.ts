@@ -1,5 +1,6 @@
-/** Runs the commands and programs of `raft help kv` and `raft help etcd` as the guides print
- *  them. */
+/**
+ * Runs the commands and programs of `raft help kv` and `raft help etcd` as the guides print them.
+ */
 
 import { spawnSync } from "node:child_process";
 import { symlinkSync } from "node:fs";

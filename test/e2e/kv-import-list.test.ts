@@ -1,5 +1,6 @@
-/** Gives `raft kv import` the lists of raft, Consul and etcd, as printed and as people edit
- *  them. */
+/**
+ * Gives `raft kv import` the lists of raft, Consul and etcd, as printed and as people edit them.
+ */
 
 import { readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
-/** Runs the search of `raft test` on two correct solutions as real processes, and on an RPC
- *  caller. */
+/**
+ * Runs the search of `raft test` on two correct solutions as real processes, and on an RPC caller.
+ */
 
 import { describe, expect, it } from "vitest";
 import { formatStory, tellStory } from "../../src/teaching/tester/story.ts";

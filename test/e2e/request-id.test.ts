@@ -1,5 +1,6 @@
-/** Tests that a retry with a chosen request ID appends nothing after the session table
- *  overflows. */
+/**
+ * Tests that a retry with a chosen request ID appends nothing after the session table overflows.
+ */
 import { describe, expect, it } from "vitest";
 import { MAX_SESSIONS } from "../../src/storage/state/session-table.ts";
 import { parseLog } from "../support/e2e/assertions.ts";

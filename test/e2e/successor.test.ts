@@ -1,5 +1,7 @@
-/** A cluster that was restored or recovered by mistake: how the commands prevent that, what they
- *  report, and whether their advice works. */
+/**
+ * A cluster that was restored or recovered by mistake: how the commands prevent that, what they
+ * report, and whether their advice works.
+ */
 import { cpSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

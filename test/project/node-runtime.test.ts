@@ -1,5 +1,6 @@
-/** Checks that the tests which start `node` get Node.js, although the tests themselves run on
- *  Bun. */
+/**
+ * Checks that the tests which start `node` get Node.js, although the tests themselves run on Bun.
+ */
 
 import { execFileSync } from "node:child_process";
 import { describe, expect, it } from "vitest";

@@ -1,5 +1,6 @@
-/** Pins the datagrams of one call of etcd's API, which src/network/transport/TRAFFIC.md
- *  explains. */
+/**
+ * Pins the datagrams of one call of etcd's API, which src/network/transport/TRAFFIC.md explains.
+ */
 
 import { describe, expect, it } from "vitest";
 import { DEFAULT_CALL } from "../../src/kv/etcd/server/failures.ts";

@@ -1,5 +1,6 @@
-/** Pins the datagrams of one call of `client.kv`, which src/network/transport/TRAFFIC.md
- *  explains. */
+/**
+ * Pins the datagrams of one call of `client.kv`, which src/network/transport/TRAFFIC.md explains.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { KvClient } from "../../src/client/kv/types.ts";

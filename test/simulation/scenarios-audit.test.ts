@@ -1,5 +1,7 @@
-/** The events with which a simulated cluster reports administrative requests, automatic trims and
- *  the loss of its quorum. */
+/**
+ * The events with which a simulated cluster reports administrative requests, automatic trims and
+ * the loss of its quorum.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { NodeEvent } from "../../src/node/events.ts";

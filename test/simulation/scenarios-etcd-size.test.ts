@@ -1,5 +1,6 @@
-/** Tests what a large store costs: the log that a server writes and reads, and no client's
- *  lease. */
+/**
+ * Tests what a large store costs: the log that a server writes and reads, and no client's lease.
+ */
 
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { StoreRunner } from "../../src/kv/runner.ts";

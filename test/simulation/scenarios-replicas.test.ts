@@ -1,5 +1,6 @@
-/** Tests the proposals, reads and life cycle of a state machine's replicas, on a simulated
- *  cluster. */
+/**
+ * Tests the proposals, reads and life cycle of a state machine's replicas, on a simulated cluster.
+ */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftError } from "../../src/client/errors.ts";
@@ -24,8 +25,9 @@ function lastIndex(): number {
   return fixture.scenario.replica(fixture.scenario.leader()!.id).log.lastIndex;
 }
 
-/** Drops or restores the datagrams from the nodes to `host`, but not those in the other
- *  direction. */
+/**
+ * Drops or restores the datagrams from the nodes to `host`, but not those in the other direction.
+ */
 function setResponses(host: string, change: "cut" | "heal"): void {
   const { machines, network } = fixture.scenario.cluster;
   for (const machine of machines.values()) network[change](machine.host, host);
@@ -205,8 +207,9 @@ describe("an idle replica", () => {
 
 describe("a replica whose apply function fails", () => {
   const cause = new Error("unknown command");
-  /** An older version of the journal, which fails halfway through a command that it does not
-   *  know. */
+  /**
+   * An older version of the journal, which fails halfway through a command that it does not know.
+   */
   const OLD: StateMachine<Journal, string, number> = {
     ...JOURNAL,
     apply({ lines }, line) {

@@ -1,5 +1,7 @@
-/** Names that must all be distinct, but that case folding, trimming, Unicode normalization or a
- *  plain object used as a map would confuse. Each is a valid lock name. */
+/**
+ * Names that must all be distinct, but that case folding, trimming, Unicode normalization or a
+ * plain object used as a map would confuse. Each is a valid lock name.
+ */
 export const SIMILAR_NAMES: readonly string[] = [
   "vip",
   "VIP",

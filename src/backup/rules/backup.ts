@@ -289,8 +289,10 @@ async function leaderReport(client: RaftClient): Promise<NodeReport | undefined>
   return reports.find(({ id }) => id === leader);
 }
 
-/** Compares the backup's last entry with the cluster's, because two clusters that were restored
- *  from the same backup have different entries at the same indexes. */
+/**
+ * Compares the backup's last entry with the cluster's, because two clusters that were restored from
+ * the same backup have different entries at the same indexes.
+ */
 async function hasSameLastEntry(
   writer: BackupWriter,
   pages: AsyncIterable<RecordsResponse>,

@@ -13,8 +13,9 @@ const MAX_DISK_BYTES = 2 ** 50;
 /** The number of dangling symbolic links after which a path counts as a loop. */
 const MAX_DANGLING_LINKS = 40;
 
-/** Resolves the symbolic links in an absolute path, even if the path or a link's target is
- *  missing. */
+/**
+ * Resolves the symbolic links in an absolute path, even if the path or a link's target is missing.
+ */
 export function resolveLinks(path: string, linksLeft = MAX_DANGLING_LINKS): string {
   const existing = nearestExistingPath(path);
   const parent = orNull(() => fs.realpathSync(existing)) ?? existing;

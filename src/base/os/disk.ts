@@ -159,8 +159,10 @@ export class CorruptionError extends Error {
   }
 }
 
-/** Reports intact data that this version of raft cannot read. It extends `CorruptionError` because
- *  it ends the same operations, but the data must not be repaired or reported as corrupt. */
+/**
+ * Reports intact data that this version of raft cannot read. It extends `CorruptionError` because
+ * it ends the same operations, but the data must not be repaired or reported as corrupt.
+ */
 export class UnsupportedFormatError extends CorruptionError {}
 
 /** Removes the system call and path from a message such as "EACCES: denied, open '/data/lock'". */

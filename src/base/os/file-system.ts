@@ -294,8 +294,10 @@ export function isNetworkDisk(directory: string): boolean {
   return orNull(() => NETWORK_FILE_SYSTEM_TYPES.has(fs.statfsSync(directory).type >>> 0)) ?? false;
 }
 
-/** Returns a string that is equal for two paths if they lead to the same file or directory, or null
- *  if the path cannot be examined. Follows symbolic links. */
+/**
+ * Returns a string that is equal for two paths if they lead to the same file or directory, or null
+ * if the path cannot be examined. Follows symbolic links.
+ */
 export function fileIdentity(path: string): string | null {
   const stat = orNull(() => fs.statSync(path, { bigint: true }));
   return stat === null ? null : `${stat.dev}:${stat.ino}`;

@@ -26,8 +26,10 @@ export type FlagDefinition = ArgDef & {
     | {
         readonly type: "string";
         readonly valueHint: string;
-        /** The default as the help shows it, or a text that starts with "required". This is not
-         *  citty's `default`, which would take precedence over the environment variable. */
+        /**
+         * The default as the help shows it, or a text that starts with "required". This is not
+         * citty's `default`, which would take precedence over the environment variable.
+         */
         readonly defaultText: string;
         /** The values that the shell completion offers, if there are only a few. */
         readonly valueChoices?: readonly string[];

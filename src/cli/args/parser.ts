@@ -40,8 +40,10 @@ export interface OptionInspection {
   readonly hasUnknownOption: boolean;
 }
 
-/** A prefix that keeps citty from reading an argument as an option. No real argument contains it,
- *  because the operating system ends arguments with this character. */
+/**
+ * A prefix that keeps citty from reading an argument as an option. No real argument contains it,
+ * because the operating system ends arguments with this character.
+ */
 const LITERAL_PREFIX = "\0";
 const NEGATIVE_NUMBER = /^-\.?\d/;
 /** Matches the dashes and the minus sign with which word processors replace hyphens. */

@@ -62,8 +62,10 @@ async function announceDeletion(
   );
 }
 
-/** Returns the first user entry at or after `from`, or null if there is none. A corrupt entry is
- *  not an error, because trimming is the remedy if no member has an intact copy. */
+/**
+ * Returns the first user entry at or after `from`, or null if there is none. A corrupt entry is not
+ * an error, because trimming is the remedy if no member has an intact copy.
+ */
 export function readFirstEntryFrom(
   client: Pick<RaftClient, "log">,
   from: LogIndex,
@@ -71,8 +73,10 @@ export function readFirstEntryFrom(
   return readFirstEntry(client, { from }, from);
 }
 
-/** Returns the first user entry of a range, or null if it has none. If the range is corrupt,
- *  returns `fallbackIndex` without a time. */
+/**
+ * Returns the first user entry of a range, or null if it has none. If the range is corrupt, returns
+ * `fallbackIndex` without a time.
+ */
 async function readFirstEntry(
   client: Pick<RaftClient, "log">,
   range: LogOptions,
@@ -88,8 +92,10 @@ async function readFirstEntry(
   }
 }
 
-/** Describes the retained log after a successful change. A failed read must not fail the command,
- *  because its error would say that nothing was changed. */
+/**
+ * Describes the retained log after a successful change. A failed read must not fail the command,
+ * because its error would say that nothing was changed.
+ */
 export async function formatAfterChange(
   client: Pick<RaftClient, "log">,
   log: RetainedLog,

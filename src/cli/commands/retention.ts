@@ -133,8 +133,9 @@ interface Postponed {
   readonly hasUserEntries: boolean;
 }
 
-/** Returns null unless a snapshot may keep a new policy from trimming beyond `firstIndex` for
- *  now. */
+/**
+ * Returns null unless a snapshot may keep a new policy from trimming beyond `firstIndex` for now.
+ */
 async function findPostponed(
   client: Pick<RaftClient, "log" | "kv">,
   { store, bytes: logBytes }: RetentionInfo,

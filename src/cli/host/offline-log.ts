@@ -79,8 +79,10 @@ export function openOfflineLog(
   return { log, directory };
 }
 
-/** Runs `read`, and turns corruption into a CommandError (exit code 7) that names the file and the
- *  offset. `nextStep` is a sentence to add to that error. */
+/**
+ * Runs `read`, and turns corruption into a CommandError (exit code 7) that names the file and the
+ * offset. `nextStep` is a sentence to add to that error.
+ */
 export function withCorruptionReport<T>(directory: string, read: () => T, nextStep?: string): T {
   try {
     return read();

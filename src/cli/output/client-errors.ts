@@ -1,5 +1,7 @@
-/** Formats the errors of the client library for the command line. This file adds the commands
- *  that fit each error's code and details. */
+/**
+ * Formats the errors of the client library for the command line. This file adds the commands that
+ * fit each error's code and details.
+ */
 
 import { RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";

@@ -16,9 +16,11 @@ import { formatRevocationChange } from "./revocations.ts";
 /** The maximum number of terminal columns of an entry's text that `raft send` repeats. */
 const MAX_ECHO_COLUMNS = 40;
 
-/** Formats one line per entry, as JSON or as "42  term 2, committed in 1.4ms, stored on nodes 1 and
- *  3". If there are several `entries`, each line ends with its entry, so that the user notices
- *  missing shell quotes. */
+/**
+ * Formats one line per entry, as JSON or as "42  term 2, committed in 1.4ms, stored on nodes 1 and
+ * 3". If there are several `entries`, each line ends with its entry, so that the user notices
+ * missing shell quotes.
+ */
 export function formatAppendResult(
   result: AppendResult,
   asJson: boolean,
@@ -67,8 +69,9 @@ export function formatEntryLine(entry: LogEntry): string {
   return `${entry.index}  ${formatEntryBody(entry)}`;
 }
 
-/** Formats one line of `raft log --verbose`, such as "42  term 2  2026-11-14T14:05:02.318Z
- *  hello". */
+/**
+ * Formats one line of `raft log --verbose`, such as "42  term 2  2026-11-14T14:05:02.318Z hello".
+ */
 export function formatVerboseEntryLine(entry: LogEntry): string {
   const { index, term, timeMs } = entry;
   return `${index}  term ${term}  ${formatTimestamp(timeMs)}  ${formatEntryBody(entry)}`;

@@ -1,5 +1,7 @@
-/** The name and level of everything that a node or its servers log. Operators filter and alert
- *  on these names, so never rename one. src/docs/logging.md lists them with their meanings. */
+/**
+ * The name and level of everything that a node or its servers log. Operators filter and alert on
+ * these names, so never rename one. src/docs/logging.md lists them with their meanings.
+ */
 
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 

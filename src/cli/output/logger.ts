@@ -71,8 +71,10 @@ export interface LoggerOptions extends LogSettings {
 /** The names of the options that configure the log. */
 export type LogOption = "log-level" | "log-format" | "verbose";
 
-/** Reads `--log-level`, `--log-format` and `--verbose`. Adds invalid values to the reader's
- *  problems. */
+/**
+ * Reads `--log-level`, `--log-format` and `--verbose`. Adds invalid values to the reader's
+ * problems.
+ */
 export function readLogSettings(reader: ArgumentReader<LogOption>): LogSettings {
   const level = reader.read("log-level", parseChoice(LOG_LEVELS), "info" as const);
   const format = reader.read("log-format", parseChoice(LOG_FORMATS), "text" as const);
@@ -115,8 +117,10 @@ export function openLogger(options: LoggerOptions, context: CommandContext): Log
   return log;
 }
 
-/** Prevents a blocked output from stalling this process. Lines that do not fit the buffer are
- *  dropped, and a line in the logger's format reports their number at any log level. */
+/**
+ * Prevents a blocked output from stalling this process. Lines that do not fit the buffer are
+ * dropped, and a line in the logger's format reports their number at any log level.
+ */
 export function dropLinesIfBlocked(options: LoggerOptions, context: CommandContext): void {
   const format = chooseFormat(options, context);
   const event = "process.lines_dropped";
@@ -133,8 +137,10 @@ export function dropLinesIfBlocked(options: LoggerOptions, context: CommandConte
 /** The latest time that a log line can have, which is the end of the year 9999. */
 const MAX_TIME_MS = Date.UTC(10_000, 0);
 
-/** Parses a line from the standard error of a child process. A line that the child's logger did not
- *  write, such as a crash report of the runtime, becomes a `process.output` event. */
+/**
+ * Parses a line from the standard error of a child process. A line that the child's logger did not
+ * write, such as a crash report of the runtime, becomes a `process.output` event.
+ */
 export function parseChildLine(line: string): LogMessage {
   try {
     const {

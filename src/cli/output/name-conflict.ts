@@ -1,5 +1,7 @@
-/** Compares running clusters that have the same name, and explains how to keep only one of them.
- *  Performs no I/O. */
+/**
+ * Compares running clusters that have the same name, and explains how to keep only one of them.
+ * Performs no I/O.
+ */
 
 import type { ClusterId, BootstrapRecord, LogIndex, NodeId } from "../../base/types.ts";
 import { isSuperseded as isNodeSuperseded } from "../../client/binding.ts";

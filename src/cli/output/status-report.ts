@@ -116,8 +116,10 @@ function diagnoseInheritedBackup(
   return [{ type: "inherited backup", message }];
 }
 
-/** Marks the members whose data on this machine was recovered into another cluster. The other
- *  members know that only if they have seen the recovered node running. */
+/**
+ * Marks the members whose data on this machine was recovered into another cluster. The other
+ * members know that only if they have seen the recovered node running.
+ */
 function withLocalSuccessors(
   status: ClusterStatus,
   localNodes: readonly LocalNode[],

@@ -201,8 +201,10 @@ function formatOrDash(value: number | null, text: (value: number) => string = St
   return value === null ? "-" : text(value);
 }
 
-/** Formats the health of the cluster in a line that starts with a stable word, and the details in
- *  further lines. */
+/**
+ * Formats the health of the cluster in a line that starts with a stable word, and the details in
+ * further lines.
+ */
 export function formatSummary(status: ClusterStatus): readonly string[] {
   const health = healthOf(status);
   const cluster = `cluster "${status.cluster}"`;

@@ -127,8 +127,9 @@ export function openTerminal(onFailure: (failure: OutputFailure) => void): Termi
   };
 }
 
-/** Prints one path per line. The paths are escaped only on a terminal, because scripts open
- *  them. */
+/**
+ * Prints one path per line. The paths are escaped only on a terminal, because scripts open them.
+ */
 export function printPaths(terminal: Terminal, paths: readonly string[]): Promise<void> {
   return terminal.writeOutput(`${paths.join("\n")}\n`, { isVerbatim: !terminal.stdoutIsTerminal });
 }

@@ -213,8 +213,10 @@ function checkClusterSize({ nodes }: UpSettings): void {
   }
 }
 
-/** Returns a logger that omits a message which another node has just logged. Every node reports the
- *  bootstrap and the leader, and a person needs to read that only once. */
+/**
+ * Returns a logger that omits a message which another node has just logged. Every node reports the
+ * bootstrap and the leader, and a person needs to read that only once.
+ */
 export function withoutDuplicates(log: Logger, clock: Pick<Clock, "monotonicMs">): Logger {
   const logged = new Map<string, { readonly node: unknown; readonly atMs: number }>();
   return (record) => {

@@ -1,5 +1,7 @@
-/** `raft up --print-systemd-unit`: prints a systemd unit on stdout and the commands that install it
- *  on stderr. */
+/**
+ * `raft up --print-systemd-unit`: prints a systemd unit on stdout and the commands that install it
+ * on stderr.
+ */
 
 import { dirname, join } from "node:path/posix";
 import { hasControlCharacter, shellQuote } from "../../base/text.ts";
@@ -184,8 +186,10 @@ function chooseDataDirectory(
   return directory;
 }
 
-/** Rejects a directory that holds anything but this node's data, because the installation gives
- *  the directory and its contents to the service's user. */
+/**
+ * Rejects a directory that holds anything but this node's data, because the installation gives the
+ * directory and its contents to the service's user.
+ */
 function checkContents(directory: string, { id, key }: NodeSettings): void {
   const owner = readLocalIdentity(directory);
   if (owner?.id === id && owner.cluster === key.cluster) return;

@@ -46,8 +46,9 @@ export function releaseLock(
   });
 }
 
-/** Calls `use` with the holder's key, which has a lease. Returns null if the token has no such
- *  key. */
+/**
+ * Calls `use` with the holder's key, which has a lease. Returns null if the token has no such key.
+ */
 async function withHolder(
   kv: LeaseClient,
   { name, token }: HeldLock,

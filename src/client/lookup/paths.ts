@@ -20,12 +20,16 @@ export interface HostEnvironment {
    * example without both HOME and a passwd entry.
    */
   readonly homeDirectory: (user?: string) => string;
-  /** The first directory to search for `raft.key` and `raft.env`, or null. For a command, it is the
-   *  directory of the compiled executable. */
+  /**
+   * The first directory to search for `raft.key` and `raft.env`, or null. For a command, it is the
+   * directory of the compiled executable.
+   */
   readonly executableDirectory: string | null;
   readonly workingDirectory: string;
-  /** The directory below which /etc/raft and /var/lib/raft are searched for installed services.
-   *  If it is undefined, none are searched for. */
+  /**
+   * The directory below which /etc/raft and /var/lib/raft are searched for installed services. If
+   * it is undefined, none are searched for.
+   */
   readonly serviceRoot?: string | undefined;
 }
 
@@ -66,8 +70,10 @@ export function serviceConfigDirectory(machine: HostEnvironment, cluster = ""): 
   return posix.join(machine.serviceRoot ?? "/", "etc/raft", cluster);
 }
 
-/** Returns the directory for the current user's data of all clusters, such as ~/.local/state/raft,
- *  or null if the user has no home directory. */
+/**
+ * Returns the directory for the current user's data of all clusters, such as ~/.local/state/raft,
+ * or null if the user has no home directory.
+ */
 export function findStateDirectory(machine: HostEnvironment): string | null {
   const { join } = platformPath(machine);
   if (machine.platform === "win32")

@@ -107,8 +107,9 @@ export function snapshotDeletedError(name: string): RaftError {
   return new RaftError("BUSY", summary, { advice: SAFE_TO_RETRY });
 }
 
-/** Returns the error for a snapshot that the store has compacted during every attempt to read
- *  it. */
+/**
+ * Returns the error for a snapshot that the store has compacted during every attempt to read it.
+ */
 export function snapshotCompactedError(name: string): RaftError {
   const summary = `cannot start ${formatReplica(name)}, because the key-value store discards its history faster than the snapshot can be read`;
   return new RaftError("BUSY", summary, { advice: SAFE_TO_RETRY });

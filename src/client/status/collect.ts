@@ -8,8 +8,9 @@ import type { RpcClient } from "../rpc.ts";
 import { isComplete, mergeStatus } from "./status.ts";
 import type { ClusterStatus } from "../types.ts";
 
-/** The time for which the client waits for the remaining nodes after the first report has
- *  arrived. */
+/**
+ * The time for which the client waits for the remaining nodes after the first report has arrived.
+ */
 const STATUS_GRACE_MS = 1_000;
 /**
  * If a node's status report has not arrived after this delay, the client asks another node to relay

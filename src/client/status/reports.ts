@@ -1,5 +1,7 @@
-/** Draws basic conclusions from the status reports of several nodes, such as which node is the
- *  leader. Performs no I/O. */
+/**
+ * Draws basic conclusions from the status reports of several nodes, such as which node is the
+ * leader. Performs no I/O.
+ */
 
 import type { Incarnation, MonotonicMs, NodeId, WallMs } from "../../base/types.ts";
 import type { PeerName } from "../../diagnostics/format.ts";

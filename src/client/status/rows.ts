@@ -122,8 +122,10 @@ function healthOf(
   };
 }
 
-/** Counts the committed entries after `index`. In a restored cluster only retained entries count,
- *  because index gaps before the start of the log may be unknown. */
+/**
+ * Counts the committed entries after `index`. In a restored cluster only retained entries count,
+ * because index gaps before the start of the log may be unknown.
+ */
 export function lagOf(
   { predecessor, firstIndex, commitIndex }: NodeReport,
   index: LogIndex,

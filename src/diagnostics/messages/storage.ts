@@ -52,8 +52,9 @@ export interface RetentionDelayedDiagnostic {
   readonly type: "retention delayed";
 }
 
-/** Reports that the store or a state machine keeps the log too large, for lack of a new
- *  snapshot. */
+/**
+ * Reports that the store or a state machine keeps the log too large, for lack of a new snapshot.
+ */
 export type RetentionBlockedDiagnostic =
   | { readonly type: "retention blocked"; readonly store: StoreRetention }
   | {

@@ -34,8 +34,9 @@ export function isPutLeaseOf(id: LeaseId, key: Uint8Array): boolean {
   return (id & ~KEPT_BIT) - BigInt.asUintN(RANDOM_BITS, id) === highBitsFor(key);
 }
 
-/** Reports whether the lease of a put is a kept one. For any other lease, the result is
- *  arbitrary. */
+/**
+ * Reports whether the lease of a put is a kept one. For any other lease, the result is arbitrary.
+ */
 export function isKeptLease(id: LeaseId): boolean {
   return (id & KEPT_BIT) !== 0n;
 }

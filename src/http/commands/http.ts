@@ -1,5 +1,7 @@
-/** `raft http PORT`: serves the HTTP API. `raft up --http` runs this command as a child
- *  process (see up/services.ts). */
+/**
+ * `raft http PORT`: serves the HTTP API. `raft up --http` runs this command as a child process (see
+ * up/services.ts).
+ */
 
 import {
   type Address,

@@ -239,8 +239,10 @@ function chooseNewKeyPath(
   return path;
 }
 
-/** Starts a key rotation: writes a new key and the previous one to the key file, and prints the
- *  remaining steps. A cluster without authentication gets its first key in the same way. */
+/**
+ * Starts a key rotation: writes a new key and the previous one to the key file, and prints the
+ * remaining steps. A cluster without authentication gets its first key in the same way.
+ */
 async function rotateKey(
   search: KeySearch,
   { machine, terminal, executable }: CommandContext,

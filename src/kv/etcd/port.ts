@@ -208,8 +208,9 @@ export class EtcdPort {
     this.#verifiable = await chooseVerifiableUrls(this.#endpoint, certificate, this.#machine);
   }
 
-  /** Updates the port until it is open or closed as it should be, or indefinitely if it is
-   *  shared. */
+  /**
+   * Updates the port until it is open or closed as it should be, or indefinitely if it is shared.
+   */
   async #run(): Promise<void> {
     const { clock, sharing } = this.#options;
     const { signal } = this.#closing;

@@ -64,8 +64,9 @@ export interface NativeQueriesDependencies {
   readonly onProgress?: (() => void) | undefined;
 }
 
-/** Serves batches of queries. Throughout this class, null tells the client to ask another
- *  server. */
+/**
+ * Serves batches of queries. Throughout this class, null tells the client to ask another server.
+ */
 export class NativeQueries {
   readonly #deps: NativeQueriesDependencies;
 

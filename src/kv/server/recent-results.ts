@@ -198,8 +198,9 @@ export function toRecentResult(result: StoreResult): RecentResult {
   };
 }
 
-/** The number of keys that an operation has read, written or deleted, and the keys that it
- *  returns. */
+/**
+ * The number of keys that an operation has read, written or deleted, and the keys that it returns.
+ */
 interface OperationResult {
   readonly count: number;
   readonly kvs: readonly KeyValue[];

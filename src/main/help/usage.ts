@@ -1,5 +1,7 @@
-/** Formats the help texts from the declarations that the parser uses, so that the help cannot
- *  name a command or option that does not exist. Performs no I/O. */
+/**
+ * Formats the help texts from the declarations that the parser uses, so that the help cannot name a
+ * command or option that does not exist. Performs no I/O.
+ */
 
 import { OFFLOAD_VARIABLE } from "../../base/os/host.ts";
 import { ENV_FILE_VARIABLE, variableOf } from "../../client/lookup/variables.ts";
@@ -313,8 +315,10 @@ function formatExitCodes(codes: readonly ExitCode[]): readonly string[] {
   return sorted.flatMap((code) => formatBeside(String(code).padStart(3), EXIT_MEANINGS[code]));
 }
 
-/** Formats two columns, of which the first is at least `minWidth` wide and the second wraps. If the
- *  first column would be too wide, each text goes below its item instead. */
+/**
+ * Formats two columns, of which the first is at least `minWidth` wide and the second wraps. If the
+ * first column would be too wide, each text goes below its item instead.
+ */
 function formatTwoColumns(lines: readonly Pair[], minWidth = 0): readonly string[] {
   const width = Math.max(minWidth, ...lines.map(([first]) => first.length));
   return lines.flatMap(([first, second]) =>

@@ -98,8 +98,9 @@ export function isSameKey(a: ClusterKey | null, b: ClusterKey | null): boolean {
   return isSameRole && hasSameSecret(a, b) && isSameKey(a.previous, b.previous);
 }
 
-/** Reports whether a key is a secret, unlike the one that anyone can derive from the cluster
- *  name. */
+/**
+ * Reports whether a key is a secret, unlike the one that anyone can derive from the cluster name.
+ */
 export function isSecretKey(key: ClusterKey): boolean {
   return key.auth === "key" || key.previous !== null;
 }

@@ -108,8 +108,10 @@ export interface UdpSocket {
   readonly address: Address;
   /** The receive buffer size that the kernel granted. */
   readonly receiveBufferBytes: number;
-  /** Returns the number of received datagrams that were dropped because the process could not keep
-   *  up. A simulated socket has no such queue. */
+  /**
+   * Returns the number of received datagrams that were dropped because the process could not keep
+   * up. A simulated socket has no such queue.
+   */
   readonly queueDrops?: () => number;
   /**
    * Sends a datagram. The socket takes ownership of the buffer, so the caller must not use it

@@ -244,8 +244,9 @@ export class BootstrapState {
     return this.#laterMembers.size > 0 && !isBlocked;
   }
 
-  /** The last hellos of the members that keep this node from bootstrapping, but have
-   *  disconnected. */
+  /**
+   * The last hellos of the members that keep this node from bootstrapping, but have disconnected.
+   */
   get disconnectedMembers(): readonly NodeHello[] {
     if (!this.isDeclining || isJoinOnly(this)) return [];
     return [...this.#laterMembers.values()].filter(({ id }) => this.hellosFrom(id).length === 0);

@@ -37,8 +37,9 @@ export function cleaningLimitBytes({ log, diskQuorum }: Dependencies): number | 
   return defaultLimitBytes(log, diskQuorum.availableBytes());
 }
 
-/** Returns the size of the user entries in the copies, and in the closed segments from `from`
- *  on. */
+/**
+ * Returns the size of the user entries in the copies, and in the closed segments from `from` on.
+ */
 export function userBytesOf({ closedSegments, copiedBytes }: DiskLog, from: LogIndex = 1): number {
   return closedSegments
     .filter(({ lastIndex }) => lastIndex >= from)

@@ -73,8 +73,9 @@ export class LogCleaner {
     return this.#running !== null;
   }
 
-  /** Whether a cleaning is advancing, or has ended so recently that the disk may still look
-   *  full. */
+  /**
+   * Whether a cleaning is advancing, or has ended so recently that the disk may still look full.
+   */
   get isFreeingSpace(): boolean {
     return this.#deps.clock.monotonicMs() - this.#progressMs < PROGRESS_TIMEOUT_MS;
   }

@@ -42,8 +42,9 @@ export class QueuedAppends {
     this.#tracked.set(append.prevLogIndex, { append, untilMs: -Infinity });
   }
 
-  /** Returns the message that makes it needless to send the entries from `fromIndex` on, or
-   *  null. */
+  /**
+   * Returns the message that makes it needless to send the entries from `fromIndex` on, or null.
+   */
   find(term: Term, fromIndex: LogIndex, nowMs: MonotonicMs): QueuedAppend | null {
     const tracked = this.#tracked.get(fromIndex - 1);
     if (tracked?.append.term !== term) return null;

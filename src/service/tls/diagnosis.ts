@@ -47,8 +47,10 @@ const CHAIN_REASONS: ReadonlySet<RejectionReason> = new Set([
 /** The cause of a failed handshake. */
 export interface TlsDiagnosis {
   readonly reason: RejectionReason;
-  /** The words for the certificate with the defect, or for the reason "other" the runtime's error.
-   *  Undefined if the runtime has not kept the client's certificate. */
+  /**
+   * The words for the certificate with the defect, or for the reason "other" the runtime's error.
+   * Undefined if the runtime has not kept the client's certificate.
+   */
   readonly detail?: string;
 }
 

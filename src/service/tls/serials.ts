@@ -35,8 +35,9 @@ export function createSerial(entropy: Entropy, lifetimeMs: number | null = null)
   return start + hash(start, CHECK_DIGITS);
 }
 
-/** Returns the time from a certificate's issue to its expiry, or null if it does not reveal
- *  that. */
+/**
+ * Returns the time from a certificate's issue to its expiry, or null if it does not reveal that.
+ */
 export function lifetimeOf(certificate: X509Certificate): number | null {
   const { serialNumber, validFromDate, validToDate } = certificate;
   if (validFromDate.getTime() > 0) return validToDate.getTime() - validFromDate.getTime();

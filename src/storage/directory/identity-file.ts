@@ -34,8 +34,9 @@ import { IDENTITY_FILE } from "./files.ts";
 /** The maximum size of the identity file. */
 export const MAX_IDENTITY_BYTES = 262_144;
 
-/** The number of contact times in the identity. It leaves room for members that have been
- *  removed. */
+/**
+ * The number of contact times in the identity. It leaves room for members that have been removed.
+ */
 export const MAX_CONTACTS = 2 * MAX_MEMBERS;
 
 /**

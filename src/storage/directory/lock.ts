@@ -35,8 +35,10 @@ import {
 /** The lock file stays empty, except that SQLite writes one byte to it on a FAT disk of macOS. */
 const MAX_LOCK_FILE_BYTES = 1;
 
-/** The locks that this process holds, each with the `fileIdentity` of its file. The reference also
- *  keeps the garbage collector from closing the database, which would release the lock. */
+/**
+ * The locks that this process holds, each with the `fileIdentity` of its file. The reference also
+ * keeps the garbage collector from closing the database, which would release the lock.
+ */
 const heldLocks = new Map<Database, string | null>();
 /**
  * How long one attempt to lock the directory waits. Commands that check for a running node hold a
@@ -260,8 +262,10 @@ function readHolder(directory: string): LockHolder | null {
   return holder === null ? null : { ...holder, pid: localPid(directory, holder) };
 }
 
-/** Returns the PID by which this process can address the holder, or null if there is none. On Linux
- *  the stored PID is never used, because it may name an unrelated process in this PID namespace. */
+/**
+ * Returns the PID by which this process can address the holder, or null if there is none. On Linux
+ * the stored PID is never used, because it may name an unrelated process in this PID namespace.
+ */
 function localPid(directory: string, stored: LockHolder): number | null {
   // Some network file systems report the PID of a process on another machine.
   if (stored.machineBootId !== null && stored.machineBootId !== machineBootId()) return null;

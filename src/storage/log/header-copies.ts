@@ -64,8 +64,10 @@ export function maybeRestoreHeader(disk: Disk, segment: SegmentFile): boolean {
   return !segment.isHeaderIntact() && restoreHeader(disk, segment) !== null;
 }
 
-/** Reports whether a segment's header differs from an intact copy, from which the node will repair
- *  it. Changes nothing. */
+/**
+ * Reports whether a segment's header differs from an intact copy, from which the node will repair
+ * it. Changes nothing.
+ */
 export function isHeaderRepairable(
   { disk, logId, incarnation }: Pick<DiskLogOptions, "disk" | "logId" | "incarnation">,
   segmentNumber: number,

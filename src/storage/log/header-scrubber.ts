@@ -86,8 +86,10 @@ export class HeaderScrubber {
       this.#catchDiskError(segment, () => maybeWriteHeaderCopy(this.#options, segment, header));
   }
 
-  /** Returns the verified header of a segment, after repairing it if necessary. Returns null if it
-   *  cannot be repaired or the disk has failed. */
+  /**
+   * Returns the verified header of a segment, after repairing it if necessary. Returns null if it
+   * cannot be repaired or the disk has failed.
+   */
   read(segment: SegmentFile): Uint8Array | null {
     return this.#catchDiskError(segment, () => {
       let header: Uint8Array | null = segment.readHeaderBytes();

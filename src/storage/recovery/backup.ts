@@ -394,8 +394,10 @@ export class BackupWriter {
   }
 }
 
-/** Reports whether the given cluster wrote the first segment of a backup. That segment's header
- *  records the initial members of the cluster, whose incarnations are unique. */
+/**
+ * Reports whether the given cluster wrote the first segment of a backup. That segment's header
+ * records the initial members of the cluster, whose incarnations are unique.
+ */
 function wasStartedBy(disk: Disk, { initialMembers }: BootstrapRecord): boolean {
   const file = disk.open(listSegmentNames(disk)[0]!, false);
   const header = readSegmentHeader(file, true);

@@ -40,8 +40,9 @@ const MAX_LINK_LENGTH = 100_000;
 const NO_SWITCHES = "all-rules";
 const FINGERPRINT_DIGITS = 8;
 const COPY_ADVICE = "Check that you have copied the whole link.";
-/** A character that can surround a link in a sentence or in a command, but cannot begin or end
- *  it. */
+/**
+ * A character that can surround a link in a sentence or in a command, but cannot begin or end it.
+ */
 const PUNCTUATION = String.raw`[[\p{P}\s<>\x60]--[_%\-]]`;
 const SURROUNDING_PUNCTUATION = new RegExp(
   `^${PUNCTUATION}+|(?<!${PUNCTUATION})${PUNCTUATION}+$`,

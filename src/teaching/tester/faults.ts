@@ -33,8 +33,9 @@ const HELD_HEARTBEATS = 5;
  */
 export type Scope = "heartbeats" | "commands" | "all";
 
-/** Takes a run through elections, commands and faults. The same `random` repeats the same
- *  events. */
+/**
+ * Takes a run through elections, commands and faults. The same `random` repeats the same events.
+ */
 export async function injectFaults(
   run: TestRun,
   random: Random,
@@ -187,8 +188,9 @@ class FaultScript {
     }
   }
 
-  /** Makes all nodes of the group but `candidate` give up their leader, and loses their
-   *  requests. */
+  /**
+   * Makes all nodes of the group but `candidate` give up their leader, and loses their requests.
+   */
   async #silenceLeader(candidate: NodeId): Promise<void> {
     const run = this.#run;
     for (const node of this.#group) {

@@ -164,8 +164,9 @@ function labelOf({ standard, message }: Envelope): string {
   }
 }
 
-/** Lists the entries. If Log Matching is violated, an index and a term can have several
- *  commands. */
+/**
+ * Lists the entries. If Log Matching is violated, an index and a term can have several commands.
+ */
 function labelsOf({ steps }: Story): EntryLabel[] {
   const commands = new Map<string, { index: number; term: Term; texts: Set<string> }>();
   for (const { disk } of steps.flatMap(({ step }) => step.cluster))

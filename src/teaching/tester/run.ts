@@ -17,8 +17,9 @@ import {
 } from "./protocol.ts";
 import type { Blame, Envelope, RunStep } from "./step.ts";
 
-/** The fields that do not turn a RequestVote into another message, besides those of the
- *  protocol. */
+/**
+ * The fields that do not turn a RequestVote into another message, besides those of the protocol.
+ */
 const NEUTRAL_FIELDS = ["to", "type", "from", "candidateId"];
 
 /** The state of a node before its first answer. */

@@ -56,8 +56,9 @@ export function explainFlood(steps: readonly RunStep[]): ProgramError & { readon
   };
 }
 
-/** Follows the last election of the node with the best log, which no voter has a reason to
- *  refuse. */
+/**
+ * Follows the last election of the node with the best log, which no voter has a reason to refuse.
+ */
 function blameElection(
   run: TestRun,
   connected: readonly NodeId[],

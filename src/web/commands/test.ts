@@ -1,5 +1,7 @@
-/** `raft test` searches for bugs in a Raft that the user has written. src/teaching/tester does the
- *  work. */
+/**
+ * `raft test` searches for bugs in a Raft that the user has written. src/teaching/tester does the
+ * work.
+ */
 
 import { formatList } from "../../base/lists.ts";
 import type { Parsed } from "../../base/parse.ts";

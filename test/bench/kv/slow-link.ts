@@ -1,5 +1,6 @@
-/** Measures puts through etcd's API while each member can send only 10 Mbit/s, beside a real
- *  etcd. */
+/**
+ * Measures puts through etcd's API while each member can send only 10 Mbit/s, beside a real etcd.
+ */
 import { randomBytes } from "node:crypto";
 import { until } from "../../support/e2e/wait.ts";
 import { GrpcClient } from "../../support/etcd/grpc-client.ts";

@@ -60,8 +60,9 @@ export async function pressKeyOf(page: Page, name: string): Promise<void> {
   else await page.keyboard.press(key);
 }
 
-/** Opens the inspector of node `id` with the keyboard, and presses the key of one of its
- *  buttons. */
+/**
+ * Opens the inspector of node `id` with the keyboard, and presses the key of one of its buttons.
+ */
 export async function actOnNode(page: Page, id: NodeId, button: string): Promise<void> {
   await page.keyboard.press(String(id));
   await waitForRegion(page, "Inspector", `Node ${id}`);

@@ -260,8 +260,9 @@ export class InterceptedCluster extends FaultyCluster {
     return (await this.asOtherClient((client) => client.send(entries))).index;
   }
 
-  /** Opens `count` sessions, which by default evicts all others. `committed` omits their
-   *  entries. */
+  /**
+   * Opens `count` sessions, which by default evicts all others. `committed` omits their entries.
+   */
   async openSessions(count = MAX_SESSIONS): Promise<void> {
     await this.asOtherClient((client) =>
       Promise.all(Array.from({ length: count }, () => client.session().send(SESSION_FILLER))),

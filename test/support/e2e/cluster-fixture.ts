@@ -27,8 +27,10 @@ export async function startCluster(n: number, ...flags: string[]): Promise<Proce
   return fixture;
 }
 
-/** Waits until the output of a process matches `pattern`, which may span several lines. Returns the
- *  matched text. */
+/**
+ * Waits until the output of a process matches `pattern`, which may span several lines. Returns the
+ * matched text.
+ */
 export function waitForText(running: RunningProcess, pattern: RegExp): Promise<string> {
   const output = (): string => running.lines.join("\n");
   return until(

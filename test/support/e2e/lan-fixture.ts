@@ -402,8 +402,10 @@ export class LanHost extends ProcessFixture {
     ip(this.#namespace, "route add default via 10.0.2.2");
   }
 
-  /** Connects a second interface to an unrelated network, such as a guest Wi-Fi. Returns a function
-   *  that removes it. */
+  /**
+   * Connects a second interface to an unrelated network, such as a guest Wi-Fi. Returns a function
+   * that removes it.
+   */
   joinOtherNetwork(address: string): () => void {
     ip(this.#namespace, "link add wlan0 type veth peer name wlan1");
     ip(this.#namespace, `addr add ${address} dev wlan0`);

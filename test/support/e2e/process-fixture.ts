@@ -46,8 +46,9 @@ export function withoutLogPrefix(text: string): string {
 export interface CommandResult {
   /** The exit code, or null if a signal or the timeout ended the command. */
   code: number | null;
-  /** The output, without the notice of a lengthened timeout that a busy machine can always
-   *  cause. */
+  /**
+   * The output, without the notice of a lengthened timeout that a busy machine can always cause.
+   */
   stdout: string;
   stderr: string;
   timedOut: boolean;

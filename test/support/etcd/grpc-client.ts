@@ -87,8 +87,9 @@ DEFINITIONS.lookupType("StatusResponse")
 DEFINITIONS.resolveAll();
 DEFINITIONS.lookupType("StatusResponse").fields["downgradeInfo"]!.resolve();
 
-/** The definitions that `etcd3` lacks, as Debian's package `golang-etcd-server-dev` installs
- *  them. */
+/**
+ * The definitions that `etcd3` lacks, as Debian's package `golang-etcd-server-dev` installs them.
+ */
 const CONCURRENCY_FILES = ["v3lock", "v3election"].map(
   (name) => `/usr/share/gocode/src/go.etcd.io/etcd/etcdserver/api/${name}/${name}pb/${name}.proto`,
 );

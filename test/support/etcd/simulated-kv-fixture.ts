@@ -1,5 +1,6 @@
-/** Provides a simulated cluster whose nodes have store services, for scripted tests of
- *  `client.kv`. */
+/**
+ * Provides a simulated cluster whose nodes have store services, for scripted tests of `client.kv`.
+ */
 
 import { decode } from "../../../src/base/schema.ts";
 import type { NodeId } from "../../../src/base/types.ts";

@@ -50,8 +50,10 @@ export interface ModelNode extends NodeFields {
   readonly text: string;
   /** A number that identifies the node's state, for each permutation in `ID_PERMUTATIONS`. */
   readonly stateNumbers: readonly number[];
-  /** The cached results of `afterHello` (by hello) and `afterDisconnect` (by boot ID) and
-   *  `afterYes`. */
+  /**
+   * The cached results of `afterHello` (by hello) and `afterDisconnect` (by boot ID) and
+   * `afterYes`.
+   */
   readonly afterInput: Map<NodeHello | string, ModelNode>;
   /** The cached results of `withDelayedHello`. */
   readonly afterDelay: Map<NodeHello, ModelNode>;

@@ -36,8 +36,10 @@ export interface CertificateSpec {
 export interface Layout extends CertificateSpec {
   /** The CAs from the root downward. The default is one ordinary CA. */
   readonly authorities?: readonly CertificateSpec[];
-  /** The certificates in the holder's file by depth, where 0 is the root. The default is the
-   *  holder's own, and then its intermediate CAs upward. */
+  /**
+   * The certificates in the holder's file by depth, where 0 is the root. The default is the
+   * holder's own, and then its intermediate CAs upward.
+   */
   readonly sent?: readonly number[];
   /** The depths of the certificates that the other party trusts. The default is the root. */
   readonly trusted?: readonly number[];

@@ -24,8 +24,9 @@ describe.each<[event: string, code: string, interrupt: (handles: Handles) => unk
   ["the session was closed", "CLOSED", ({ session }) => session.close()],
   ["the call was aborted", "ABORTED", ({ controller }) => controller.abort()],
 ])("a pending send after %s", (event, code, interrupt) => {
-  /** Starts a call that is never confirmed, interrupts it after `afterMs`, and returns its
-   *  error. */
+  /**
+   * Starts a call that is never confirmed, interrupts it after `afterMs`, and returns its error.
+   */
   async function interruptSend(afterMs: number | null, requestId?: string) {
     const { cluster, client } = await createClientWithEntry("before");
     cluster.confirmationDelayMs = 60_000;
@@ -97,8 +98,9 @@ describe("other pending calls after the client was closed", () => {
   });
 });
 
-/** Returns options with which only an abort after `afterMs` can end a call that gets no
- *  response. */
+/**
+ * Returns options with which only an abort after `afterMs` can end a call that gets no response.
+ */
 function abortAfter(cluster: InterceptedCluster, afterMs: number): CallOptions {
   const controller = new AbortController();
   cluster.after(afterMs, () => controller.abort());

@@ -43,17 +43,20 @@ const TCP_LISTEN = 10;
 const POLLNVAL = 0x20;
 const SOL_SOCKET = 1;
 const SO_PEERNAME = 28;
-/** The index of the loopback interface. With it, a lookup also finds a socket that is tied to
- *  it. */
+/**
+ * The index of the loopback interface. With it, a lookup also finds a socket that is tied to it.
+ */
 const LOOPBACK_INTERFACE = 1;
-/** The size of `struct nlmsghdr` with `struct inet_diag_req_v2`, and the offsets of their
- *  fields. */
+/**
+ * The size of `struct nlmsghdr` with `struct inet_diag_req_v2`, and the offsets of their fields.
+ */
 const REQUEST_BYTES = 72;
 const REQUEST = { type: 4, flags: 6, family: 16, protocol: 17, ports: 24, hosts: 28, device: 60 };
 /** The offsets of the fields of `struct nlmsghdr` with `struct inet_diag_msg`. */
 const REPLY = { type: 4, state: 17, uid: 80, inode: 84 } as const;
-/** The size of `struct sockaddr_in` and `sockaddr_in6`, and the position of the IP address in
- *  it. */
+/**
+ * The size of `struct sockaddr_in` and `sockaddr_in6`, and the position of the IP address in it.
+ */
 const SOCKADDR = { IPv4: { bytes: 16, host: [4, 8] }, IPv6: { bytes: 28, host: [8, 24] } } as const;
 const SOCKADDR_PORT = 2;
 const MAPPED_PREFIX = Buffer.from("00000000000000000000ffff", "hex");
@@ -240,8 +243,9 @@ function searchTables(protocol: Protocol, peer: Address, own: Address): SocketEn
   return matches.find((row) => row !== undefined) ?? null;
 }
 
-/** Returns the sockets of both families, with their addresses as {@link toTableAddress} has
- *  them. */
+/**
+ * Returns the sockets of both families, with their addresses as {@link toTableAddress} has them.
+ */
 function readTables(protocol: Protocol) {
   const mappedPrefix = /^0{16}F{4}0{4}/;
   return [protocol, `${protocol}6`]

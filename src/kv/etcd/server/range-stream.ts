@@ -42,8 +42,9 @@ export class RangeStream implements StreamHandler<RangeRequest> {
   readonly #catchUp: (stale: boolean) => Promise<unknown>;
   readonly #header: () => ResponseHeader;
   #hasRequest = false;
-  /** What to do once the previous chunk is sent. Null while one is being read, and after the
-   *  end. */
+  /**
+   * What to do once the previous chunk is sent. Null while one is being read, and after the end.
+   */
   #next: Cursor | "end" | null = null;
 
   /**

@@ -18,8 +18,9 @@ const UNKNOWN_TEXT = "…";
 /** The number of colors that the terms take turns with. `tokens.css` defines them. */
 const TERM_COLORS = 8;
 
-/** Matches where the details of a command begin: its lease, or the conditions after an
- *  operation. */
+/**
+ * Matches where the details of a command begin: its lease, or the conditions after an operation.
+ */
 const DETAILS = /(?<=^(?:grant|renew|revoke|expire) (?:a )?lease) | with lease\b| if \w+\(/;
 /** Matches a lease ID in a condition, or at the end of the key of a lock or an etcd election. */
 const LEASE_ID = /(?<=\blease\(.*\) \S+ )-?\d|(?<=\blocks\/[^/]+\/)[\da-f]|(?<=\/)[\da-f]{12,16}\b/;

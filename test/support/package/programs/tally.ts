@@ -30,8 +30,9 @@ async function propose(firstId: number, count: number, paddingBytes: number): Pr
   assert.deepEqual(new Set(await Promise.all(results)), new Set([1]));
 }
 
-/** Resolves once the store has the chunk. The replica keeps the lock, and still applies
- *  commands. */
+/**
+ * Resolves once the store has the chunk. The replica keeps the lock, and still applies commands.
+ */
 function stall(): Promise<void> {
   const put = client.kv.put.bind(client.kv);
   return new Promise((resolve, reject) => {

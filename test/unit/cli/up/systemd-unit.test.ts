@@ -87,8 +87,9 @@ describe("raft up --print-systemd-unit", () => {
 });
 
 describe("raft up --print-systemd-unit beside a stopped member", () => {
-  /** Creates a home directory with node 1 of `cluster`, and returns a function that prints a
-   *  unit. */
+  /**
+   * Creates a home directory with node 1 of `cluster`, and returns a function that prints a unit.
+   */
   function homeWith(cluster: string, fields: object = { ...BOOTSTRAPPED_FIELDS, member: true }) {
     const home = temporaryDirectory("unit");
     const directory = join(home, ".local/state/raft", cluster, "1");

@@ -69,8 +69,9 @@ function read({ store }: StoreFixture, fields: Partial<RangeRequest>) {
   return succeeded(store.range(rangeRequest("k", "l", fields)));
 }
 
-/** Returns a store with the keys in `NAMES`, and a revision that many other writes have
- *  followed. */
+/**
+ * Returns a store with the keys in `NAMES`, and a revision that many other writes have followed.
+ */
 function createStore(addHistory?: (fixture: StoreFixture) => void) {
   const fixture = new StoreFixture();
   addHistory?.(fixture);

@@ -35,8 +35,9 @@ import { peerInfoOf } from "../../../support/transport/sample-hellos.ts";
  * one-character control sequence introducer, and a right-to-left override.
  */
 
-/** Writes into the clipboard, begins a line, does the first in one character, turns the text
- *  round. */
+/**
+ * Writes into the clipboard, begins a line, does the first in one character, turns the text round.
+ */
 const MALICIOUS_TEXT = "\u001b]52;c;\u0007\n\u009b\u202e";
 const ESCAPED_TEXT = "\\x1b]52;c;\\x07\\n\\u009b\\u202e";
 

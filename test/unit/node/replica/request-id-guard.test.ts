@@ -1,5 +1,6 @@
-/** Tests that a retry with a chosen request ID appends nothing after the table has evicted the
- *  ID. */
+/**
+ * Tests that a retry with a chosen request ID appends nothing after the table has evicted the ID.
+ */
 
 import { describe, expect, it } from "vitest";
 import { parseRequestId } from "../../../../src/client/request-id.ts";
