@@ -70,7 +70,7 @@ export function formatEntryLine(entry: LogEntry): string {
 }
 
 /**
- * Formats one line of `raft log --verbose`, such as "42  term 2  2026-11-14T14:05:02.318Z hello".
+ * Formats one line of `raft log --verbose`, such as "42  term 2  2026-11-14T14:05:02.318Z  hello".
  */
 export function formatVerboseEntryLine(entry: LogEntry): string {
   const { index, term, timeMs } = entry;
