@@ -158,7 +158,7 @@ export class ParentLink implements ParentInfo {
 
   /** Asks the parent to start a node. Resolves with "" if it has, and otherwise with the reason. */
   async restartNode(id: NodeId): Promise<string> {
-    return (await this.#pipe.request("restartNode", id)) ?? "the local cluster is stopping";
+    return (await this.#pipe.request("restartNode", id)) ?? "the demo is stopping";
   }
 
   /**

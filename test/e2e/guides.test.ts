@@ -66,6 +66,12 @@ describe("raft help", () => {
     expect(text).toContain(await fixture.mustRun(["help", "operations", "Add", "a", "machine"]));
   });
 
+  it("prints the example programs of the guide to locks, so that they can be copied", async () => {
+    const text = await createFixture().mustRun(["help", "locks", "example-files"]);
+    for (const name of ["service.ts", "main.ts", "election.py", "each-entry.sh"])
+      expect(text.replace(/^ {4}/gm, "")).toContain(readDocument(`src/docs/examples/${name}`));
+  });
+
   it("has the details that --help leaves out", async () => {
     const fixture = createFixture();
     const details = /--mtu BYTES[^]*RAFT_MTU[^]*\nExit codes:/;

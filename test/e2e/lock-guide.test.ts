@@ -130,7 +130,7 @@ while True: election.lead("cut-off", step); print("stopped", flush=True)`;
   it.skipIf(Bun.which("jq") === null)(
     "process each entry, and resume after a failure",
     async () => {
-      const script = join(DOCS, "examples/each-entry");
+      const script = join(DOCS, "examples/each-entry.sh");
       const start = (command: string) =>
         fixture.start(["lock", "hook", "--ttl", "60s", "--", script, "sh", "-c", command]);
       await fixture.mustRun(["send", "one", "two", "three"]);

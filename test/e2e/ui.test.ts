@@ -312,7 +312,7 @@ describe("raft up --ui", () => {
     await ui.stopLeader(await ui.untilHealth("healthy"), false);
     await ui.process.waitForLine(/ui\.continuing/);
     const restart = (id: number) => ui.perform({ type: "restart", id });
-    expect((await restart(2)).message).toContain("not a node of this local cluster");
+    expect((await restart(2)).message).toContain("not a node of this demo");
 
     const identity = join(data, "1", "identity");
     const intact = readFileSync(identity);

@@ -68,9 +68,9 @@ export class NodeProcesses implements DemoControl {
 
   async restartNode(id: NodeId): Promise<string> {
     const node = this.listNodes().find((candidate) => candidate.id === id);
-    if (node === undefined) return "it is not a node of this local cluster";
+    if (node === undefined) return "it is not a node of this demo";
     if (node.isRunning) return "it is already running";
-    if (this.#isClosed) return "the local cluster is stopping";
+    if (this.#isClosed) return "the demo is stopping";
     try {
       return await this.start(id).started;
     } catch (error) {

@@ -1,6 +1,7 @@
 /** Holds the example programs of the guide to locks, for users who have only the executable. */
 
-import eachEntry from "../../docs/examples/each-entry" with { type: "text" };
+// oxlint-disable import/default -- The rule does not know that these imports are text.
+import eachEntry from "../../docs/examples/each-entry.sh" with { type: "text" };
 import election from "../../docs/examples/election.py" with { type: "text" };
 import main from "../../docs/examples/main.ts" with { type: "text" };
 import service from "../../docs/examples/service.ts" with { type: "text" };
