@@ -2,7 +2,7 @@
 
 import * as fs from "node:fs";
 import { orNull } from "./disk.ts";
-import { fileLockLibc, IS_LINUX } from "./posix/libc.ts";
+import { fileLockLibc } from "./posix/libc.ts";
 
 const F_GETLK = 5;
 /** The size of `struct flock` on 64-bit Linux and the offset of `l_pid`, in 32-bit words. */
@@ -19,7 +19,7 @@ const FLOCK_PID_WORD = 6;
  *   runs on another machine or in a PID namespace that the caller cannot see.
  */
 export function lockOwnerPid(path: string): number | null {
-  const libc = IS_LINUX ? orNull(fileLockLibc) : null;
+  const libc = process.platform === "linux" ? orNull(fileLockLibc) : null;
   if (libc === null) return null;
   // Do not follow a symbolic link, which could lead to a file that an unrelated process has locked.
   const fd = orNull(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW));
