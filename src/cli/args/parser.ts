@@ -48,8 +48,11 @@ const LITERAL_PREFIX = "\0";
 const NEGATIVE_NUMBER = /^-\.?\d/;
 /** Matches the dashes and the minus sign with which word processors replace hyphens. */
 const TYPOGRAPHIC_DASH = /[\u2010-\u2015\u2212]/g;
-/** The en dash, with which word processors replace a hyphen between two spaces. */
-const EN_DASH = "\u2013";
+/**
+ * Matches "-", "--" and "--option" if en dashes have replaced hyphens. Em dashes do not count,
+ * because one is a placeholder in tables, and two are Chinese punctuation.
+ */
+const EN_DASHES_FOR_HYPHENS = /^\u2013($|[\u2013-]($|\w[\w-]*(=|$)))/;
 const HELP_OPTION = { help: { type: "boolean", alias: "h", description: "" } } as const;
 
 /**
@@ -173,18 +176,18 @@ export async function runStrictly<T>(
 
 /**
  * Returns a problem if an argument is an option whose hyphens a word processor has replaced, such
- * as `—cluster`, or is a lone en dash in place of `-`. A command would otherwise take it for an
+ * as `—cluster`, or has en dashes in place of `-` or `--`. A command would otherwise take it for an
  * entry, a key or a path.
  */
 function checkDashes(text: string, options: CommandSyntax["args"]): string | null {
-  if (text === EN_DASH)
-    return `${quoted(text)} is a typographic dash, which a word processor may have inserted\nType it again as - or --. If you mean this character, put "--" before it, or join it to its option with "=".`;
   if (!text.slice(0, 2).match(TYPOGRAPHIC_DASH)) return null;
-  const [, word] = /^--?([\w-]+)(=|$)/.exec(text.replace(TYPOGRAPHIC_DASH, "-")) ?? [];
-  if (word === undefined) return null;
+  const problem = `${quoted(text)} starts with a typographic dash, which a word processor may have inserted`;
+  const [, word = ""] = /^--?([\w-]+)(=|$)/.exec(text.replace(TYPOGRAPHIC_DASH, "-")) ?? [];
   const isAlias = Object.values(options).some(({ alias }) => alias === word);
-  if (!isAlias && !Object.hasOwn(options, word)) return null;
-  return `${quoted(text)} starts with a typographic dash, which a word processor may have inserted\nType the option again as ${isAlias ? "-" : "--"}${word}. If it is not meant as an option, put "--" before it.`;
+  if (isAlias || Object.hasOwn(options, word))
+    return `${problem}\nType the option again as ${isAlias ? "-" : "--"}${word}. If it is not meant as an option, put "--" before it.`;
+  if (!EN_DASHES_FOR_HYPHENS.test(text)) return null;
+  return `${problem}\nType it again with - or --. If you mean this text, put "--" before it, or join it to its option with "=".`;
 }
 
 /** Returns a problem if "-", which elsewhere means a stream, would become the name of a file. */

@@ -197,6 +197,10 @@ describe("a dash that a user has pasted or misplaced", () => {
     ["x -–if‑last 1", sendCommand],
     ["--id 1 --data-dir —verbose", upCommand],
     ["job –ttl 5s true", lockCommand],
+    ["x –-clustre", sendCommand],
+    ["x ––clustre=a", sendCommand],
+    ["–– x", sendCommand],
+    ["job –- true", lockCommand],
   ])("is refused in place of the hyphens of an option: %s", async (line, command) => {
     const problems = await problemsOf(line.split(" "), command);
     expect(problems).toEqual([expect.stringContaining("typographic dash")]);
@@ -204,6 +208,7 @@ describe("a dash that a user has pasted or misplaced", () => {
 
   it.each<[string[], RaftCommand]>([
     [["—from Anna", "—cluster a", "—Anna", "—"], sendCommand],
+    [["——", "——Anna", "–Anna", "–– Anna", "–––"], sendCommand],
     [["--", "—cluster"], sendCommand],
     [["job", "echo", "—cluster"], lockCommand],
   ])("stays in the arguments %j", async (argv, command) => {
