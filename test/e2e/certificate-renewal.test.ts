@@ -53,6 +53,14 @@ describe("a renewed certificate", () => {
     expect(await issue("shop")).toEqual({ limits: undefined, days: 2 });
   });
 
+  it("stays within its prefixes if it is only made read-only", async () => {
+    const { issue } = await createIssuer();
+    await issue("shop", "--prefix", "/shöp/", "--lifetime", "30d");
+    expect(await issue("shop", "--read-only")).toEqual(SHOP_TERMS);
+    const { limits } = await issue("reader", "--read-only");
+    expect(await issue("shop", "--read-only", "--all-keys")).toEqual({ limits, days: 30 });
+  });
+
   it("gets the terms of --like on a machine that has no record", async () => {
     const { fixture, pathOf, issue } = await createIssuer();
     await issue("shop", ...SHOP);
@@ -83,6 +91,7 @@ describe("a renewed certificate", () => {
     writeFileSync(pathOf("state", "raft", ".certificates", name!), "");
     const refusals: [string[], RegExp][] = [
       [[], /contains no certificate/],
+      [["--read-only"], /contains no certificate/],
       [["--like", pathOf("1", "ca.crt")], /certificate of a CA/],
       [["--like", pathOf("1", "shop.key")], /contains no certificate/],
       [["--like", pathOf("missing.crt")], /does not exist/],

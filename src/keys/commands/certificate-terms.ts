@@ -21,13 +21,15 @@ import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 import { isForClients, MAX_CERTIFICATE_FILE_BYTES } from "./revocation-target.ts";
 
-const EXPLICIT_ADVICE = "state the limits with --prefix, --read-only or --all-keys";
+const EXPLICIT_ADVICE = "state the keys with --prefix or --all-keys";
 
 /** What the command line says about a new certificate. */
 export interface RequestedTerms {
   readonly name: string;
   /** The limits, null for full access, or undefined if no option states them. */
   readonly limits: AccessLimits | null | undefined;
+  /** True if `--read-only` stands alone, which must not allow keys that were forbidden. */
+  readonly keepsPrefixes: boolean;
   readonly lifetimeMs: number | null;
   /** The file of `--like`. */
   readonly modelPath: string | null;
@@ -64,12 +66,16 @@ export function chooseTerms(
   const source = modelPath === null ? `the previous certificate for "${name}"` : quoted(modelPath);
   const notes: string[] = [];
   let { limits, lifetimeMs } = request;
-  if (limits === undefined) {
-    limits = model === null ? null : parseLimits(model.subjectAltName);
-    if (limits !== null)
-      notes.push(`It has the limits of ${source}. For full access, use --all-keys.`);
-  } else if (model !== null && parseLimits(model.subjectAltName) !== null)
-    notes.push(`The options replace all limits of ${source}.`);
+  const previous = model === null ? null : parseLimits(model.subjectAltName);
+  if (previous === null) limits ??= null;
+  else if (limits === undefined) {
+    limits = previous;
+    notes.push(`It has the limits of ${source}. For full access, use --all-keys.`);
+  } else if (request.keepsPrefixes) {
+    limits = { ...previous, isReadOnly: true };
+    if (!previous.prefixes.includes(""))
+      notes.push(`It has the prefixes of ${source}. To drop them, add --all-keys.`);
+  } else notes.push(`The options replace all limits of ${source}.`);
   if (lifetimeMs === null && model !== null) {
     lifetimeMs = lifetimeOf(model);
     if (lifetimeMs === null) {
@@ -121,7 +127,7 @@ function recordPath(name: string, cluster: string, machine: HostEnvironment): st
 }
 
 function readRecord(
-  { name, limits }: RequestedTerms,
+  { name, limits, keepsPrefixes }: RequestedTerms,
   cluster: string,
   machine: HostEnvironment,
 ): X509Certificate | null {
@@ -132,7 +138,7 @@ function readRecord(
     const file = readUserFile("the previous certificate", path, MAX_CERTIFICATE_FILE_BYTES);
     return file === null ? null : readModel(path);
   } catch (error) {
-    if (limits !== undefined) return null;
+    if (limits !== undefined && !keepsPrefixes) return null;
     throw error;
   }
 }

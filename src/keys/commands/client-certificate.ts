@@ -82,6 +82,7 @@ export function readCertificateRequest(args: ArgumentReader<KeyOption>): Certifi
   return {
     name,
     limits: statesLimits ? limitsOf(prefixes, isReadOnly) : undefined,
+    keepsPrefixes: isReadOnly && prefixes.length === 0 && !hasAllKeys,
     lifetimeMs: args.read("lifetime", parseLifetime, null),
     modelPath: args.text("like") ?? null,
     directory: args.text("out") ?? ".",
