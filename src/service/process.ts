@@ -90,7 +90,7 @@ export class ServiceProcess {
       },
       restartNode: async (id) =>
         this.#validate(nodeId, id) === null || demo === undefined
-          ? "it is not a local node"
+          ? "it is not a node of this demo"
           : demo.restartNode(id),
     };
     this.#pipe = new Pipe(...streamsToChild(child), methods, (reason) =>
