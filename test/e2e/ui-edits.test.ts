@@ -29,6 +29,16 @@ async function paste(page: Page, text: string): Promise<void> {
   for (const key of ["Control+c", "Control+v"]) await page.keyboard.press(key);
 }
 
+/** Drops a text from another program at the end of the draft. */
+async function drop(page: Page, text: string): Promise<void> {
+  const { x, y, width, height } = (await draftOf(page).boundingBox())!;
+  const data = { items: [{ mimeType: "text/plain", data: text }], dragOperationsMask: 1 };
+  const target = { x: x + width / 2, y: y + height - 10, data };
+  const session = await page.context().newCDPSession(page);
+  for (const type of ["dragEnter", "dragOver", "drop"] as const)
+    await session.send("Input.dispatchDragEvent", { type, ...target });
+}
+
 describe.skipIf(lacksBrowser("the edits of the Keys view"))("the Keys view", () => {
   const browser = new BrowserFixture();
 
@@ -74,7 +84,7 @@ describe.skipIf(lacksBrowser("the edits of the Keys view"))("the Keys view", () 
     await expectPresentable(page);
     const text = await draftOf(page).inputValue();
     await draftOf(page).fill(text.replace("›", ""));
-    await waitForKey(page, "Complete or delete the mark");
+    await waitForKey(page, "Undo your change to the ‹…› mark");
     await draftOf(page).fill(text);
     await page.getByLabel("Use escapes").check();
     await page.getByLabel("CRLF line ends").uncheck();
@@ -101,6 +111,38 @@ describe.skipIf(lacksBrowser("the edits of the Keys view"))("the Keys view", () 
       await page.getByText(`The inserted lines now end with ${lineEnd},`).waitFor();
       expect(await save(key)).toBe(samples[key] + saved);
     }
+  });
+
+  it("saves text that looks like a mark as text, also beside a real mark", async () => {
+    const { kv, page, save } = await openKeys();
+    const text = String.raw`‹\x00›‹\x41›‹\r›`;
+    for (const [key, value] of Object.entries({ plain: "a", binary: "\0" })) {
+      await kv.put(key, value);
+      await row(page, key).click();
+      await button(page, "Edit").click();
+      await draftOf(page).press("Control+End");
+      await page.keyboard.type(text);
+      await paste(page, `${text}\r`);
+      await drop(page, text);
+      await save(key);
+      expect((await kv.get(key))!.value).toBe(`${value}${text}${text}\r${text}`);
+    }
+  });
+
+  it("keeps the bytes of a mark that is cut and pasted, or damaged and restored", async () => {
+    const { kv, page, save } = await openKeys();
+    const press = async (...keys: string[]) => {
+      for (const key of keys) await draftOf(page).press(key);
+    };
+    await kv.put("binary", "\0a");
+    await row(page, "binary").click();
+    await button(page, "Edit").click();
+    await press("End", "ArrowLeft", "Shift+Home", "Control+x", "End", "Control+v", "Control+v");
+    await press("Backspace");
+    expect(await draftOf(page).inputValue()).toMatch(/x00$/);
+    await waitForKey(page, "Undo your change");
+    await press("Control+z");
+    expect(await save("binary")).toBe("a\0\0");
   });
 
   it("shows the versions of a deleted key after a reload, until they are compacted", async () => {

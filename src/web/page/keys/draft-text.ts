@@ -5,17 +5,22 @@
  * A typed backslash is an ordinary character unless the user has asked for escapes. Bytes that a
  * text field cannot hold therefore appear as a *mark*, which is their escapes between brackets,
  * such as `‹\x00\r›`.
+ *
+ * An invisible variation selector follows each bracket of a mark, so text that only looks like a
+ * mark stays text. A text field selects and deletes the bracket and its selector as one character.
+ * A mark therefore survives cutting, pasting and undoing, without any state beside the text.
  */
 
 import type { Base64 } from "../../portable/keys-api.ts";
 import { escapeCharacter, formatValue, parseText, type ValueText, withoutCrlf } from "./text.ts";
 
 /** The advice for a draft without escapes that {@link parseDraft} rejects. */
-export const MARK_ADVICE = String.raw`Complete or delete the mark, which looks like ‹\x00›.`;
+export const MARK_ADVICE = "Undo your change to the ‹…› mark, or delete all of it.";
 
-const MARK = /‹((?:\\r|\\x[\da-fA-F]{2})+)›/;
-/** Matches a bracket that looks like one end of a mark. */
-const MARK_BRACKET = /‹(?=\\)|(?<=\\r|\\x[\da-fA-F]{2})›/g;
+const OPEN = "‹\ufe00";
+const CLOSE = "›\ufe00";
+const MARK = new RegExp(String.raw`${OPEN}((?:\\r|\\x[\da-fA-F]{2})+)${CLOSE}`);
+const MARK_BRACKET = new RegExp(`${OPEN}|${CLOSE}`, "g");
 
 /** Returns the text with which the user edits a value. */
 export function formatDraft(data: Base64, isEscaped: boolean): ValueText {
@@ -44,7 +49,7 @@ export function hasMark({ text, isEscaped }: ValueText): boolean {
 
 /** Reports whether a draft has line breaks, and they are all of one kind. */
 export function hasUniformLineEnds({ text, isEscaped, usesCrlf }: ValueText): boolean {
-  return usesCrlf || (text.includes("\n") && !text.includes(isEscaped ? "\\r\n" : "\\r›\n"));
+  return usesCrlf || (text.includes("\n") && !text.includes(isEscaped ? "\\r\n" : `\\r${CLOSE}\n`));
 }
 
 /** The effect of a paste on a draft. */
@@ -65,14 +70,21 @@ export function preparePaste(draft: ValueText, pasted: string): Paste {
   const hasLineEnds = draft.usesCrlf || draft.text.includes("\n");
   const usesCrlf = hasLineEnds ? draft.usesCrlf : hasCrlf && !hasLf;
   const lines = hasLineEnds || usesCrlf ? pasted.replaceAll("\r\n", "\n") : pasted;
-  const text = lines.replaceAll("\r", draft.isEscaped ? "\\r" : "‹\\r›");
+  // A mark that was copied before the user switched escapes on becomes its escapes.
+  const text = draft.isEscaped
+    ? lines.split(MARK).join("").replaceAll("\r", "\\r")
+    : lines.replaceAll("\r", toMark("\\r"));
   return { text, usesCrlf, isConverted: hasLineEnds && (usesCrlf ? hasLf : hasCrlf) };
 }
 
 function toMarked(escaped: string): string {
   return escaped
     .replace(MARK_BRACKET, escapeCharacter)
-    .replace(/\\\\|(?:\\r|\\x..)+/g, (escapes) => (escapes === "\\\\" ? "\\" : `‹${escapes}›`));
+    .replace(/\\\\|(?:\\r|\\x..)+/g, (escapes) => (escapes === "\\\\" ? "\\" : toMark(escapes)));
+}
+
+function toMark(escapes: string): string {
+  return OPEN + escapes + CLOSE;
 }
 
 function fromMarked(text: string): string | null {
