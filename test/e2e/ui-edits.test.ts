@@ -113,6 +113,23 @@ describe.skipIf(lacksBrowser("the edits of the Keys view"))("the Keys view", () 
     }
   });
 
+  it("says that it has changed the line ends of a dropped text", async () => {
+    const { kv, page, save } = await openKeys();
+    for (const [key, value, text] of [
+      ["CRLF", "a\r\n", "a\n"],
+      ["LF", "a\n", "a\r\n"],
+    ] as const) {
+      await kv.put(`to ${key}`, value);
+      await row(page, `to ${key}`).click();
+      await button(page, "Edit").click();
+      await drop(page, text);
+      await expect
+        .poll(() => page.locator(".notice").textContent(), { timeout: 10_000 })
+        .toContain(`The inserted lines now end with ${key},`);
+      expect(await save(`to ${key}`)).toBe(value + value);
+    }
+  });
+
   it("saves text that looks like a mark as text, also beside a real mark", async () => {
     const { kv, page, save } = await openKeys();
     const text = String.raw`‹\x00›‹\x41›‹\r›`;

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { showNotice } from "../shell/notice.tsx";
-import { preparePaste } from "./draft-text.ts";
+import { isConvertedByDrop, preparePaste } from "./draft-text.ts";
 import type { ValueText } from "./text.ts";
 
 interface DraftFieldProps {
@@ -33,7 +33,8 @@ export function DraftField({ draft, isReadOnly, onChange }: DraftFieldProps): VN
     document.execCommand("insertText", false, paste.text);
   };
   const handleDrop = (event: DragEvent) => {
-    if (!isReadOnly && event.dataTransfer?.getData("text/plain").includes("\r")) reportConversion();
+    const dropped = event.dataTransfer?.getData("text/plain") ?? "";
+    if (!isReadOnly && isConvertedByDrop(draft, dropped)) reportConversion();
   };
   return (
     <textarea

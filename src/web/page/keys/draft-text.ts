@@ -77,6 +77,11 @@ export function preparePaste(draft: ValueText, pasted: string): Paste {
   return { text, usesCrlf, isConverted: hasLineEnds && (usesCrlf ? hasLf : hasCrlf) };
 }
 
+/** Reports whether a drop changes the line ends of a text. The browser inserts all kinds as LF. */
+export function isConvertedByDrop({ usesCrlf }: ValueText, dropped: string): boolean {
+  return (dropped.match(/\r\n?|\n/g) ?? []).some((end) => end !== (usesCrlf ? "\r\n" : "\n"));
+}
+
 function toMarked(escaped: string): string {
   return escaped
     .replace(MARK_BRACKET, escapeCharacter)
