@@ -197,7 +197,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForRole(page, next.id, "leader");
     await waitForVerdict(page, "Degraded");
     await waitForRegion(page, "Problems and remedies", `Start node ${chosen} again`);
-    await page.keyboard.press("r");
+    await holdKey(page, "r");
     await waitForRegion(page, "Inspector", `This page cannot start node ${chosen}`);
     expect(await stopButton.boundingBox()).toEqual(placeBefore);
     expect(await region(page, "Logs").boundingBox()).toMatchObject({ width });
@@ -285,7 +285,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     const page = await browser.open((await demo.waitForLine(/http:\S+#token=\w+/))[0]);
     await waitForVerdict(page, "Healthy");
     await fixture.mustRun(["kv", "put", "color", "blue"]);
-    await page.keyboard.type("1r");
+    await page.keyboard.press("1");
+    await holdKey(page, "r");
     await waitForRegion(page, "Inspector", "Node 1 is still running");
     for (const id of ["1", "2"]) await fixture.mustRun(["stop", id, "--kill"]);
     await waitForVerdict(page, "No leader");

@@ -268,6 +268,23 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       expect(await region(page, "Logs").count()).toBe(1);
     });
 
+    it("restarts no node if a text is typed outside the field", async () => {
+      const fixture = createFixture();
+      const demo = fixture.start(["up", "--local", "3", "--ui"]);
+      const page = await browser.open((await demo.waitForLine(/http:\S+#token=\w+/))[0], OPTIONS);
+      await waitForVerdict(page, "Healthy");
+      await fixture.mustRun(["stop", "3", "--kill"]);
+      await page.keyboard.press("3");
+      await page.getByRole("button", { name: "Restart", disabled: false }).waitFor();
+      await freezeTime(page);
+      await page.keyboard.type("run");
+      await page.clock.runFor(3_000);
+      expect(await region(page, "Actions").innerText()).not.toContain("Restart");
+      await page.clock.resume();
+      await pressKeyOf(page, "Restart");
+      await waitForRegion(page, "Actions", "Done: Restarted node 3");
+    });
+
     it("appends all of a long paste, or refuses it and names the limit", async () => {
       const { fixture, page, field } = await openLivePage();
       const longest = "語".repeat(10_000);

@@ -44,6 +44,7 @@ export function NodeActions(props: NodeActionsProps): VNode {
   const restart = {
     keys: ["r"],
     label: "Restart",
+    isDestructive: true,
     run: attempt("restart", () => perform({ type: "restart", id })),
   };
   const transfer = {
