@@ -165,6 +165,28 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       expect(await readLog(fixture)).toEqual(["hello"]);
     });
 
+    it("gives the time of a failure, and later stops stating its cause beside Retry", async () => {
+      const { page, field } = await openLivePage();
+      const json = { outcome: "failed", message: "The disk is full." };
+      await page.route(ACTION_URL, (route) => route.fulfill({ json }));
+      const failedMs = Date.now();
+      await page.clock.setFixedTime(failedMs);
+      await field.click();
+      await page.keyboard.type("red\n");
+      await waitForRegion(page, PROBLEMS, "“red”");
+      const actions = region(page, "Actions");
+      expect(await actions.textContent()).toMatch(/Failed at [\d:]{8}: The disk is full.*Retry/);
+
+      await page.clock.setFixedTime(failedMs + 60_000);
+      await waitForRegion(
+        page,
+        "Actions",
+        /Failed at [\d:]{8}: The list of problems has the reason.*Retry/,
+      );
+      await waitForRegion(page, PROBLEMS, /Failed at [\d:]{8}: The disk is full/);
+      await expectPresentable(page);
+    });
+
     it("runs no shortcut in the middle of a text, but does after a pause", async () => {
       const { fixture, page, field } = await openLivePage();
       await freezeTime(page);

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { formatNumber, formatTimeOfDay, printable } from "../../../base/text.ts";
+import { formatNumber, printable } from "../../../base/text.ts";
 import type { Action, ActionResult, LiveUpdate } from "../../portable/api.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
@@ -10,14 +10,17 @@ import { useReveal } from "../shell/reveal.ts";
 import { useShortcuts } from "../shell/shortcuts.ts";
 import { type NodeActionType, obstacleToAppend, obstacleToNodeAction } from "./availability.ts";
 import { requestAction } from "./requests.ts";
-import { dismissalOf, formatEntries, OUTCOME_LABELS } from "./results.tsx";
+import { dismissalOf, formatEntries, formatOutcome } from "./results.tsx";
 import { type Appends, type TimedResult, useAppends } from "./use-appends.ts";
 
 /** The length limit of an entry, in characters. Any such text fits into the server's limit. */
 const MAX_ENTRY_LENGTH = 10_000;
 
-/** The time for which the page shows a success. A failure stays until the user dismisses it. */
-const SUCCESS_SHOWN_MS = 10_000;
+/**
+ * The time for which the action bar shows the message of a result. A success then disappears. A
+ * failure keeps only its outcome there, because its cause may be gone.
+ */
+const MESSAGE_SHOWN_MS = 10_000;
 
 const PENDING_MESSAGES = {
   transfer: "Transferring leadership…",
@@ -52,8 +55,7 @@ export interface Actions {
 export function useActions(token: string | null, generation: number): Actions {
   const [pending, setPending] = useState<ActionOnNode | null>(null);
   const [result, setResult] = useState<TimedResult | null>(null);
-  const report = (response: ActionResult) =>
-    setResult({ ...response, time: formatTimeOfDay(new Date()) });
+  const report = (response: ActionResult) => setResult({ ...response, time: new Date() });
   const appends = useAppends(token, generation, (response) =>
     response.outcome === "done" ? report(response) : setResult(null),
   );
@@ -61,7 +63,7 @@ export function useActions(token: string | null, generation: number): Actions {
   useEffect(() => setResult(null), [generation]);
   useEffect(() => {
     if (result?.outcome !== "done") return;
-    const timer = setTimeout(() => setResult(null), SUCCESS_SHOWN_MS);
+    const timer = setTimeout(() => setResult(null), MESSAGE_SHOWN_MS);
     return () => clearTimeout(timer);
   }, [result]);
   const run = async (action: ActionOnNode) => {
@@ -239,10 +241,13 @@ function Result(props: {
   else if (appends.pendingCount === 1) content = "Appending the entry…";
   else if (appends.pendingCount > 1) content = `Appending ${appends.pendingCount} entries…`;
   else if (refusal === null && result !== null) {
+    // This needs no timer, because each poll renders the bar again.
+    const isOld =
+      result.outcome !== "done" && Date.now() - result.time.getTime() > MESSAGE_SHOWN_MS;
     content = (
       <>
-        <strong>{OUTCOME_LABELS[result.outcome]}:</strong>{" "}
-        {printable(result.message.split("\n")[0]!)}
+        <strong>{formatOutcome(result)}:</strong>{" "}
+        {isOld ? "The list of problems has the reason." : printable(result.message.split("\n")[0]!)}
       </>
     );
   }

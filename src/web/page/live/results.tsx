@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { formatList } from "../../../base/lists.ts";
+import { formatTimeOfDay } from "../../../base/text.ts";
 import { formatEntryText } from "../../../teaching/trace/entry-text.ts";
 import type { MessageLines } from "../../portable/api.ts";
 import { toLines } from "../../portable/message-lines.ts";
@@ -20,19 +21,26 @@ const MAX_BUTTON_TEXT_LENGTH = 12;
 const MAX_BUTTON_ENTRIES = 2;
 
 /** The word with which the result of an action begins. */
-export const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
+const OUTCOME_LABELS = { done: "Done", failed: "Failed", unknown: "Outcome unknown" };
 
 const UNKNOWN_APPEND_ADVICE =
   "The entry may still be committed. When the cluster has a leader, press “Retry”, which commits the entry only if the log does not have it yet.";
 
 const BEING_RETRIED = "The entry is being retried. Wait for the result.";
 
+/**
+ * Names the outcome of an action. Any but a success has its time, because its message describes the
+ * cluster as it was then, which the verdict may now contradict.
+ */
+export function formatOutcome({ outcome, time }: TimedResult): string {
+  const label = OUTCOME_LABELS[outcome];
+  return outcome === "done" ? label : `${label} at ${formatTimeOfDay(time)}`;
+}
+
 /** Explains a result for the list of problems, with `details` after its first line. */
 export function explainResult(result: TimedResult, details: readonly string[] = []): MessageLines {
   const [summary = "", ...rest] = result.message.split("\n");
-  // The explanation describes the cluster as it was then, which the verdict may now contradict.
-  const heading = `${OUTCOME_LABELS[result.outcome]} at ${result.time}: ${summary}`;
-  return toLines([heading, ...details, ...rest].join("\n"));
+  return toLines([`${formatOutcome(result)}: ${summary}`, ...details, ...rest].join("\n"));
 }
 
 /** Names entries for a button: “red”, “green” and 2 more. */

@@ -1,14 +1,13 @@
 /** Appends the entries that the user types, in order, and keeps each until its outcome is known. */
 
 import { useRef, useState } from "preact/hooks";
-import { formatTimeOfDay } from "../../../base/text.ts";
 import type { ActionResult } from "../../portable/api.ts";
 import { showNotice } from "../shell/notice.tsx";
 import { useUnloadWarning } from "../shell/unload-warning.ts";
 import { requestAction } from "./requests.ts";
 
-/** A result with its local time of day. */
-export type TimedResult = ActionResult & { readonly time: string };
+/** A result with the time at which the page got it. */
+export type TimedResult = ActionResult & { readonly time: Date };
 
 /** An entry that the user has submitted. */
 export interface SubmittedEntry {
@@ -148,7 +147,7 @@ export function useAppends(
  * @param result - The result of the first entry. The others were not sent, to preserve the order.
  */
 function holdBack(outbox: Outbox, entries: readonly SubmittedEntry[], result: ActionResult): void {
-  const time = formatTimeOfDay(new Date());
+  const time = new Date();
   for (const [position, entry] of entries.entries()) {
     // An attempt that fails says nothing about an earlier one whose outcome is unknown.
     const isInDoubt = entry.problem?.outcome === "unknown";
