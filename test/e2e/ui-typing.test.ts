@@ -475,6 +475,20 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       expect(await field.inputValue()).toBe("two");
     });
 
+    it("sends its suggestion with the button, but not with a second Enter", async () => {
+      const { page, driver, field } = await openPlayground();
+      await page.keyboard.press("End");
+      await page.keyboard.press("1");
+      await field.click();
+      await page.keyboard.type("red\n\n");
+      await driver.waitUntilReady();
+      expect(page.url().match(/send/g)).toHaveLength(1);
+      await waitForNotice(page, "Type a text first");
+      const suggestion = await field.inputValue();
+      await driver.press("Send");
+      expect(page.url()).toMatch(new RegExp(`red.*${suggestion}`));
+    });
+
     it("sends one entry after another, and refuses a long one without cutting it", async () => {
       const { page, driver, field } = await openPlayground();
       await page.keyboard.press("End");

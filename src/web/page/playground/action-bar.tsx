@@ -16,6 +16,8 @@ const SUGGESTIONS = "ant bee cat dog eel fox gnu hen ibis jay koi lynx mole newt
   " ",
 );
 
+const NOTHING_TYPED = "Type a text first, or press “Send” to send the suggested one.";
+
 /** The first value that the client stores in the lessons that show a value. */
 const FIRST_VALUE = 5;
 
@@ -81,6 +83,8 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
     props.onAct(entry);
     setTyped(null);
   });
+  // Otherwise a second Enter would send the suggestion that the first one has put into the field.
+  const sendTyped = unlessDisabled(typed === null ? NOTHING_TYPED : null, send);
   // The field keeps the focus after Enter, and the next text must replace the new suggestion.
   const field = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
@@ -92,7 +96,7 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
   };
   const handleKeyDown = (event: KeyboardEvent) => {
     if (event.isComposing || event.repeat) return;
-    if (event.key === "Enter") send();
+    if (event.key === "Enter") sendTyped();
     // The shortcuts are off while the text field has the focus.
     else if (event.key === "Escape") field.current!.closest("section")!.focus();
   };
