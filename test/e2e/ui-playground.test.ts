@@ -271,6 +271,35 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     expect(await shownText()).toContain("term 2");
   });
 
+  it("keeps a step through a reload that comes before the address has changed", async () => {
+    const url = await writeSimulation("--scenario", "election");
+    const page = await browser.open(url);
+    const user = new PlaygroundDriver(page);
+    const readPosition = async () => {
+      await user.waitUntilReady();
+      return page.locator(".position").innerText();
+    };
+    const first = await readPosition();
+    const stepAndReload = async () => {
+      // A paused clock cannot hold the address back, because Playwright's also hides the reload.
+      await page.evaluate("history.replaceState = () => {}");
+      await user.press("Next step");
+      const position = await readPosition();
+      await page.reload();
+      expect(await readPosition()).toBe(position);
+    };
+    await stepAndReload();
+
+    // A link still opens at its own step.
+    await page.goto("about:blank");
+    await page.goto(`${url}#step=0`);
+    expect(await readPosition()).toBe(first);
+
+    await user.press("Next step");
+    await user.actOnNode(1, "Crash");
+    await stepAndReload();
+  });
+
   it("takes one action for a double click, and for an Enter that is held down", async () => {
     const { page, user } = await open("sandbox-3");
     await user.press(/^Node 1:/);

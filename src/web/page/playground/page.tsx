@@ -176,8 +176,11 @@ function useRunHistory(first: Destination): [PlaygroundState, RunHistory] {
   const [state, setState] = useState<PlaygroundState>({ shown: null, isBusy: true, problem: null });
   const [runs] = useState(() => new RunHistory(new Simulator(), first, setState));
   useLayoutEffect(() => {
+    const [navigation] = performance.getEntriesByType(
+      "navigation",
+    ) as PerformanceNavigationTiming[];
+    runs.followAddress({ isReload: navigation?.type === "reload" });
     const follow = () => runs.followAddress();
-    follow();
     addEventListener("popstate", follow);
     return () => removeEventListener("popstate", follow);
   }, [runs]);

@@ -17,6 +17,7 @@ import {
   RUN_LIMITS,
   type UserAction,
 } from "../../../teaching/playground/run.ts";
+import { readTabState, writeTabState } from "../shell/tab-state.ts";
 import { matchPosition, showFlip, type ShownRun, showRun } from "./shown-run.ts";
 import type { Simulator } from "./simulator.ts";
 
@@ -26,6 +27,8 @@ const ADDRESS_DELAY_MS = 200;
 const MAX_CACHED_RUNS = 6;
 /** The number of actions that can wait for the simulation of an earlier action. */
 const MAX_QUEUED_ACTIONS = 10;
+
+const LAST_STEP_NAME = "last-step";
 
 const TOO_MANY_ACTIONS = `A run can have at most ${RUN_LIMITS.actions} actions. Go back to an earlier step, or start over.`;
 
@@ -48,6 +51,13 @@ type Origin = "address" | "choice" | "change";
 interface EntryState extends Pick<ShownRun, "hasOwnActions"> {
   /** True if the previous entry has the run that this one has replaced. */
   readonly isReplacement: boolean;
+}
+
+/** The step that the user saw last. The tab stores it at once, whereas the address lags. */
+interface LastStep {
+  /** The run, as `keyOf` names it. */
+  readonly key: string;
+  readonly step: number;
 }
 
 /** A simulation in progress. Its result has the actions of `run`, and the rules in `rulesOff`. */
@@ -100,18 +110,23 @@ export class RunHistory {
     return (this.#pending ?? this.#shown?.run)?.rulesOff ?? [];
   }
 
-  /** Shows the run and the step in the address. */
-  followAddress(): void {
+  /** Shows the run and the step in the address. After a reload, the step is the last one seen. */
+  followAddress({ isReload = false } = {}): void {
     this.#ownsAddress = false;
+    const last = isReload ? (readTabState(LAST_STEP_NAME) as LastStep | null) : null;
+    const load = (destination: Destination, hasOwnActions = false) => {
+      const step = last?.key === keyOf(destination) ? last.step : destination.step;
+      void this.#load({ ...destination, step }, "address", hasOwnActions);
+    };
     if (addressHasLink()) {
       const link = parseLink(location.hash);
-      if (link.ok) void this.#load(link.value, "address", entryState().hasOwnActions);
+      if (link.ok) load(link.value, entryState().hasOwnActions);
       else this.#finish(link.rule);
       return;
     }
     const step = /[#&]step=(\d+)/.exec(location.hash)?.[1];
     const first = this.#first;
-    void this.#load(step === undefined ? first : { ...first, step: Number(step) }, "address");
+    load(step === undefined ? first : { ...first, step: Number(step) });
   }
 
   /** Shows a lesson, or the run of a pasted link. */
@@ -182,9 +197,11 @@ export class RunHistory {
     this.#finish(null);
   }
 
-  /** Records the position of the step that the user sees. */
+  /** Records the position of the step that the user sees. A run must be shown. */
   setPosition(position: number): void {
     this.#position = position;
+    const last: LastStep = { key: keyOf(destinationOf(this.#shown!)), step: position };
+    writeTabState(LAST_STEP_NAME, last);
     clearTimeout(this.#addressTimer);
     this.#addressTimer = setTimeout(() => this.#writeAddress(), ADDRESS_DELAY_MS);
   }
