@@ -2,7 +2,12 @@
 import { describe, expect, it } from "vitest";
 import { rateOf } from "../bench/against/comparison.ts";
 import { selectBars } from "../bench/figures/chart.ts";
-import { formatRounded, readReport, readStoreReports } from "../bench/figures/recorded.ts";
+import {
+  formatRounded,
+  readReport,
+  readSmallBufferReports,
+  readStoreReports,
+} from "../bench/figures/recorded.ts";
 import { renderDocuments } from "../bench/figures/tables.ts";
 import { CAMPAIGNS } from "../chaos/schedule.ts";
 import { readDocument } from "../support/guides.ts";
@@ -31,7 +36,8 @@ describe("the published figures", () => {
   });
 
   it("name the commit that was measured", () => {
-    for (const { conditions } of [report, readReport("growth"), ...readStoreReports()])
+    const others = [readReport("growth"), ...readStoreReports(), ...readSmallBufferReports()];
+    for (const { conditions } of [report, ...others])
       expect(readDocument("test/bench/RESULTS.md")).toContain(conditions.commit);
   });
 

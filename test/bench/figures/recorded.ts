@@ -27,9 +27,19 @@ export function readReport(name: "comparison" | "growth"): ComparisonReport {
   return JSON.parse(readDocument(`test/bench/figures/${name}.json`));
 }
 
-/** Reads the reports of the store's scenarios. The file has one report per line. */
+/** Reads the reports of the store's scenarios. */
 export function readStoreReports(): readonly BenchReport[] {
-  const lines = readDocument("test/bench/figures/store.jsonl").split("\n");
+  return readLines("store") as BenchReport[];
+}
+
+/** Reads the comparisons that ran with Linux's usual limit on socket buffers. */
+export function readSmallBufferReports(): readonly ComparisonReport[] {
+  return readLines("small-buffers") as ComparisonReport[];
+}
+
+/** Reads a file in this folder that has one report per line. */
+function readLines(name: string): unknown[] {
+  const lines = readDocument(`test/bench/figures/${name}.jsonl`).split("\n");
   return lines.filter((line) => line !== "").map((line) => JSON.parse(line));
 }
 

@@ -9,6 +9,7 @@ import {
   formatRounded,
   MANY_CLIENTS,
   readReport,
+  readSmallBufferReports,
   readStoreReports,
   selectWrites,
   SHOWN_IN_FLIGHT,
@@ -39,6 +40,11 @@ export function renderDocuments(): Readonly<Record<string, string>> {
         const call = load.call === "put" ? "" : ` ${load.call}`;
         return `${formatSetup(setup)}: ${APIS[api].label}${call} (${APIS[api].runtime})`;
       }),
+      ratiosTable(
+        { results: readSmallBufferReports().flatMap(({ results }) => results) },
+        "With small buffers",
+        (row) => `${formatWork(row)}, ${formatRounded(row.setup.size)} bytes`,
+      ),
     ],
   };
   return Object.fromEntries(
@@ -89,7 +95,7 @@ function writesTable(report: ComparisonReport): Table {
 
 /** Compares each of raft's measurements with etcd's. A failed measurement is shown as such. */
 function ratiosTable(
-  { results }: ComparisonReport,
+  { results }: Pick<ComparisonReport, "results">,
   title: string,
   formatName: (row: Row) => string,
 ): Table {
