@@ -28,7 +28,10 @@ export interface RequestedTerms {
   readonly name: string;
   /** The limits, null for full access, or undefined if no option states them. */
   readonly limits: AccessLimits | null | undefined;
-  /** True if `--read-only` stands alone, which must not allow keys that were forbidden. */
+  /**
+   * True if `--read-only` is the only option that states a limit. The certificate then keeps the
+   * previous prefixes, so that it gains no keys.
+   */
   readonly keepsPrefixes: boolean;
   readonly lifetimeMs: number | null;
   /** The file of `--like`. */

@@ -29,8 +29,8 @@ const UNKNOWN_APPEND_ADVICE =
 const BEING_RETRIED = "The entry is being retried. Wait for the result.";
 
 /**
- * Names the outcome of an action. Any but a success has its time, because its message describes the
- * cluster as it was then, which the verdict may now contradict.
+ * Names the outcome of an action. A failed or unknown outcome includes its time, because its
+ * message describes the cluster as it was then, which the verdict may now contradict.
  */
 export function formatOutcome({ outcome, time }: TimedResult): string {
   const label = OUTCOME_LABELS[outcome];

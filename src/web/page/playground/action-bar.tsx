@@ -83,7 +83,7 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
     props.onAct(entry);
     setTyped(null);
   });
-  // Otherwise a second Enter would send the suggestion that the first one has put into the field.
+  // Enter sends only typed text, because a second Enter would otherwise send the next suggestion.
   const sendTyped = unlessDisabled(typed === null ? NOTHING_TYPED : null, send);
   // The field keeps the focus after Enter, and the next text must replace the new suggestion.
   const field = useRef<HTMLInputElement>(null);
