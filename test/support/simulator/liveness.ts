@@ -175,10 +175,7 @@ export class LivenessChecker {
     for (const machine of quorum) this.#healMachine(machine);
     const startedMs = cluster.nowMs;
     const context = `nodes ${quorum.map(({ id }) => id).join(", ")} are healed`;
-    const isElected = (): boolean => quorum.some(isEstablishedLeader);
-    const electedAfterMs = (await this.#runUntil(isElected, startedMs, ELECTION_DEADLINE_ELECTIONS))
-      ? cluster.nowMs - startedMs
-      : null;
+    const electedAfterMs = (await this.#electsLeader(quorum)) ? cluster.nowMs - startedMs : null;
     const sent = electedAfterMs !== null && (await this.#sendsSucceed());
     // The deadline starts now, because the logs cannot stay equal until the last append has ended.
     const equal =
@@ -188,13 +185,29 @@ export class LivenessChecker {
     if (!ok) {
       const failure =
         electedAfterMs === null
-          ? `no leader after ${ELECTION_DEADLINE_ELECTIONS} election timeouts`
+          ? "no leader is elected and commits in time"
           : sent
             ? "their logs do not become equal"
             : "a send does not succeed";
       violations.push(`liveness: ${context}, ${failure}: ${cluster.describe()}`);
     }
     return { ok, electedAfterMs };
+  }
+
+  /**
+   * Returns whether `quorum` elects a leader in time, and that leader commits in its term.
+   *
+   * A leader that the whole quorum follows at the deadline of the election gets more time for that
+   * commit, because it may have to wait for a voter that catches up over a lossy link.
+   */
+  async #electsLeader(quorum: readonly FaultyMachine[]): Promise<boolean> {
+    const startedMs = this.#cluster.nowMs;
+    const hasCommitted = (): boolean => quorum.some(isEstablishedLeader);
+    if (await this.#runUntil(hasCommitted, startedMs, ELECTION_DEADLINE_ELECTIONS)) return true;
+    const isFollowed = (leader: FaultyMachine): boolean =>
+      quorum.every(({ node }) => node?.replica?.core.leader === leader.id);
+    if (!quorum.some(isFollowed)) return false;
+    return this.#runUntil(hasCommitted, startedMs, CONVERGENCE_DEADLINE_ELECTIONS);
   }
 
   /**
