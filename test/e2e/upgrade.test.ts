@@ -5,7 +5,8 @@
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { CURRENT_FORMAT, formatToVersion } from "../../src/formats/format.ts";
+import { version } from "../../package.json";
+import { formatToVersion, versionToFormat } from "../../src/formats/format.ts";
 import { expectFailure, parseLog } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
 import {
@@ -20,7 +21,7 @@ import { buildWithPatches } from "../support/e2e/patched-build.ts";
  * The format of the next major release. Nodes tell from its version which formats a peer can read,
  * so it must be above the current version, which rises even while the format stays.
  */
-const NEXT_FORMAT = CURRENT_FORMAT + 1_000_000;
+const NEXT_FORMAT = versionToFormat(version) + 1_000_000;
 
 /**
  * Builds an executable with a higher format version. Returns a fixture that runs this executable on
