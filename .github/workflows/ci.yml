@@ -25,7 +25,7 @@ jobs:
       image: node:26-bookworm
       options: --privileged --init --volume /dev:/dev --sysctl net.ipv6.conf.all.disable_ipv6=0
     # The limit only ends a run that hangs.
-    timeout-minutes: 160
+    timeout-minutes: 250
     steps:
       - uses: actions/checkout@v4
         with:
