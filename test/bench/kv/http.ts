@@ -31,6 +31,8 @@ interface HttpRequest {
   readonly method: string;
   readonly url: string;
   readonly body: string;
+  /** The value of the `Authorization` header. etcd 3.4 refuses a token that it did not issue. */
+  readonly authorization?: string;
 }
 
 /** The jobs in their order. The puts come first, because the gets need their key. */
@@ -103,7 +105,8 @@ async function startGateway(context: ScenarioContext): Promise<Address> {
 
 function toRaftRequest({ call }: Job, address: Address): HttpRequest {
   const url = `http://${formatAddress(address)}/kv/${KEY}`;
-  return { method: call.toUpperCase(), url, body: call === "put" ? VALUE : "" };
+  const body = call === "put" ? VALUE : "";
+  return { method: call.toUpperCase(), url, body, authorization: `Bearer ${HTTP_TOKEN}` };
 }
 
 function toEtcdRequest({ call }: Job, address: Address): HttpRequest {
@@ -116,13 +119,14 @@ function toEtcdRequest({ call }: Job, address: Address): HttpRequest {
 async function takeTurn(
   { directory, seconds, signal }: ScenarioContext,
   { clients }: Job,
-  { method, url, body }: HttpRequest,
+  { method, url, body, authorization }: HttpRequest,
 ): Promise<number> {
   const script = join(directory, "load.lua");
   writeFileSync(script, WRK_SCRIPT);
   // `wrk` takes only whole seconds.
   const options = ["-t1", `-c${clients}`, `-d${Math.ceil(seconds / 2)}s`, "-s", script];
-  const args = [...options, url, "--", method, body, `Bearer ${HTTP_TOKEN}`];
+  const args = [...options, url, "--", method, body];
+  if (authorization !== undefined) args.push(authorization);
   const { stdout } = await promisify(execFile)("wrk", args, { signal });
   const figures = JSON.parse(stdout.slice(stdout.lastIndexOf("{"))) as Record<string, number>;
   if (figures["failures"] !== 0) throw new Error(`${method} ${url} has failed:\n${stdout}`);
