@@ -39,7 +39,7 @@ const LOG_FLAGS = {
     "the leader, or any node with --stale",
   ),
   stale: booleanFlag(
-    "Read without contacting the leader, which works without a quorum but may miss the newest entries. A restarted node can miss all of them until it hears from a leader, so --follow with --tail can then print old entries as new",
+    "Read without contacting the leader, which works without a quorum but may miss the newest entries. After the node has crashed, --follow with --tail can print those entries as new",
   ),
   offline: valueFlag(
     "DIR",
@@ -64,7 +64,7 @@ export const logCommand = defineRaftCommand({
     "With --verbose, the time is the one that the leader gave the entry, shown in this machine's time zone. The option does not change the output of --raw, or of --json, which always has the term and the time.",
     "With --all, a write to the key-value store appears as `put color = blue`, even if it had no effect. Long commands are cut. Old internal entries are missing once the leader has cleaned the log; see `raft help retention`.",
     "If your program needs every user entry, pass --from 1. The command then exits with code 8 if any have been trimmed. It also does so if --follow falls behind a trim, or if the cluster is restored or recovered.",
-    "With --stale, a node that has restarted without a quorum does not know which of its entries are committed. If it can show none, the command exits with code 4, or waits with --follow.",
+    "With --stale, a node that has restarted without a quorum shows the entries that it had recorded as committed. A crash loses the last second or more of that record. If the node has no record and can show no entry, the command exits with code 4, or waits with --follow.",
     "With --offline, a stopped node's log may end with uncommitted entries, which are printed too. The output stops at a corrupt entry; to read on, pass a later index to --from. If the node was catching up and lacks old entries, the command exits with code 7.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
