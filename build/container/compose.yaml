@@ -35,7 +35,7 @@ services:
     command:
       - |
         [ -e /key/raft.key ] || raft key new
-        [ -e /certs/app.key ] || raft key cert app --out /certs
+        [ -e /certs/app.key ] || raft key cert app --all-keys --out /certs
     volumes: ["key:/key", "certs:/certs"]
     network_mode: none
     healthcheck: { disable: true }

@@ -1,7 +1,7 @@
 /** Tests that `raft key cert` keeps the limits and the lifetime when it renews a certificate. */
 
 import { X509Certificate } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { Authority } from "../../src/service/tls/authority.ts";
@@ -39,7 +39,12 @@ async function createIssuer() {
     writeFileSync(pathOf("old.crt"), cert);
     return pathOf("old.crt");
   };
-  return { fixture, pathOf, issue, writeOld };
+  /** Expects a usage error, and that no file is written. */
+  const expectRefusal = async (message: RegExp, name: string, ...flags: string[]) => {
+    await expectFailure(fixture, ["key", "cert", name, "--out", pathOf("x"), ...flags], 2, message);
+    expect(existsSync(pathOf("x"))).toBe(false);
+  };
+  return { fixture, pathOf, issue, writeOld, expectRefusal };
 }
 
 describe("a renewed certificate", () => {
@@ -47,7 +52,7 @@ describe("a renewed certificate", () => {
     const { issue } = await createIssuer();
     expect(await issue("shop", ...SHOP)).toEqual(SHOP_TERMS);
     expect(await issue("shop")).toEqual(SHOP_TERMS);
-    expect(await issue("admin")).toEqual(DEFAULT_TERMS);
+    expect(await issue("admin", "--all-keys")).toEqual(DEFAULT_TERMS);
     expect(await issue("shop", "--lifetime", "2d")).toEqual({ ...SHOP_TERMS, days: 2 });
     expect(await issue("shop", "--all-keys")).toEqual({ limits: undefined, days: 2 });
     expect(await issue("shop")).toEqual({ limits: undefined, days: 2 });
@@ -57,7 +62,7 @@ describe("a renewed certificate", () => {
     const { issue } = await createIssuer();
     await issue("shop", "--prefix", "/shöp/", "--lifetime", "30d");
     expect(await issue("shop", "--read-only")).toEqual(SHOP_TERMS);
-    const { limits } = await issue("reader", "--read-only");
+    const { limits } = await issue("reader", "--all-keys", "--read-only");
     expect(await issue("shop", "--read-only", "--all-keys")).toEqual({ limits, days: 30 });
   });
 
@@ -68,6 +73,55 @@ describe("a renewed certificate", () => {
     expect(await issue("shop", "--like", pathOf("1", "shop.crt"))).toEqual(SHOP_TERMS);
     const { stdout, stderr } = await fixture.run(["key", "rotate"]);
     expect(stdout + stderr).toContain("key cert NAME --like OLD.crt --out DIR");
+  });
+
+  it("needs its keys stated on a machine that has no record", async () => {
+    const { fixture, pathOf, issue, expectRefusal } = await createIssuer();
+    await issue("shop", ...SHOP);
+    fixture.env["XDG_STATE_HOME"] = pathOf("other");
+    for (const flags of [[], ["--read-only"], ["--read-write"], ["--lifetime", "1d"]])
+      await expectRefusal(/no record[^]*--like OLD.crt/, "shop", ...flags);
+    expect(await issue("shop", ...SHOP)).toEqual(SHOP_TERMS);
+  });
+
+  it("ignores the record of a name that differs only in case", async () => {
+    const { pathOf, issue, expectRefusal } = await createIssuer();
+    await issue("admin", "--all-keys");
+    // Imitate a file system that ignores case.
+    const records = pathOf("state", "raft", ".certificates");
+    const [file = ""] = readdirSync(records);
+    copyFileSync(join(records, file), join(records, file.replace("+admin", "+Admin")));
+    await expectRefusal(/no record/, "Admin");
+  });
+
+  it("stays read-only, unless an option allows writing", async () => {
+    const { issue, expectRefusal } = await createIssuer();
+    const limitsOf = async (...flags: string[]) => (await issue("shop", ...flags)).limits;
+    const both = ["--prefix", "a/", "--prefix", "b/"];
+    const writable = "URI:raft:limits?prefix=a/&prefix=b/";
+    await issue("shop", "--prefix", "a/", "--read-only");
+    await expectRefusal(/is read-only[^]*--read-write/, "shop", ...both);
+    expect(await limitsOf(...both, "--read-only")).toBe(`${writable}&read-only`);
+    expect(await limitsOf("--read-write")).toBe(writable);
+    expect(await limitsOf("--prefix", "c/")).toBe("URI:raft:limits?prefix=c/");
+    expect(await limitsOf("--all-keys", "--read-only")).toBe("URI:raft:limits?read-only");
+    await expectRefusal(/is read-only/, "shop", ...both);
+    expect(await limitsOf(...both, "--read-write")).toBe(writable);
+  });
+
+  it("gets neither full access nor the right to write from another name's file", async () => {
+    const { pathOf, issue, expectRefusal } = await createIssuer();
+    await issue("admin", "--all-keys");
+    const writer = await issue("writer", "--prefix", "a/");
+    await issue("shop", ...SHOP);
+    const likeAdmin = ["--like", pathOf("1", "admin.crt")];
+    const likeWriter = ["--like", pathOf("2", "writer.crt")];
+    for (const name of ["writer", "new"])
+      await expectRefusal(/belongs to another name/, name, ...likeAdmin);
+    await expectRefusal(/is read-only/, "shop", ...likeWriter);
+    expect(await issue("admin", ...likeAdmin)).toEqual(DEFAULT_TERMS);
+    expect(await issue("new", ...likeWriter)).toEqual(writer);
+    expect(await issue("cart", "--like", pathOf("3", "shop.crt"))).toEqual(SHOP_TERMS);
   });
 
   it("keeps the expiry of a certificate that does not state its lifetime", async () => {
@@ -85,27 +139,23 @@ describe("a renewed certificate", () => {
   });
 
   it("is not issued if its limits are in doubt", async () => {
-    const { fixture, pathOf, issue } = await createIssuer();
+    const { pathOf, issue, expectRefusal } = await createIssuer();
     await issue("shop", ...SHOP);
     const [name] = readdirSync(pathOf("state", "raft", ".certificates"));
     writeFileSync(pathOf("state", "raft", ".certificates", name!), "");
     const refusals: [string[], RegExp][] = [
       [[], /contains no certificate/],
       [["--read-only"], /contains no certificate/],
+      [["--prefix", "/a/"], /contains no certificate/],
+      [["--read-only", "--read-write"], /contradicts/],
+      [["--like", pathOf("1", "shop.crt"), "--read-write"], /--like copies the limits/],
       [["--like", pathOf("1", "ca.crt")], /certificate of a CA/],
       [["--like", pathOf("1", "shop.key")], /contains no certificate/],
       [["--like", pathOf("missing.crt")], /does not exist/],
       [["--like", pathOf("1", "shop.crt"), "--read-only"], /--like copies the limits/],
       [["--all-keys", "--prefix", "/a/"], /contradicts/],
     ];
-    for (const [flags, message] of refusals)
-      await expectFailure(
-        fixture,
-        ["key", "cert", "shop", "--out", pathOf("x"), ...flags],
-        2,
-        message,
-      );
-    expect(existsSync(pathOf("x"))).toBe(false);
+    for (const [flags, message] of refusals) await expectRefusal(message, "shop", ...flags);
     expect(await issue("shop", ...SHOP)).toEqual(SHOP_TERMS);
   });
 });

@@ -110,8 +110,11 @@ describe.skipIf(library === null || Bun.which("curl") === null)("a node with a w
     fixture.env["RAFT_KEY_FILE"] = join(fixture.directory, "raft.key");
     await fixture.mustRun(["key", "new"]);
     const options = withClock(fixture, hoursUntil(1970));
-    await fixture.mustRun(["key", "cert", "app", "--out", fixture.directory]);
-    await fixture.mustRun(["key", "cert", "early", "--out", fixture.directory], options);
+    await fixture.mustRun(["key", "cert", "app", "--all-keys", "--out", fixture.directory]);
+    await fixture.mustRun(
+      ["key", "cert", "early", "--all-keys", "--out", fixture.directory],
+      options,
+    );
     fixture.start(["up", "--id", "1", "--size", "1", "--etcd", `0.0.0.0:${port}`], options);
     const serves = async (name: string) => {
       const files = ["--cacert", "ca.crt", "--cert", `${name}.crt`, "--key", `${name}.key`];

@@ -95,7 +95,7 @@ describe.skipIf(noProcReason() ?? noEtcdReason())(
         env: { ...env, RAFT_KEY_FILE: join(directory, "raft.key") },
       });
       await fixture.mustRun(["key", "new"]);
-      await fixture.mustRun(["key", "cert", "app", "--out", directory]);
+      await fixture.mustRun(["key", "cert", "app", "--all-keys", "--out", directory]);
       const files = { cacert: "ca.crt", cert: "app.crt", key: "app.key" };
       const flags = Object.entries(files).map(
         ([flag, file]) => `--${flag}=${join(directory, file)}`,

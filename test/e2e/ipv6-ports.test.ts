@@ -35,7 +35,7 @@ async function createCredentials(lan: readonly LanHost[], client: LanHost): Prom
   const keyFile = join(client.directory, "raft.key");
   await client.mustRun(["key", "new", "--key-file", keyFile]);
   for (const host of lan) host.env["RAFT_KEY_FILE"] = keyFile;
-  await client.mustRun(["key", "cert", "app", "--out", client.directory]);
+  await client.mustRun(["key", "cert", "app", "--all-keys", "--out", client.directory]);
 }
 
 /** Returns the status code of the response, followed by its body. */

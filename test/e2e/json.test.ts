@@ -23,7 +23,7 @@ const ARGS_BY_COMMAND: Readonly<Record<string, readonly string[]>> = {
   bench: ["--seconds", "0.3", "--yes"],
   lock: [],
   kv: ["get", "color"],
-  key: ["cert", "app", "--key-file", "other.key"],
+  key: ["cert", "app", "--all-keys", "--key-file", "other.key"],
   ui: ["--no-open", "--port", "0"],
   stop: ["1"],
 };

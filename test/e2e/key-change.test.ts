@@ -43,7 +43,9 @@ describe("raft key rotate", () => {
   it.skipIf(skipReason !== null)("needs eight commands, and fails no request", async () => {
     const { fixture, keyFile, on, up, copyTo, expectStatus } = createMachines();
     const issue = async (out: string): Promise<CredentialPaths> =>
-      JSON.parse(await fixture.mustRun(["key", "cert", "app", "--json", "--out", out], on(1)));
+      JSON.parse(
+        await fixture.mustRun(["key", "cert", "app", "--all-keys", "--json", "--out", out], on(1)),
+      );
     await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
     for (const id of [2, 3]) copyTo(id);
     const ports = await freePorts(3);
@@ -108,7 +110,8 @@ describe("raft key rotate", () => {
     await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
     const [port] = await freePorts(1);
     await waitForText(up(1, "--size", "1", "--etcd", `0.0.0.0:${port}`), /has loaded the store/);
-    const issue = (out: string) => fixture.mustRun(["key", "cert", "job", "--out", out], on(1));
+    const issue = (out: string) =>
+      fixture.mustRun(["key", "cert", "job", "--all-keys", "--out", out], on(1));
     const put = (out: string) => {
       const files = [
         "--cacert",
@@ -173,7 +176,7 @@ describe("raft key rotate", () => {
     await expectRefusal(["--finish"], /no key file was found/);
     const started = await fixture.run(["key", "rotate", "--key-file", keyFile(1)]);
     expect(started.stderr).toMatch(/Clients without a key[^]*do not switch the client to it yet/);
-    const issued = await fixture.run(["key", "cert", "app", "--out", "app"], on(1));
+    const issued = await fixture.run(["key", "cert", "app", "--all-keys", "--out", "app"], on(1));
     expect(issued.stderr).toContain(
       "only when its node has the key file from 'key rotate --finish'",
     );

@@ -61,7 +61,7 @@ async function startEveryServer() {
 
   const parsed = parseKeyFile(readFileSync(keyFile, "utf8"));
   if (!parsed.ok) throw new Error(parsed.reason);
-  await fixture.mustRun(["key", "cert", "app", "--out", fixture.directory]);
+  await fixture.mustRun(["key", "cert", "app", "--all-keys", "--out", fixture.directory]);
   const read = (name: string) => readFileSync(join(fixture.directory, name), "utf8");
   const credentials = { ca: read("ca.crt"), cert: read("app.crt"), key: read("app.key") };
   const servers = [...fixture.nodes, page.process, playground];

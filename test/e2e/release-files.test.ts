@@ -94,7 +94,7 @@ describe.skipIf(skipReason !== null)("npm run release", { timeout: TIMEOUT_MS },
       );
       await host.mustRun(`${start}; sudo raft kv put color blue --timeout 30s; sudo raft status`);
       await host.mustRun(
-        `sudo raft key cert app --out certs; ${metrics} --retry 5 --retry-connrefused`,
+        `sudo raft key cert app --all-keys --out certs; ${metrics} --retry 5 --retry-connrefused`,
       );
 
       const installKey = findInstallCommand(await host.mustRun("sudo raft key client"));

@@ -46,7 +46,9 @@ async function createMachine() {
   return {
     ...{ fixture, directory, keyFile },
     issue: async (name: string): Promise<CredentialPaths> =>
-      JSON.parse(await fixture.mustRun(["key", "cert", name, "--json", "--out", directory])),
+      JSON.parse(
+        await fixture.mustRun(["key", "cert", name, "--all-keys", "--json", "--out", directory]),
+      ),
     revoke: (...args: string[]) => fixture.run(["key", "revoke", "--timeout", "20s", ...args]),
     /** Reports for each port whether it responds to a client with any HTTP status. */
     admits: (files: CredentialPaths, ...ports: number[]) =>

@@ -65,7 +65,15 @@ async function createMachine(env: Record<string, string> = {}) {
     finishRotation: () => fixture.mustRun(["key", "rotate", "--finish"]),
     issue: async (name: string): Promise<CredentialPaths> => {
       return JSON.parse(
-        await fixture.mustRun(["key", "cert", name, "--json", "--out", join(directory, name)]),
+        await fixture.mustRun([
+          "key",
+          "cert",
+          name,
+          "--all-keys",
+          "--json",
+          "--out",
+          join(directory, name),
+        ]),
       );
     },
     /** Returns the status of the response, or 0 if there is none. */
@@ -314,7 +322,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
 describe("raft key cert", () => {
   it("needs the cluster key, shares ca.crt, and overwrites no file", async () => {
     const { fixture, directory, key } = await createMachine();
-    const cert = (name: string) => ["key", "cert", name, "--out", directory];
+    const cert = (name: string) => ["key", "cert", name, "--all-keys", "--out", directory];
     await expectFailure(fixture, cert("app"), 8, /no cluster key/);
     await key("new");
     const asClient = ["--key-file", (await key("client")).trim()];

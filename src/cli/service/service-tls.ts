@@ -50,11 +50,18 @@ export async function startTls(
 export function tlsRequiredWarning({
   suggestions,
 }: Pick<ClusterTarget, "suggestions">): LogMessage {
-  const message = advice(
-    "--etcd-insecure no longer applies, because the cluster now has a key\nRemove that option, because it can open the port again at the next start.\nThe etcd port requires mutual TLS. To create the files for a client:",
-    suggestions.command("key cert NAME"),
+  const message = withCertificateAdvice(
+    "--etcd-insecure no longer applies, because the cluster now has a key\nRemove that option, because it can open the port again at the next start.\nThe etcd port requires mutual TLS.",
+    suggestions,
   );
   return { event: "tls.required", message };
+}
+
+function withCertificateAdvice(text: string, suggestions: ClusterTarget["suggestions"]): string {
+  return advice(
+    `${text}\nTo create the files for a client (for full access, replace --prefix with --all-keys):`,
+    suggestions.command("key cert NAME --prefix PREFIX"),
+  );
 }
 
 function chooseSource(port: PortSettings, target: ClusterTarget, log: Logger): CredentialSource {
@@ -80,10 +87,7 @@ function formatEvent(event: TlsEvent, port: PortSettings, target: ClusterTarget)
   const address = formatAddress(port);
   const withAdvice = (text: string): string =>
     port.files === null
-      ? advice(
-          `${text}\nTo create the files for a client:`,
-          target.suggestions.command("key cert NAME"),
-        )
+      ? withCertificateAdvice(text, target.suggestions)
       : `${text}\nA client needs a certificate from a CA in ${port.files.ca}.`;
   switch (event.type) {
     case "loaded": {

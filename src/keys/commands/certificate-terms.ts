@@ -15,24 +15,26 @@ import {
 } from "../../client/lookup/paths.ts";
 import { fileIdentity, makeDirectory, writeFileAtomically } from "../../base/os/file-system.ts";
 import { decodePem, parseCertificates } from "../../service/tls/files.ts";
+import type { KeyString } from "../../formats/kv/keys.ts";
+import { clientNameOf } from "../../service/tls/clients.ts";
 import { type AccessLimits, parseLimits } from "../../service/tls/limits.ts";
 import { lifetimeOf } from "../../service/tls/serials.ts";
 import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 import { isForClients, MAX_CERTIFICATE_FILE_BYTES } from "./revocation-target.ts";
 
-const EXPLICIT_ADVICE = "state the keys with --prefix or --all-keys";
+const EXPLICIT_ADVICE =
+  "state the access with --all-keys, or with --prefix and --read-only or --read-write";
+/** The access of a certificate that has no limits. */
+const FULL_ACCESS: AccessLimits = { prefixes: [""], isReadOnly: false };
 
 /** What the command line says about a new certificate. */
 export interface RequestedTerms {
   readonly name: string;
-  /** The limits, null for full access, or undefined if no option states them. */
-  readonly limits: AccessLimits | null | undefined;
-  /**
-   * True if `--read-only` is the only option that states a limit. The certificate then keeps the
-   * previous prefixes, so that it gains no keys.
-   */
-  readonly keepsPrefixes: boolean;
+  /** The prefixes, which are `[""]` for `--all-keys`, or null if no option states them. */
+  readonly prefixes: readonly KeyString[] | null;
+  /** True for `--read-only`, false for `--read-write` or `--all-keys` alone, and otherwise null. */
+  readonly isReadOnly: boolean | null;
   readonly lifetimeMs: number | null;
   /** The file of `--like`. */
   readonly modelPath: string | null;
@@ -51,9 +53,10 @@ export interface CertificateTerms {
 
 /**
  * Takes what the options leave open from the file of `--like`, or else from the latest certificate
- * of that name. The default is full access for the maximum lifetime.
+ * of that name. The lifetime defaults to the maximum, but the keys have no default.
  *
- * @throws {CommandError} If that certificate is unusable, or has expired after an unknown lifetime.
+ * @throws {CommandError} If the access is in doubt, or that certificate is unusable or has expired
+ *   after an unknown lifetime.
  */
 export function chooseTerms(
   request: RequestedTerms,
@@ -62,23 +65,21 @@ export function chooseTerms(
   nowMs: number,
 ): CertificateTerms {
   const { name, modelPath } = request;
-  const model =
-    modelPath === null
-      ? readRecord(request, cluster, machine)
-      : readModel(absolutePath(machine, modelPath));
+  const given = modelPath === null ? null : readModel(absolutePath(machine, modelPath));
+  const previous =
+    given !== null && clientNameOf(given) === name ? given : readRecord(request, cluster, machine);
+  const model = given ?? previous;
+  const limits = chooseLimits(request, model, previous);
   const source = modelPath === null ? `the previous certificate for "${name}"` : quoted(modelPath);
   const notes: string[] = [];
-  let { limits, lifetimeMs } = request;
-  const previous = model === null ? null : parseLimits(model.subjectAltName);
-  if (previous === null) limits ??= null;
-  else if (limits === undefined) {
-    limits = previous;
-    notes.push(`It has the limits of ${source}. For full access, use --all-keys.`);
-  } else if (request.keepsPrefixes) {
-    limits = { ...previous, isReadOnly: true };
-    if (!previous.prefixes.includes(""))
+  if (model !== null && accessOf(model) !== FULL_ACCESS) {
+    if (request.prefixes !== null) notes.push(`The options replace all limits of ${source}.`);
+    else if (request.isReadOnly === null)
+      notes.push(`It has the limits of ${source}. For full access, use --all-keys.`);
+    else if (!accessOf(model).prefixes.includes(""))
       notes.push(`It has the prefixes of ${source}. To drop them, add --all-keys.`);
-  } else notes.push(`The options replace all limits of ${source}.`);
+  }
+  let { lifetimeMs } = request;
   if (lifetimeMs === null && model !== null) {
     lifetimeMs = lifetimeOf(model);
     if (lifetimeMs === null) {
@@ -101,6 +102,47 @@ export function chooseTerms(
   }
   lifetimeMs = Math.min(lifetimeMs ?? Infinity, CLIENT_CERTIFICATE_LIFETIME_MS);
   return { limits, expiresMs: nowMs + lifetimeMs, lifetimeMs, notes };
+}
+
+/**
+ * Returns the limits that the options state, completed by those of `model`, or null for full
+ * access.
+ *
+ * @param previous - The latest known certificate of the same name.
+ * @throws {UsageError} If the client could get more access than the user has intended.
+ */
+function chooseLimits(
+  request: RequestedTerms,
+  model: X509Certificate | null,
+  previous: X509Certificate | null,
+): AccessLimits | null {
+  const { name, modelPath } = request;
+  const copied = model === null ? null : accessOf(model);
+  const prefixes = request.prefixes ?? copied?.prefixes;
+  // The name may not be new, because another user or machine can have issued its certificate.
+  if (prefixes === undefined)
+    throw new UsageError(
+      `cannot tell which keys "${name}" may use, because you have no record of that name on this machine\nTo renew a certificate, copy its limits with --like OLD.crt. For a new client, add --prefix PREFIX or --all-keys.`,
+      false,
+    );
+  if (modelPath !== null && model !== previous && copied === FULL_ACCESS)
+    throw new UsageError(
+      `${quoted(modelPath)} belongs to another name than "${name}", and would give it full access\nGive --like the certificate of "${name}". If you want full access, use --all-keys instead.`,
+      false,
+    );
+  const isReadOnly =
+    request.isReadOnly ?? (request.prefixes === null && copied?.isReadOnly === true);
+  const wasReadOnly = previous !== null && accessOf(previous).isReadOnly;
+  if (wasReadOnly && !isReadOnly && request.isReadOnly === null)
+    throw new UsageError(
+      `the previous certificate for "${name}" is read-only, but the new one could write\n${modelPath === null ? "Add --read-only to keep that limit, or --read-write to drop it" : `Give --like the certificate of "${name}", or ${EXPLICIT_ADVICE}`}.`,
+      false,
+    );
+  return prefixes.includes("") && !isReadOnly ? null : { prefixes, isReadOnly };
+}
+
+function accessOf(certificate: X509Certificate): AccessLimits {
+  return parseLimits(certificate.subjectAltName) ?? FULL_ACCESS;
 }
 
 /** Keeps a copy of a new certificate for the next renewal. Returns the reason if that fails. */
@@ -130,18 +172,20 @@ function recordPath(name: string, cluster: string, machine: HostEnvironment): st
 }
 
 function readRecord(
-  { name, limits, keepsPrefixes }: RequestedTerms,
+  { name, prefixes, isReadOnly }: RequestedTerms,
   cluster: string,
   machine: HostEnvironment,
 ): X509Certificate | null {
   const path = recordPath(name, cluster, machine);
   if (path === null || fileIdentity(platformPath(machine).dirname(path)) === null) return null;
   try {
-    // A record that cannot be read must not count as missing, which would grant full access.
+    // A record that cannot be read must not count as missing, because it may be read-only.
     const file = readUserFile("the previous certificate", path, MAX_CERTIFICATE_FILE_BYTES);
-    return file === null ? null : readModel(path);
+    const record = file === null ? null : readModel(path);
+    // If the file system ignores case, the file can belong to another name.
+    return record !== null && clientNameOf(record) === name ? record : null;
   } catch (error) {
-    if (limits !== undefined && !keepsPrefixes) return null;
+    if (prefixes !== null && isReadOnly !== null) return null;
     throw error;
   }
 }

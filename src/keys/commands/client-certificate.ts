@@ -30,7 +30,7 @@ import { readUserFile } from "../../cli/host/user-file.ts";
 import { printPaths } from "../../cli/output/terminal.ts";
 import { DEFAULT_ETCD_PORT } from "../../cli/args/values.ts";
 import { chooseTerms, recordCertificate, type RequestedTerms } from "./certificate-terms.ts";
-import type { KeyOption } from "./options.ts";
+import { CERTIFICATE_OPTIONS, type KeyOption } from "./options.ts";
 
 const MAX_CA_FILE_BYTES = 1 << 20;
 /**
@@ -61,28 +61,35 @@ export function readCertificateRequest(args: ArgumentReader<KeyOption>): Certifi
   if (action !== "cert") {
     if (argument !== undefined && action !== "revoke")
       args.problems.push(`unexpected argument ${quoted(argument)}`);
-    for (const flag of ["prefix", "read-only", "all-keys", "like", "lifetime", "out"] as const)
+    for (const flag of CERTIFICATE_OPTIONS)
       if (args.isSpecified(flag)) args.problems.push(`--${flag} applies only to 'key cert'`);
     if (args.isSpecified("json") && action !== "revoke")
       args.problems.push("--json applies only to 'key cert' and 'key revoke'");
     return null;
   }
   if (argument === undefined)
-    args.problems.push("'key cert' needs the name of the client, as in 'key cert app'");
+    args.problems.push(
+      "'key cert' needs the name of the client, as in 'key cert app --prefix app/'",
+    );
   const name = args.readPositional(argument, parseCertificateName) ?? "";
   const prefixes = [...new Set(args.readAll("prefix", parsePrefix))];
   if (prefixes.length > MAX_PREFIXES)
     args.problems.push(`a certificate can have at most ${MAX_PREFIXES} prefixes`);
   const [isReadOnly, hasAllKeys] = [args.isEnabled("read-only"), args.isEnabled("all-keys")];
-  const statesLimits = prefixes.length > 0 || isReadOnly || hasAllKeys;
+  const mayWrite = args.isEnabled("read-write");
+  if (isReadOnly && mayWrite)
+    args.problems.push("--read-only contradicts --read-write, so give only one of them");
   if (hasAllKeys && prefixes.length > 0)
     args.problems.push("--all-keys contradicts --prefix, so give only one of them");
-  if (statesLimits && args.isSpecified("like"))
-    args.problems.push("--like copies the limits, so omit --prefix, --read-only and --all-keys");
+  if (hasAllKeys) prefixes.push("");
+  if ((prefixes.length > 0 || isReadOnly || mayWrite) && args.isSpecified("like"))
+    args.problems.push(
+      "--like copies the limits, so omit --prefix, --all-keys, --read-only and --read-write",
+    );
   return {
     name,
-    limits: statesLimits ? limitsOf(prefixes, isReadOnly) : undefined,
-    keepsPrefixes: isReadOnly && prefixes.length === 0 && !hasAllKeys,
+    prefixes: prefixes.length === 0 ? null : prefixes.map((text) => toKeyString(Buffer.from(text))),
+    isReadOnly: isReadOnly || mayWrite || hasAllKeys ? isReadOnly : null,
     lifetimeMs: args.read("lifetime", parseLifetime, null),
     modelPath: args.text("like") ?? null,
     directory: args.text("out") ?? ".",
@@ -193,11 +200,6 @@ export async function createClientCertificate(
     );
   terminal.printMessage(lines.join("\n"));
   return EXIT.success;
-}
-
-function limitsOf(prefixes: readonly string[], isReadOnly: boolean): AccessLimits | null {
-  if (prefixes.length === 0) return isReadOnly ? { prefixes: [""], isReadOnly } : null;
-  return { prefixes: prefixes.map((prefix) => toKeyString(Buffer.from(prefix))), isReadOnly };
 }
 
 /** Returns the prefixes as text, or none if all keys are allowed. */

@@ -57,7 +57,7 @@ import {
 import { findLocalNodes, readOwnNodes } from "../../cli/host/local-nodes.ts";
 import { readUserFile } from "../../cli/host/user-file.ts";
 import { printPaths } from "../../cli/output/terminal.ts";
-import { KEY_FLAGS } from "./options.ts";
+import { CERTIFICATE_OPTIONS, KEY_FLAGS } from "./options.ts";
 
 /** The name of the client key file, which is created next to the cluster key file. */
 const CLIENT_KEY_FILE_NAME = "client.key";
@@ -74,7 +74,7 @@ export const keyCommand = defineRaftCommand({
     "`key new` creates the file raft.key. Run it before you start the nodes.",
     "`key rotate` changes the key of a running cluster without a restart, or gives it its first key. It adds a new key to the key file, and prints the remaining steps. `key rotate --finish` removes the previous key from the file, but only if every member has the new one.",
     "`key client` creates client.key next to the cluster key, or updates it during or after a rotation. A client key gives full access to the data, but cannot run or stop a node or change the cluster. Copy it to each client machine as raft.key.",
-    "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. No file is overwritten. A new NAME gets full access to the data, and a renewal keeps its limits. To keep them, add --like OLD.crt if raft 3.0.0, another user or another machine issued the old certificate. With --prefix or --read-only, the client can use only its keys in the store, and only the leases that were granted under its NAME. Give each program a NAME of its own.",
+    "`key cert NAME` writes ca.crt, NAME.crt and NAME.key, with which an etcd or HTTP client connects over mutual TLS. No file is overwritten. A new NAME needs --prefix or --all-keys. A renewal keeps the limits, but needs --like OLD.crt if raft 3.0.0, another user or another machine issued the old certificate. With --prefix or --read-only, the client can use only its keys in the store, and only the leases that were granted under its NAME. Give each program a NAME of its own.",
     "`key revoke FILE` or `key revoke SERIAL` revokes one certificate on all servers, and closes its connections. Without an argument, it lists the revoked certificates. It exits with code 6 if a node has not confirmed the list within a few seconds. Only this action uses --peers and --timeout.",
     "`key show` prints the path, cluster name and fingerprint of the cluster key in use. It never prints the secret.",
     "On a file system without permissions, such as FAT, every user can read a key file.",
@@ -110,7 +110,7 @@ export const keyCommand = defineRaftCommand({
     {
       usage: "cert NAME",
       summary: "Create a certificate for an etcd or HTTP client",
-      options: ["out", "prefix", "read-only", "all-keys", "like", "lifetime", "json"],
+      options: [...CERTIFICATE_OPTIONS, "json"],
     },
     {
       usage: "revoke [FILE | SERIAL]",
@@ -127,10 +127,10 @@ export const keyCommand = defineRaftCommand({
     ],
     ["key new --cluster g4", 'Create a cluster key for "g4"'],
     ["key show", "Print the fingerprint, to compare it with that on another machine"],
-    ["key cert app --out certs", "Create the TLS files for an etcd client"],
+    ["key cert app --all-keys --out certs", "Create the TLS files for a client with full access"],
     ["key revoke certs/app.crt", "Shut out the client with this certificate"],
     ["key cert shop --prefix /shop/ --lifetime 1y", "Limit a client to its own keys for a year"],
-    ["key cert monitor --read-only", "Let a client read and watch all keys"],
+    ["key cert monitor --all-keys --read-only", "Let a client read and watch all keys"],
     ["key cert shop --like shop.crt --out new", "Renew a certificate with the same limits"],
     ["key rotate", "Add a new key, and print the remaining steps"],
     ["key rotate --finish", "Remove the previous key once every member has the new one"],
@@ -207,7 +207,7 @@ export const keyCommand = defineRaftCommand({
         isService
           ? formatServiceKeyAdvice(path)
           : `Copy ${path} to every machine that runs a node or a raft client. Name the copy raft.key, and put it in the same directory as the raft executable.`,
-        "An etcd client does not need this file. Give it a certificate from 'key cert NAME' instead.",
+        "An etcd client does not need this file. Give it a certificate from 'key cert NAME --prefix PREFIX' instead.",
         `If any nodes are already running without a cluster key, ${isService ? "restart their services" : "stop them with Ctrl-C and start them again"}, so that they load the new key. Until then, commands that use the key cannot reach those nodes.`,
         advice(
           `To give running nodes a key without a restart instead, delete ${path}, and then run:`,

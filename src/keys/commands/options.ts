@@ -16,12 +16,15 @@ export const KEY_FLAGS = {
     ...valueFlag(
       "PREFIX",
       "For `key cert`: allow only the keys that start with PREFIX. Repeat the option for several prefixes",
-      "the limits of the previous certificate for NAME, or all keys",
+      "the prefixes of the previous certificate for NAME",
     ),
     isRepeatable: true,
   },
   "read-only": booleanFlag("For `key cert`: allow reading and watching, but no change"),
-  "all-keys": booleanFlag("For `key cert`: drop the limits of the previous certificate for NAME"),
+  "read-write": booleanFlag("For `key cert`: allow changes, even if NAME was read-only"),
+  "all-keys": booleanFlag(
+    "For `key cert`: allow all keys. Without --read-only, this is full access",
+  ),
   like: valueFlag(
     "FILE",
     "For `key cert`: copy the limits and the lifetime of this certificate",
@@ -47,6 +50,17 @@ export const KEY_FLAGS = {
     "the key file in use, which `key show` prints",
   ),
 };
+
+/** The options that apply only to `raft key cert`. */
+export const CERTIFICATE_OPTIONS = [
+  "out",
+  "prefix",
+  "all-keys",
+  "read-only",
+  "read-write",
+  "like",
+  "lifetime",
+] as const;
 
 /** The name of an option of `raft key`. */
 export type KeyOption = keyof typeof KEY_FLAGS;

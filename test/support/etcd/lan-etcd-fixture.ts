@@ -47,7 +47,7 @@ export class LanEtcdFixture {
       host.start([...upCommands[host.id - 1]!, "--election-timeout", "1s"]);
     }
     await Promise.all(this.hosts.map((host) => host.ready()));
-    await this.issueCertificate("probe", this.firstHost.directory);
+    await this.issueCertificate("probe", this.firstHost.directory, "--all-keys");
     await Promise.all(this.hosts.map((host) => this.waitForServer(host)));
   }
 

@@ -62,10 +62,14 @@ export class SecureCluster {
     await waitForStore(this.fixture.restart(1));
   }
 
-  /** Runs `raft key cert` with further options, and writes the files into a new directory. */
+  /**
+   * Runs `raft key cert` with further options, and writes the files into a new directory. Without
+   * `--prefix`, the certificate is for all keys.
+   */
   async issue(name: string, ...flags: string[]): Promise<IssuedCertificate> {
     const out = join(mkdtempSync(join(this.fixture.directory, "certificate-")), "out");
-    const args = ["key", "cert", name, "--json", "--out", out, ...flags];
+    const keys = flags.some((flag) => flag.startsWith("--prefix")) ? [] : ["--all-keys"];
+    const args = ["key", "cert", name, "--json", "--out", out, ...keys, ...flags];
     const issued = JSON.parse(await this.fixture.mustRun(args)) as IssuedCertificate;
     const [ca, cert, key] = [issued.ca, issued.cert, issued.key].map((path) =>
       readFileSync(path, "utf8"),

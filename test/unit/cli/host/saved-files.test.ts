@@ -88,8 +88,8 @@ describe.each<[string, Encode]>([
     const { machine, save } = createMachine(encode);
     save("raft.key", formatKeyFile(KEY_A), utf8);
     save("ca.crt", (await serverOf(KEY_A)).ca);
-    const context = fakeCommandContext(machine, ["key", "cert", "app"], []);
-    expect(await runCommand(keyCommand, { _: ["cert", "app"] }, context)).toBe(0);
+    const context = fakeCommandContext(machine, ["key", "cert", "app", "--all-keys"], []);
+    expect(await runCommand(keyCommand, { _: ["cert", "app"], "all-keys": true }, context)).toBe(0);
   });
 
   it("works as a token", () => {
