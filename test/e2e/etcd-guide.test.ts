@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createFixture, executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
+import { SecureCluster } from "../support/etcd/secure-cluster.ts";
 import { commandsOf, partsOf, readDocument, root, sectionOf } from "../support/guides.ts";
 import { writeExecutable } from "../support/programs.ts";
 
@@ -79,5 +80,21 @@ describe("the etcd guide", () => {
         lease: expect.any(String),
       },
     );
+  });
+
+  it("has a Node.js program that works over TLS with IP addresses", async () => {
+    const { fixture, directory, port } = await SecureCluster.startOneNode();
+    const [issue = []] = commandsOf(sectionOf(guide, "On three machines")).filter(
+      ([, action]) => action === "cert",
+    );
+    await fixture.mustRun(issue, { cwd: directory });
+    symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+    const [program, client] = partsOf(sectionOf(guide, "Node.js")).codeBlocks;
+    const source = program!.lines
+      .join("\n")
+      .replace(/^const etcd = .*$/m, client!.lines.join("\n"))
+      .replaceAll(/192\.168\.1\.\d+:2379/g, `127.0.0.1:${port}`);
+    const options = { program: "node", cwd: directory };
+    expect(await fixture.mustRun(["--input-type=module", "-e", source], options)).toBe("red\n");
   });
 });
