@@ -94,7 +94,7 @@ export function formatRotationSteps(
         isFirstKey
           ? "If you use --etcd-insecure, create a certificate for each etcd client now, but do not switch the client to it yet. Such a port speaks only plain text until its node has the file from step 3, and only TLS from then on:"
           : "Give each client that has a certificate from the previous key three new files, with the limits of its old certificate:",
-        command(`key cert NAME${isFirstKey ? "" : " --like OLD.crt"} --out DIR`),
+        command(`key cert NAME ${isFirstKey ? "--all-keys" : "--like OLD.crt"} --out DIR`),
       ),
       isFirstKey &&
         "If programs of other users, such as Patroni, use a loopback etcd port or an HTTP port without a token, step 3 cuts them off. To keep them, give them a certificate or a token, or let their group read the key file and enter the directories above it. Their raft commands and libraries need a client key. See 'raft help operations local-users'.",
