@@ -1,10 +1,12 @@
 /** Compares the keys of a prefix with a list, for `raft kv import --sync`. Performs no I/O. */
 
+import { quoted } from "../../base/text.ts";
 import type { KvPage } from "../../client/kv/types.ts";
+import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { type KeyString, toKeyString } from "../../formats/kv/keys.ts";
 import { isExported } from "./export.ts";
 import type { CheckedList, ValueString } from "./key-list.ts";
-import { formatKey, KeyListError } from "./list-errors.ts";
+import { formatKey, KeyListError, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
 import type { Write } from "./list-transactions.ts";
 
 /** A write that brings one key in line with the list, unless that key changes in the meantime. */
@@ -17,13 +19,24 @@ export interface Change extends Required<Write> {
 /**
  * Checks that a list can stand for a whole prefix.
  *
- * @throws {KeyListError} If a limit has cut the list, or if it has a key outside the prefix.
+ * @throws {KeyListError} If the list may lack keys, or if it has a key outside the prefix.
  */
-export function checkListForPrefix({ values, isCut }: CheckedList, prefix: string): void {
+export function checkListForPrefix({ values, omissions }: CheckedList, prefix: string): void {
+  const { isCut, isPartial, unreadField } = omissions;
   if (isCut)
     throw new KeyListError(
       "the list is only one page, so --sync would delete the keys that a limit has cut off",
       "Create the list again, without a limit.",
+    );
+  if (isPartial)
+    throw new KeyListError(
+      "the list was made with a start or an end, so --sync would delete the keys outside that range",
+      "Create the list again, from the whole prefix.",
+    );
+  if (unreadField !== null)
+    throw new KeyListError(
+      `the unknown field ${quoted(truncateToWidth(unreadField, MAX_SHOWN_COLUMNS))} holds a list or an object, and --sync would delete any keys that are only there`,
+      "Move its items to the list of keys, or remove the field. A comment must be a string.",
     );
   const start = toKeyString(Buffer.from(prefix));
   const outside = values.keys().find((key) => !key.startsWith(start));

@@ -35,7 +35,7 @@ export async function importList(
     () => list.values.entries().map(([key, value]) => ({ key, value })),
     lock,
   );
-  if (list.isCut)
+  if (list.omissions.isCut)
     terminal.printMessage(
       labeled("warning", "the list is only one page, because a limit has cut off its other keys"),
     );
@@ -60,11 +60,13 @@ export async function importList(
  * @param bytes - The list, or null if it exceeds {@link MAX_LIST_BYTES}.
  * @throws {KeyListError} At the first mistake.
  */
-export function readList(bytes: Uint8Array | null): CheckedList {
+export function readList({ syncPrefix }: KvRequest, bytes: Uint8Array | null): CheckedList {
   if (bytes === null)
     throw new KeyListError(
       `the list is larger than ${formatSize(MAX_LIST_BYTES)}`,
-      "Import it in parts, from lists of longer prefixes, or from lists with --start and --end.",
+      syncPrefix === null
+        ? "Import it in parts, from lists of longer prefixes, or from lists with --start and --end."
+        : "--sync needs all keys of its prefix in one list. Choose a longer prefix, and give the same one to 'kv export' and to --sync.",
       "TOO_LARGE",
     );
   const text = decodeTextFileStrictly(bytes);

@@ -41,7 +41,7 @@ export async function importFile(
     if (!startsAsJson(file.readSync(0, START_BYTES))) {
       if (request.syncPrefix === null)
         return await importSnapshot(request, file, commandClient, context);
-      const reason = file.size() === 0 ? "it is empty" : "it is not JSON";
+      const reason = file.size() === 0 ? "it is empty" : "it is not JSON, which starts with { or [";
       const remedy = "--sync needs a list of keys, such as the output of 'raft kv export'.";
       throw listError(request, new KeyListError(reason, remedy));
     }
@@ -61,7 +61,7 @@ async function importBytes(
 ): Promise<ExitCode> {
   const run = request.syncPrefix === null ? importList : syncPrefix;
   try {
-    return await run(request, readList(bytes), commandClient, context);
+    return await run(request, readList(request, bytes), commandClient, context);
   } catch (error) {
     throw error instanceof KeyListError ? listError(request, error) : error;
   }
@@ -73,9 +73,12 @@ function listError({ key }: KvRequest, { message, remedy, code }: KeyListError):
   return new CommandError(text, EXIT.rejected, { code });
 }
 
-/** Tells a list from a snapshot, whose first bytes are zero. */
+/**
+ * Tells a list from a snapshot, whose first bytes are zero. A comment or the marker of a merge
+ * conflict counts as the start of a list, so that the list's error names it.
+ */
 function startsAsJson(bytes: Uint8Array): boolean {
-  return /^\s*[{[]/.test(decodeTextFile(bytes.subarray(0, START_BYTES)));
+  return /^\s*([{[#]|\/[/*]|<{7})/.test(decodeTextFile(bytes.subarray(0, START_BYTES)));
 }
 
 function openFile(

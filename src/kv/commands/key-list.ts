@@ -8,7 +8,14 @@ import { LOCKS_PREFIX } from "../../client/lock/keys.ts";
 import type { KeyString } from "../../formats/kv/keys.ts";
 import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
 import { formatKey, KeyListError, LIST_FORM } from "./list-errors.ts";
-import { has, isObject, type JsonObject, type ListFormat, parseListJson } from "./list-json.ts";
+import {
+  has,
+  isObject,
+  type JsonObject,
+  type ListFormat,
+  type Omissions,
+  parseListJson,
+} from "./list-json.ts";
 
 /** The size of the largest list, in bytes. The command holds all of it in memory to check it. */
 export const MAX_LIST_BYTES = 100_000_000;
@@ -38,8 +45,7 @@ export interface CheckedList {
   readonly skipped: Readonly<Record<SkipReason, number>>;
   /** The number of keys in `values` with nonzero flags of Consul, which the store cannot hold. */
   readonly droppedFlags: number;
-  /** True if a limit has cut the list, so that it is only one page of its prefix. */
-  readonly isCut: boolean;
+  readonly omissions: Omissions;
 }
 
 /** One checked item of a list. */
@@ -83,7 +89,7 @@ const ITEM_RULES: Readonly<Record<ListFormat, ItemRules>> = {
  * @throws {KeyListError} At the first mistake.
  */
 export function parseKeyList(text: string): CheckedList {
-  const { format, items, isCut } = parseListJson(text);
+  const { format, items, omissions } = parseListJson(text);
   const values = new Map<KeyString, ValueString>();
   const skipped = { leased: 0, locks: 0, snapshots: 0 };
   let droppedFlags = 0;
@@ -102,7 +108,7 @@ export function parseKeyList(text: string): CheckedList {
         "Remove one of the two items.",
       );
   }
-  return { format, values, skipped, droppedFlags, isCut };
+  return { format, values, skipped, droppedFlags, omissions };
 }
 
 /** Returns the reason why an import leaves a key out, or null if it writes the key. */

@@ -9,10 +9,11 @@
  * Only the names of fields decide. The look of a value never does, because "blue" is valid base64.
  */
 
-import { type JSONPath, visit } from "jsonc-parser";
-import { messageOf, quoted } from "../../base/text.ts";
+import { type JSONPath, type JSONVisitor, visit } from "jsonc-parser";
+import { quoted } from "../../base/text.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { BARE_LIST_REMEDY, KeyListError, LIST_FORM, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
+import { explainSyntaxError } from "./list-syntax.ts";
 
 /** The deepest nesting of objects and arrays, which bounds the recursion. A list needs three. */
 const MAX_DEPTH = 100;
@@ -23,12 +24,23 @@ export type JsonObject = Readonly<Record<string, unknown>>;
 /** The program whose format a list has. */
 export type ListFormat = "raft" | "consul" | "etcd";
 
+/** The signs that the items of a list may not be all the keys of its prefix. */
+export interface Omissions {
+  /** True if a limit has cut the list, so that it is only one page of its prefix. */
+  readonly isCut: boolean;
+  /** True if the list was made with a start or an end, as the last page of a prefix is. */
+  readonly isPartial: boolean;
+  /** The first field beside the items that holds an array or an object, and so may hold more. */
+  readonly unreadField: string | null;
+}
+
+const NO_OMISSIONS: Omissions = { isCut: false, isPartial: false, unreadField: null };
+
 /** A list whose items have not been checked yet. */
 export interface ListJson {
   readonly format: ListFormat;
   readonly items: readonly unknown[];
-  /** True if a limit has cut the list, so that it is only one page of its prefix. */
-  readonly isCut: boolean;
+  readonly omissions: Omissions;
 }
 
 /**
@@ -37,9 +49,11 @@ export interface ListJson {
  * @throws {KeyListError} If the text is not JSON, or has none of the three formats.
  */
 export function parseListJson(text: string): ListJson {
-  const json = parseStrictly(text);
+  // Check first. The runtime collects the check's garbage far later once the heap is large.
+  checkJson(text);
+  const json: unknown = JSON.parse(text);
   if (!Array.isArray(json)) return recognizeObject(isObject(json) ? json : {});
-  if (json.length === 0 || anyHas(json, "flags")) return consulList(json, false);
+  if (json.length === 0 || anyHas(json, "flags")) return consulList(json, NO_OMISSIONS);
   throw new KeyListError(
     'the JSON is an array without Consul\'s "flags", so its values could be text or base64',
     BARE_LIST_REMEDY,
@@ -61,13 +75,15 @@ function anyHas(items: readonly unknown[], field: string): boolean {
 }
 
 function recognizeObject(json: JsonObject): ListJson {
-  const { keys, kvs, more, error } = json;
-  const isCut = has(json, "next") || has(json, "nextBase64") || more === true;
+  const { keys, kvs, error } = json;
+  const omissions = findOmissions(json, has(json, "kvs") ? ["kvs", "header"] : ["keys"]);
   if (has(json, "keys") && has(json, "kvs"))
     throw new KeyListError('the JSON has both "keys" and "kvs"', "Import each list separately.");
-  if (Array.isArray(kvs)) return etcdList(kvs, isCut);
+  if (Array.isArray(kvs)) return etcdList(kvs, omissions);
   if (Array.isArray(keys))
-    return anyHas(keys, "flags") ? consulList(keys, isCut) : { format: "raft", items: keys, isCut };
+    return anyHas(keys, "flags")
+      ? consulList(keys, omissions)
+      : { format: "raft", items: keys, omissions };
   if (typeof error === "string")
     throw new KeyListError(
       `the input is not a list, but the error of a command: ${quoted(error.split("\n")[0]!)}`,
@@ -81,13 +97,23 @@ function recognizeObject(json: JsonObject): ListJson {
   throw new KeyListError('the JSON has no list named "keys"', LIST_FORM);
 }
 
-function consulList(items: readonly unknown[], isCut: boolean): ListJson {
-  if (items.length > 0 && !anyHas(items, "value"))
-    throw new KeyListError("no item of Consul's list has a value", LIST_FORM);
-  return { format: "consul", items, isCut };
+function findOmissions(json: JsonObject, knownFields: readonly string[]): Omissions {
+  const isUnread = (field: string): boolean =>
+    !knownFields.includes(field) && has(json, field) && typeof json[field] === "object";
+  return {
+    isCut: has(json, "next") || has(json, "nextBase64") || json["more"] === true,
+    isPartial: json["partial"] === true,
+    unreadField: Object.keys(json).find(isUnread) ?? null,
+  };
 }
 
-function etcdList(items: readonly unknown[], isCut: boolean): ListJson {
+function consulList(items: readonly unknown[], omissions: Omissions): ListJson {
+  if (items.length > 0 && !anyHas(items, "value"))
+    throw new KeyListError("no item of Consul's list has a value", LIST_FORM);
+  return { format: "consul", items, omissions };
+}
+
+function etcdList(items: readonly unknown[], omissions: Omissions): ListJson {
   // etcd omits an empty value, so only a list as a whole shows that its values were left out.
   const hasValue = (item: unknown): boolean => isObject(item) && (item["value"] ?? "") !== "";
   if (items.length > 0 && !items.some(hasValue))
@@ -95,48 +121,26 @@ function etcdList(items: readonly unknown[], isCut: boolean): ListJson {
       "no item of etcd's list has a value, as after --keys-only",
       `Run 'etcdctl get' without that option. If all values really are empty, convert the list with jq '{keys: [.kvs[] | {keyBase64: .key, value: "", lease}]}'.`,
     );
-  return { format: "etcd", items, isCut };
-}
-
-/** Parses JSON in which no object repeats a field with another value. */
-function parseStrictly(text: string): unknown {
-  try {
-    // Check first. The runtime collects the check's garbage far later once the heap is large.
-    checkRepeatedFields(text);
-  } catch (error) {
-    // A syntax error takes precedence, because it can make fields seem repeated.
-    parseJson(text);
-    throw error;
-  }
-  return parseJson(text);
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch (error) {
-    throw new KeyListError(
-      `the list is not valid JSON (${messageOf(error).replace("JSON Parse error: ", "")})`,
-      "If the command that wrote the list has failed, run it again. If you have edited the list, check its commas, quotes and backslashes. 'jq . FILE' names the line.",
-    );
-  }
+  return { format: "etcd", items, omissions };
 }
 
 /**
- * Throws if an object in JSON has a field twice, because `JSON.parse` drops the first.
+ * Throws at a syntax error, because the message of `JSON.parse` has no line, and may quote a
+ * password. Also throws if an object has a field twice, because `JSON.parse` drops the first.
  * As for a repeated key, the same text or number twice is no mistake.
  */
-function checkRepeatedFields(text: string): void {
+function checkJson(text: string): void {
   /** The fields so far of each open object, innermost last. An open array is null. */
   const open: (Map<string, unknown> | null)[] = [];
   let field = "";
+  let repetition: KeyListError | undefined;
   const handleValue = (value: unknown, line: number, getPath: () => JSONPath): void => {
     const fields = open.at(-1);
-    if (fields?.has(field) === true && fields.get(field) !== value) {
+    if (repetition === undefined && fields?.has(field) === true && fields.get(field) !== value) {
       const path = getPath();
       const position = path[0] === "keys" || path[0] === "kvs" ? path[1] : path[0];
       const name = typeof position === "number" ? `item ${position + 1}` : "the JSON";
-      throw new KeyListError(
+      repetition = new KeyListError(
         `${name} repeats the field ${quoted(truncateToWidth(field, MAX_SHOWN_COLUMNS))} in line ${line + 1}`,
         `Remove one of the two fields, or give each key an item of its own. ${LIST_FORM}`,
       );
@@ -153,7 +157,7 @@ function checkRepeatedFields(text: string): void {
     if (open.push(fields) > MAX_DEPTH)
       throw new KeyListError(`the JSON is nested more than ${MAX_DEPTH} levels deep`, LIST_FORM);
   };
-  visit(text, {
+  const visitor: JSONVisitor = {
     onObjectBegin: (_offset, _length, line, _column, getPath) => begin(new Map(), line, getPath),
     onArrayBegin: (_offset, _length, line, _column, getPath) => begin(null, line, getPath),
     onObjectProperty: (name) => void (field = name),
@@ -161,5 +165,11 @@ function checkRepeatedFields(text: string): void {
       handleValue(value, line, getPath),
     onObjectEnd: () => void open.pop(),
     onArrayEnd: () => void open.pop(),
-  });
+    onError: (code, offset) => {
+      throw explainSyntaxError(text, code, offset);
+    },
+  };
+  visit(text, visitor, { disallowComments: true });
+  // A syntax error takes precedence, because it can make fields seem repeated.
+  if (repetition !== undefined) throw repetition;
 }

@@ -148,6 +148,54 @@ describe("parseKeyList", () => {
     expect(() => parseKeyList(text)).toThrow(message);
   });
 
+  it.each([
+    ['<<<<<<< HEAD\n"value": "secret"}]}', /line 3, column 1: .* merge conflict/],
+    ['"value": "secret"\n=======\n}]}', /line 4, column 1: .* merge conflict/],
+    ['"value": "secret" // secret\n}]}', /line 3, column 19: .* comments/],
+    ['# secret\n"value": ""}]}', /line 3, column 1: .* comments/],
+    ['"value": "secret",\r\n}]}', /line 3, column 18: .* extra comma/],
+    ['"value": "secret"},\n]}', /line 3, column 19: .* extra comma/],
+    ['"value": "secret"}\n{}]}', /line 3, column 19: a comma .* missing/],
+    ['"value": secret}]}', /line 3, column 10: .* double quotes/],
+    ['"value": "C:\\secret"}]}', /line 3, column 10: .* invalid escape/],
+    ['"value": "secret\n"}]}', /line 3, column 10: .* no closing quote/],
+    ['"value": "secret"}\n', /line 3, column 19: it ends before/],
+    ['"value": "secret"}\n{"error":"failed"}', /line 3, column 19: it ends before/],
+    ['"value": "secret"}]}\n{"keys": []}', /line 4, column 1: more text/],
+  ])("names the line and the cause, but no value, if a list ends with %j", (end, message) => {
+    const read = () => parseKeyList(`{"keys": [{\n"key": "a",\n${end}`);
+    expect(read).toThrow(message);
+    expect(read).not.toThrow("secret");
+  });
+
+  it("reports a syntax error for exactly the texts that JSON.parse refuses", async () => {
+    const list = '{"keys":[{"key":"a\\u00e9\\n","value":"","version":-10.5e+3,"lease":null}]}';
+    const insertion = fc.string({
+      unit: fc.constantFrom(...'{}[]",:\\/*-+.0eu \t\n\0\v\xa0\u2028\ufeff'.split("")),
+      maxLength: 2,
+    });
+    const messageOf = (read: () => unknown): string => {
+      try {
+        return (read(), "");
+      } catch (error) {
+        return String(error);
+      }
+    };
+    await fc.assert(
+      fc.property(fc.nat(list.length), fc.nat(2), insertion, (position, removed, inserted) => {
+        const text = list.slice(0, position) + inserted + list.slice(position + removed);
+        const isRefused = messageOf(() => parseKeyList(text)).includes("not valid JSON in line");
+        expect(isRefused).toBe(messageOf(() => JSON.parse(text)) !== "");
+      }),
+      { numRuns: 5_000 },
+    );
+  });
+
+  it("counts etcd's header as no further list", () => {
+    const text = '{"header":{"revision":2},"kvs":[{"key":"YQ==","value":"YQ=="}],"count":1}';
+    expect(parseKeyList(text).omissions.unreadField).toBeNull();
+  });
+
   it("accepts a field twice with the same value, and repeated fields inside a value's text", () => {
     const value = '{"a":1,"a":2}';
     const text = `{"keys":[{"key":"a","key":"a","value":${JSON.stringify(value)}}]}`;
