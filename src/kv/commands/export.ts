@@ -1,6 +1,6 @@
 /** Implements `raft kv export`. */
 
-import { printableJson, quoted } from "../../base/text.ts";
+import { quoted } from "../../base/text.ts";
 import { fieldJson } from "../../client/json.ts";
 import type { KvClient, KvRawEntry } from "../../client/kv/types.ts";
 import { LOCKS_PREFIX } from "../../client/lock/keys.ts";
@@ -10,6 +10,7 @@ import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { MAX_LIST_BYTES, skipReasonOf } from "./key-list.ts";
+import { formatListJson } from "./keys.ts";
 import type { KvRequest } from "./request.ts";
 
 const OPENING = '{\n  "keys": [';
@@ -21,8 +22,9 @@ const OPENING = '{\n  "keys": [';
 export async function exportKeys(
   { key: prefix }: Pick<KvRequest, "key">,
   kv: Pick<KvClient, "listPages">,
-  { terminal }: Pick<CommandContext, "terminal">,
+  context: Pick<CommandContext, "machine" | "terminal">,
 ): Promise<ExitCode> {
+  const { terminal } = context;
   let printedCount = 0;
   let printedBytes = 0;
   let skippedCount = 0;
@@ -34,7 +36,7 @@ export async function exportKeys(
     terminal.printMessage(labeled(label, text));
   try {
     for await (const { entries } of kv.listPages({ prefix }, {})) {
-      const items = entries.filter(isExported).map(formatItem);
+      const items = entries.filter(isExported).map((entry) => formatItem(entry, context));
       skippedCount += entries.length - items.length;
       if (items.length > 0) await print((printedCount === 0 ? OPENING : ",") + items.join(","));
       printedCount += items.length;
@@ -67,8 +69,13 @@ export function isExported({ keyBytes, lease }: KvRawEntry): boolean {
   return skipReasonOf(toKeyString(keyBytes), lease !== null) === null;
 }
 
-function formatItem({ keyBytes, valueBytes }: KvRawEntry): string {
+function formatItem(
+  { keyBytes, valueBytes }: KvRawEntry,
+  context: Pick<CommandContext, "machine" | "terminal">,
+): string {
   const json = { ...fieldJson("key", keyBytes), ...fieldJson("value", valueBytes) };
-  const fields = Object.entries(json).map(([name, text]) => `"${name}": ${printableJson(text)}`);
+  const fields = Object.entries(json).map(
+    ([name, text]) => `"${name}": ${formatListJson(text, context)}`,
+  );
   return `\n    {\n      ${fields.join(",\n      ")}\n    }`;
 }

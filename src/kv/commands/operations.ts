@@ -13,7 +13,7 @@ import type { CommandContext } from "../../cli/command.ts";
 import { confirmAction, reportCluster } from "../../cli/confirmation.ts";
 import { CommandError, EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
 import { formatBytes } from "../../cli/output/entries.ts";
-import { formatListedValue } from "./keys.ts";
+import { formatListedValue, formatListJson } from "./keys.ts";
 import { readAhead } from "./read-ahead.ts";
 import {
   formatPrefixHint,
@@ -64,10 +64,12 @@ export async function getKeys(
  * later page fails, the JSON stays unclosed, so that no program mistakes it for the whole list.
  */
 export async function printKeys(
-  { keysOnly, format, end, limit }: KvRequest,
+  request: KvRequest,
   pages: AsyncIterable<KvPage> | readonly KvPage[],
-  { terminal }: CommandContext,
+  context: CommandContext,
 ): Promise<ExitCode> {
+  const { keysOnly, format, end, limit } = request;
+  const { terminal } = context;
   const toJson = (entry: KvRawEntry): object => ({
     ...keyValueJson(entry),
     ...(keysOnly && { value: undefined }),
@@ -84,7 +86,7 @@ export async function printKeys(
       const opening = printedCount === 0 ? `{"revision":${revision},"keys":[` : ",";
       await terminal.writeOutput(
         isJson
-          ? opening + entries.map((entry) => printableJson(toJson(entry))).join(",")
+          ? opening + entries.map((entry) => formatListJson(toJson(entry), context)).join(",")
           : entries.map(toLine).join(""),
       );
       printedCount += entries.length;
@@ -98,7 +100,7 @@ export async function printKeys(
     throw error;
   }
   const { revision, count, nextBytes: start } = last!;
-  if (isJson) await terminal.writeOutput(`]${formatLastFields(start)}\n`);
+  if (isJson) await terminal.writeOutput(`]${formatLastFields(request, start, context)}\n`);
   else if (start !== undefined) {
     const omitted = `--limit has left out ${formatCount(count - printedCount, "key")}`;
     const options = `--revision ${revision}${formatRangeOptions({ start, end, limit })}${keysOnly ? " --keys-only" : ""}`;
@@ -109,12 +111,18 @@ export async function printKeys(
   return EXIT.success;
 }
 
-/** Returns the end of a list's JSON object, with the first key left out if there is one. */
-function formatLastFields(next: Uint8Array | undefined): string {
-  if (next === undefined) return "}";
+/** Returns the end of a list's JSON object, with the fields that show that keys are left out. */
+function formatLastFields(
+  { start, end }: KvRequest,
+  next: Uint8Array | undefined,
+  context: CommandContext,
+): string {
+  // An empty start leaves out no key. A loop over pages begins with it.
+  const partial = (start !== null && start.length > 0) || end !== null ? ',"partial":true' : "";
+  if (next === undefined) return `${partial}}`;
   // Unlike `next`, `nextBase64` is always present, so that one loop can page through any keys.
   const fields = { ...fieldJson("next", next), nextBase64: Buffer.from(next).toString("base64") };
-  return `,${printableJson(fields).slice(1)}`;
+  return `${partial},${formatListJson(fields, context).slice(1)}`;
 }
 
 /** Prints the result of `get`. */

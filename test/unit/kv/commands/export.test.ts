@@ -1,10 +1,12 @@
-/** Tests the output of `raft kv export` for lists of several pages. */
+/** Tests the JSON of `raft kv export` and `raft kv list`, for several pages and on Windows. */
 
 import { describe, expect, it } from "vitest";
-import type { Terminal } from "../../../../src/cli/output/terminal.ts";
+import type { CommandContext } from "../../../../src/cli/command.ts";
 import type { KvEntry, KvPage } from "../../../../src/client/kv/types.ts";
 import { exportKeys } from "../../../../src/kv/commands/export.ts";
 import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
+import { printKeys } from "../../../../src/kv/commands/operations.ts";
+import type { KvRequest } from "../../../../src/kv/commands/request.ts";
 
 function entryOf(key: string): KvEntry {
   const bytes = Buffer.from(key);
@@ -12,20 +14,48 @@ function entryOf(key: string): KvEntry {
   return { key, value: key, keyBytes: bytes, valueBytes: bytes, lease: null, ...numbers };
 }
 
-/** Exports pages with the given keys, after which the list fails if there is a `failure`. */
-async function run(pages: string[][], failure?: Error) {
+/** Returns a context that collects what a command prints. */
+function createContext(platform = "linux", stdoutIsTerminal = false) {
   const result = { output: "", messages: "", error: null as unknown };
+  const terminal = {
+    writeOutput: async (text: string) => void (result.output += text),
+    printMessage: (text: string) => void (result.messages += text),
+    stdoutIsTerminal,
+  };
+  return { result, context: { terminal, machine: { platform } } as CommandContext };
+}
+
+/** Exports pages with the given keys, after which the list fails if there is a `failure`. */
+async function run(pages: string[][], failure?: Error, { result, context } = createContext()) {
   async function* listPages(): AsyncGenerator<KvPage, void> {
     for (const keys of pages) yield { revision: 1, count: 0, entries: keys.map(entryOf) };
     if (failure) throw failure;
   }
-  const terminal = {
-    writeOutput: async (text: string) => void (result.output += text),
-    printMessage: (text: string) => void (result.messages += text),
-  } as Terminal;
-  await exportKeys({ key: "" }, { listPages }, { terminal }).catch((e) => (result.error = e));
+  await exportKeys({ key: "" }, { listPages }, context).catch((e) => (result.error = e));
   return result;
 }
+
+describe.each([
+  ["win32", false, true],
+  ["win32", true, false],
+  ["linux", false, false],
+])("a list on %s, if stdoutIsTerminal is %s", (platform, stdoutIsTerminal, isAscii) => {
+  const key = "café 😀";
+
+  it(`has ${isAscii ? "only ASCII" : "plain UTF-8"} from exportKeys`, async () => {
+    const { output } = await run([[key]], undefined, createContext(platform, stdoutIsTerminal));
+    expect(JSON.parse(output)).toEqual({ keys: [{ key, value: key }] });
+    expect(/^[ -~\n]+$/.test(output)).toBe(isAscii);
+  });
+
+  it(`has ${isAscii ? "only ASCII" : "plain UTF-8"} from printKeys`, async () => {
+    const { result, context } = createContext(platform, stdoutIsTerminal);
+    const page = { revision: 1, count: 2, entries: [entryOf(key)], nextBytes: Buffer.from("é") };
+    await printKeys({ format: "json", start: null, end: null } as KvRequest, [page], context);
+    expect(JSON.parse(result.output)).toMatchObject({ keys: [{ key, value: key }], next: "é" });
+    expect(/^[ -~\n]+$/.test(result.output)).toBe(isAscii);
+  });
+});
 
 describe("exportKeys", () => {
   it.each([
