@@ -1,10 +1,10 @@
 /** Keeps settings in a file, with `raft kv export` and `raft kv import --sync`. */
 
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { executable, startCluster } from "../support/e2e/cluster-fixture.ts";
+import { executable, type ProcessFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { runInTerminal } from "../support/e2e/terminal.ts";
 import { until } from "../support/e2e/wait.ts";
 import { partsOf, readDocument, sectionOf } from "../support/guides.ts";
@@ -37,6 +37,22 @@ async function startStore(settings: Settings) {
   return { fixture, kv, path, sync, read };
 }
 
+/**
+ * Runs `raft kv COMMAND` between the read and the write of a sync. The sync must have a difference
+ * that does not fit into a pipe, because it then waits for the pipe's reader.
+ *
+ * @returns The standard error of the sync, followed by its exit code.
+ */
+async function runAround(
+  fixture: ProcessFixture,
+  sync: string[],
+  command: string,
+): Promise<string> {
+  const reader = `head -c 1 && "$0" kv ${command} && cat`;
+  const script = `{ "$0" "$@" --show-values; echo "exit $?" >&2; } | { ${reader}; } > /dev/null`;
+  return (await fixture.run(["-c", script, executable, ...sync], { program: "sh" })).stderr;
+}
+
 describe("raft kv import --sync", () => {
   it("does the guide's job, and writes only the difference in one revision", async () => {
     const settings = { "app/color": "blue", "app/old": "1", "app/same": "2", app2: "3" };
@@ -55,19 +71,20 @@ describe("raft kv import --sync", () => {
     const edited = readFileSync(path, "utf8").replace("blue", "red").replace("app/old", "app/new");
     writeFileSync(path, edited);
     const { revision } = await kv.list();
-    const difference = "- app/color\tblue\n+ app/color\tred\n+ app/new\t1\n- app/old\t1\n";
+    const difference = "~ app/color\n+ app/new\n- app/old\n";
     expect(await review!()).toMatchObject({
       code: 10,
       stdout: `${difference}The import would create 1 key, update 1 and delete 1. Nothing was changed.\n`,
     });
     expect(await apply!()).toMatchObject({
       code: 0,
-      stdout: `${difference}Created 1 key, updated 1 and deleted 1. The store is at revision ${revision + 1}.\n`,
+      stdout: `${difference}Created 1 key, updated 1 and deleted 1. The store is at revision ${revision + 2}.\n`,
     });
     expect(await read()).toMatchObject({ "app/owner": "ana", app2: "3" });
     expect(await kv.get("app/same")).toMatchObject({ version: 1 });
     expect(await apply!()).toMatchObject({ code: 0 });
-    expect(await kv.list()).toMatchObject({ revision: revision + 1 });
+    // Each of the two runs has also written and deleted the lock's key.
+    expect(await kv.list()).toMatchObject({ revision: revision + 5 });
     await save!();
     expect(readFileSync(path, "utf8")).toBe(edited);
   });
@@ -81,7 +98,7 @@ describe("raft kv import --sync", () => {
     await kv.delete({ key: "a\n+ b/" });
     await kv.put(Uint8Array.of(0xff), Uint8Array.of(0, 0xfd));
     await kv.put("z/", "last");
-    const args = ["kv", "import", "-", "--sync", ""];
+    const args = ["kv", "import", "-", "--sync", "", "--all-keys", "--show-values"];
     expect((await fixture.run([...args, "--dry-run"], { stdin })).stdout).toContain(
       "+ a\\n+ b/\t\\x1b[2J\\u009b\\ufeffü\n- z/\tlast\n- \\xff\t\\x00\\xfd\n+ \\xff\t\\x00\\xfe\n",
     );
@@ -114,6 +131,10 @@ describe("raft kv import --sync", () => {
     for (const [contents, message] of [
       ["", "it is empty"],
       ["\0".repeat(8_192), "it is not JSON"],
+      ["// Settings\n{}", /line 1, column 1: JSON allows no\scomments/],
+      ["<<<<<<< HEAD\n{}", /line 1, column 1: .*merge conflict/],
+      [listOf({ "app/b": "" }, { staging: [{ key: "app/a", value: "1" }] }), '"staging" holds a'],
+      [listOf({ "app/b": "" }, { header: { "app/a": "1" } }), '"header" holds a'],
       ["[]", /no keys to import[^]*kv delete --prefix .*app\//],
       [{}, "no keys to import"],
       [{ "app/b": "", apple: "" }, '"apple" does not start with the prefix "app/"'],
@@ -128,7 +149,52 @@ describe("raft kv import --sync", () => {
     });
     await expectFailure(fixture, ["kv", "import", path, "--dry-run"], 2, "needs --sync");
     expect(await kv.list()).toMatchObject({ revision });
-    expect(await fixture.mustRun(sync({ "app/a": "2", "app/b": "" }))).toContain("Created 1 key");
+    const large = sync("{");
+    truncateSync(path, 100_000_001);
+    await expectFailure(fixture, large, 8, "--sync needs all keys of its prefix in one list");
+    const notes = { $schema: "settings.json", comment: "Ask Ana first", staging: null };
+    const commented = listOf({ "app/a": "2", "app/b": "" }, notes);
+    expect(await fixture.mustRun(sync(commented))).toContain("Created 1 key");
+  });
+
+  it.each(["", "/"])("needs --all-keys for the prefix %j", async (prefix) => {
+    const { fixture, read } = await startStore({ "/app/a": "1", "/billing/a": "2" });
+    const args = ["kv", "import", "-", "--sync", prefix, "--yes"];
+    const stdin = listOf({ "/app/a": "1" });
+    await expectFailure(fixture, args, 2, /variable[^]*--all-keys/, { stdin });
+    expect(await read()).toEqual({ "/app/a": "1", "/billing/a": "2" });
+    await fixture.mustRun([...args, "--all-keys"], { stdin });
+    expect(await read()).toEqual({ "/app/a": "1" });
+  });
+
+  it("refuses a list with a start or an end, which an import without --sync accepts", async () => {
+    const { fixture, path, sync } = await startStore({ "app/a": "1", "app/b": "2" });
+    const list = (...options: string[]) =>
+      fixture.mustRun(["kv", "list", "app/", "--json", ...options]);
+    for (const bound of ["--start=app/b", `--start-base64=${btoa("app/b")}`, "--end=app/b"]) {
+      const text = await list(bound);
+      expect(JSON.parse(text)).toMatchObject({ partial: true });
+      await expectFailure(fixture, sync(text, "--yes"), 8, "with a start or an end");
+      expect(await fixture.run(["kv", "import", path])).toMatchObject({ code: 0, stderr: "" });
+    }
+    const page = JSON.parse(await list("--start=app/a", "--limit=1"));
+    expect(page).toMatchObject({ partial: true, next: "app/b" });
+    const whole = await list("--start-base64=", "--limit=2");
+    expect(JSON.parse(whole)).not.toHaveProperty("partial");
+    expect(await fixture.mustRun(sync(whole))).toContain("already match");
+  });
+
+  it("prints values only on a terminal or on request, with escaped backslashes", async () => {
+    const { fixture, sync } = await startStore({ "app/a\\b": "old\npassword" });
+    const args = sync({ "app/a\\b": "old\\npassword" }, "--dry-run");
+    const { stdout, stderr } = await fixture.run(args);
+    expect(stdout).toContain("~ app/a\\\\b\n");
+    expect(stdout + stderr).not.toContain("password");
+    const difference = "- app/a\\\\b\told\\npassword\n+ app/a\\\\b\told\\\\npassword\n";
+    expect((await fixture.run([...args, "--show-values"])).stdout).toContain(difference);
+    const terminal = runInTerminal(fixture, args);
+    await until("the summary", () => terminal.text().includes("Nothing was changed."));
+    expect(terminal.text().replaceAll("\r", "")).toContain(difference);
   });
 
   it("asks before a deletion, and stops if the difference changes meanwhile", async () => {
@@ -155,17 +221,29 @@ describe("raft kv import --sync", () => {
   ])("loses no concurrent write to a key that it %s", async (_, key, further, code) => {
     const { fixture, kv, sync, read } = await startStore({ "app/large": "", "app/old": "" });
     const settings = { ...numbered(further, ""), "app/large": "v".repeat(1e6), "app/new": "" };
-    // The difference does not fit into the pipe, so the import waits between its read and its
-    // write until the reader has run the put.
-    const reader = `head -c 1 && "$0" kv put ${key} theirs && cat`;
-    const script = `{ "$0" "$@"; echo "exit $?" >&2; } | { ${reader}; } > /dev/null`;
-    const args = ["-c", script, executable, ...sync(settings, "--yes")];
-    const { stderr } = await fixture.run(args, { program: "sh" });
+    const stderr = await runAround(fixture, sync(settings, "--yes"), `put ${key} theirs`);
     expect(stderr).toContain("another client has changed a key");
     expect(stderr).toContain(further === 0 ? "Nothing was imported." : "Only 128 of 131 changes");
     expect(stderr).toContain(`exit ${code}`);
     expect(await kv.get(key)).toMatchObject({ value: "theirs" });
     expect(Object.keys(await read())).toHaveLength(further + (key === "app/new" ? 3 : 2));
+  });
+
+  it.each([
+    ["put app/theirs 1", 5],
+    ["put app/same 2", 5],
+    ["put app/same 1 --ttl 10m", 5],
+    ["delete app/same", 5],
+    ["put app/same 1", 0],
+    ["put app/worker 1 --ttl 10m", 0],
+    ["put other 1", 0],
+  ])("after a concurrent %j, exits with %i", async (command, code) => {
+    const { fixture, kv, sync } = await startStore({ "app/same": "1" });
+    const args = sync({ "app/large": "v".repeat(1e6), "app/same": "1" });
+    const stderr = await runAround(fixture, args, command);
+    expect(stderr).toContain(`exit ${code}`);
+    expect(stderr.includes("differs from the list")).toBe(code === 5);
+    expect(await kv.get("app/large")).not.toBeNull();
   });
 
   it("counts only changes toward a transaction, and writes only while its lock is held", async () => {

@@ -44,7 +44,8 @@ export const kvCommand = defineRaftCommand({
     "`kv quota [SIZE]` shows or changes the limit on the current keys, values and leases, from 8MB to 2GiB. If the store is nearly full, it says how to make room. A change needs the cluster key. Every node holds the whole store in memory.",
     "`kv export [PREFIX]` prints only the keys and values as JSON, sorted and with one field per line, for a file in Git. It leaves out the keys with a lease, and those below locks/ and snapshots/.",
     "`kv import FILE` writes the keys from the output of `kv export`, `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
-    "`kv import FILE --sync PREFIX` prints the difference between the prefix and the list, and writes only that. It deletes the prefix's other keys, after confirmation, except for those that an export leaves out. It stops if another client changes one of the differing keys meanwhile. Up to 128 changes are atomic.",
+    "`kv import FILE --sync PREFIX` prints the difference between the prefix and the list, and writes only that. It deletes the prefix's other keys, after confirmation, except for those that an export leaves out. Up to 128 changes are atomic. Exit code 0 means that the prefix equaled the list at one revision.",
+    "The difference has values only on a terminal, with --show-values or with --json. Otherwise it has one line per key, with + to create, ~ to update or - to delete it.",
     "Without --sync, FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
     "`kv defrag` writes a snapshot of the store now, so that the log before it can be trimmed. It needs the cluster key. The cluster also does this automatically.",
     `\`kv clear\` permanently deletes all keys, leases and history, after confirmation. ${STATE_MACHINES_WARNING} Revisions continue at a higher number. The command needs the cluster key, and works even if the store has stopped or the disks are full.`,
@@ -75,6 +76,10 @@ export const kvCommand = defineRaftCommand({
       [
         "next, nextBase64",
         "In a list that --limit has cut: the first key left out, for --start or --start-base64. next is absent if the key is not valid UTF-8",
+      ],
+      [
+        "partial",
+        "True in a list with a start or an end, which import --sync refuses; otherwise absent",
       ],
       ["watch", 'Adds type, which is "put" or "delete"; a delete has only key and revision'],
       ["put", "Prints {key, revision, lease}"],
@@ -136,7 +141,7 @@ export const kvCommand = defineRaftCommand({
     {
       usage: "import FILE",
       summary: "Load a list of keys, or a snapshot of etcd",
-      options: ["sync", "dry-run", "yes"],
+      options: ["sync", "dry-run", "show-values", "all-keys", "yes"],
     },
     { usage: "defrag", summary: "Write a snapshot of the store now" },
     {

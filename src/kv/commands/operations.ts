@@ -16,15 +16,13 @@ import { formatBytes } from "../../cli/output/entries.ts";
 import { formatListedValue, formatListJson } from "./keys.ts";
 import { readAhead } from "./read-ahead.ts";
 import {
+  DANGEROUS_PREFIXES,
   formatPrefixHint,
   formatRangeOptions,
   type KvRequest,
   listOptionsOf,
   selectorOf,
 } from "./request.ts";
-
-/** The prefixes that an unset shell variable produces, and that usually select every key. */
-const DANGEROUS_PREFIXES = ["", "/"];
 
 /** Stores a value, if the request's condition holds and `lock` is held. */
 export async function putKey(

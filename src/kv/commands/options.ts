@@ -58,6 +58,12 @@ export const KV_FLAGS = {
   "dry-run": booleanFlag(
     "For import --sync: only print the difference, and exit with code 10 if there is one",
   ),
+  "all-keys": booleanFlag(
+    'For import --sync: allow the prefix "" or "/", which can select the keys of all applications',
+  ),
+  "show-values": booleanFlag(
+    "For import --sync: print the old and new values in full, even if the output is not a terminal",
+  ),
   yes: FLAGS.yes,
   json: customFlag(
     "json",

@@ -50,6 +50,8 @@ const ACTIONS_BY_FLAG: readonly (readonly [KvOption, readonly Action[]])[] = [
   ["raw", ["get"]],
   ["sync", ["import"]],
   ["dry-run", ["import"]],
+  ["all-keys", ["import"]],
+  ["show-values", ["import"]],
   ["yes", ["delete", "import", "clear"]],
 ];
 
@@ -69,6 +71,9 @@ const EXTRA_ARGUMENT_HINTS: Readonly<Partial<Record<Action, string>>> = {
   list: OFFLINE_HINT,
   export: "\nTo write a file, redirect the output with > FILE.",
 };
+
+/** The prefixes that an unset shell variable produces, and that usually select every key. */
+export const DANGEROUS_PREFIXES: readonly string[] = ["", "/"];
 
 const CONDITION_FLAGS = ["if-absent", "if-value", "if-revision"] as const;
 
@@ -115,6 +120,8 @@ export interface KvRequest {
   readonly syncPrefix: string | null;
   /** True if `import` only prints the difference. */
   readonly isDryRun: boolean;
+  /** True if `import` prints the values of the difference in full, wherever the output goes. */
+  readonly showsValues: boolean;
   readonly format: "text" | "json" | "raw";
   /** True if the user has confirmed in advance with --yes. */
   readonly isConfirmed: boolean;
@@ -153,9 +160,7 @@ export function readKvRequest(
     );
   if (action === "watch" && args.isEnabled("list") && !args.isEnabled("prefix"))
     args.problems.push("--list needs --prefix");
-  for (const flag of ["dry-run", "yes"] as const)
-    if (action === "import" && args.isSpecified(flag) && !args.isSpecified("sync"))
-      args.problems.push(`--${flag} needs --sync PREFIX`);
+  if (action === "import") checkSyncOptions(args);
   const start = readStart(args);
   const end = args.read(
     "end",
@@ -181,6 +186,7 @@ export function readKvRequest(
     quotaBytes: action === "quota" ? readQuotaBytes(args) : null,
     syncPrefix: args.read("sync", (text) => parseBound(text, "Use a shorter prefix."), null),
     isDryRun: args.isEnabled("dry-run"),
+    showsValues: args.isEnabled("show-values"),
     format: args.isEnabled("json") ? "json" : args.isEnabled("raw") ? "raw" : "text",
     isConfirmed: args.isEnabled("yes"),
   };
@@ -228,6 +234,24 @@ function formatStartOption(key: Uint8Array): string {
 export function formatPrefixHint({ key, isPrefix, condition, format }: KvRequest): string {
   if (isPrefix || !key.endsWith("/") || condition !== null || format === "raw") return "";
   return `\nTo select all keys that start with ${quoted(key)}, add --prefix.`;
+}
+
+/** Checks the options that belong to `import --sync`. */
+function checkSyncOptions(args: ArgumentReader<KvOption>): void {
+  const prefix = args.text("sync");
+  if (prefix === null) {
+    for (const flag of ["dry-run", "all-keys", "show-values", "yes"] as const)
+      if (args.isSpecified(flag)) args.problems.push(`--${flag} needs --sync PREFIX`);
+    return;
+  }
+  const isDangerous = DANGEROUS_PREFIXES.includes(prefix);
+  // --yes cannot guard these prefixes, because every routine sync in a script has it.
+  if (isDangerous && !args.isEnabled("all-keys"))
+    args.problems.push(
+      `--sync ${quoted(prefix)} can delete the keys of all other applications\nIf the prefix comes from a variable, check that the variable is set. If you mean this prefix, add --all-keys.`,
+    );
+  if (!isDangerous && args.isEnabled("all-keys"))
+    args.problems.push('--all-keys can be used only with --sync "" or --sync /');
 }
 
 /** Checks the key and the value. `literals` holds the arguments after "--". */

@@ -1,6 +1,7 @@
 /** Implements `raft kv import --sync`, which makes a prefix equal to a list. */
 
 import { printableJson, quoted, shellQuote } from "../../base/text.ts";
+import { isRaftError } from "../../client/errors.ts";
 import { fieldJson } from "../../client/json.ts";
 import { advice, formatCount, lines } from "../../diagnostics/format.ts";
 import { fromKeyString } from "../../formats/kv/keys.ts";
@@ -24,6 +25,9 @@ import type { KvRequest } from "./request.ts";
 /** The number of characters of output that are collected before they are written. */
 const OUTPUT_BATCH_LENGTH = 65_536;
 
+/** The signs before the keys of a difference that has no values. */
+const SIGNS = { create: "+", update: "~", delete: "-" } as const;
+
 /** The number of changes of each type. */
 interface Counts {
   readonly created: number;
@@ -33,7 +37,8 @@ interface Counts {
 
 /**
  * Prints the difference between `request.syncPrefix` and a list, and writes it unless this is a dry
- * run. Each write takes effect only if its key is still as it was read.
+ * run. Each write takes effect only if its key is still as it was read. Success means that the
+ * prefix equaled the list at one revision.
  *
  * @throws {KeyListError} Before the first write, if the list does not suit the prefix.
  */
@@ -56,7 +61,7 @@ export async function syncPrefix(
   const transactions = toTransactions(() => writes, lock);
   const counts = countChanges(changes);
   if (format !== "json")
-    await printChanges(changes, (change) => formatChange(change, terminal), terminal);
+    await printChanges(changes, (change) => formatChange(change, request, terminal), terminal);
 
   if (counts.deleted > 0 && !isDryRun && !isConfirmed) {
     terminal.printMessage(
@@ -76,6 +81,16 @@ export async function syncPrefix(
   const revision = isDryRun
     ? null
     : await runTransactions(transactions, options, commandClient, context);
+  if (revision !== null) {
+    const problem = await verifyPrefix(prefix, list, revision, commandClient, context.signal);
+    // The exit codes 3, 4 and 10 would promise that nothing has changed.
+    if (problem !== null)
+      throw new CommandError(
+        `${problem}\nThe import has written ${formatCount(changes.length, "change")}. Run it again, under a lock if two imports can overlap.`,
+        EXIT.outcomeUnknown,
+        { code: "OUTCOME_UNKNOWN", keys: changes.length },
+      );
+  }
 
   if (format === "json") {
     const { skipped, droppedFlags } = list;
@@ -115,6 +130,32 @@ async function readChanges(
   );
 }
 
+/**
+ * Compares the prefix with the list at the revision of the last write. The conditions of the writes
+ * cover only the keys that change, and a condition on the whole prefix would also fail whenever a
+ * running program writes a key with a lease.
+ *
+ * @returns Null if the two are equal, and otherwise the reason why the import has failed.
+ */
+async function verifyPrefix(
+  prefix: string,
+  { values }: CheckedList,
+  revision: number,
+  { client }: CommandClient,
+  signal: AbortSignal,
+): Promise<string | null> {
+  const conflict = `another client has changed the prefix ${quoted(prefix)} during the import, so it differs from the list at revision ${revision}`;
+  try {
+    const pages = client.kv.listPages({ prefix }, { revision, signal });
+    return (await findChanges(values, pages)).length === 0 ? null : conflict;
+  } catch (error) {
+    // A key of the list has been given a lease.
+    if (error instanceof KeyListError) return conflict;
+    if (!isRaftError(error)) throw error;
+    return `cannot check that the prefix ${quoted(prefix)} now equals the list: ${error.summary}`;
+  }
+}
+
 function countChanges(changes: readonly Change[]): Counts {
   const count = (type: Change["type"]): number =>
     changes.filter((change) => change.type === type).length;
@@ -129,11 +170,24 @@ function formatCounts({ created, updated, deleted }: Counts, revision: number | 
     : `Created ${keys}, updated ${updated} and deleted ${deleted}. The store is at revision ${revision}.`;
 }
 
-/** Formats a change as `diff` does: the old value after "-", and the new one after "+". */
-function formatChange({ key, previous, value }: Change, terminal: Terminal): string {
-  const name = formatBytes(fromKeyString(key));
+/**
+ * Formats a change as `diff` does: the old value after "-", and the new one after "+". By default,
+ * only a terminal gets the values, because other output often ends in a log that many can read.
+ */
+function formatChange(
+  { type, key, previous, value }: Change,
+  { showsValues }: KvRequest,
+  terminal: Terminal,
+): string {
+  // Double each backslash, so that a line feed does not look like a backslash and an "n".
+  const escape = (text: string): string =>
+    formatBytes(fromKeyString(text.replaceAll("\\", "\\\\")));
+  const name = escape(key);
+  if (!showsValues && !terminal.stdoutIsTerminal) return `${SIGNS[type]} ${name}\n`;
+  const formatValue = (text: string): string =>
+    showsValues ? escape(text) : formatListedValue(fromKeyString(text), terminal, escape(text));
   const formatLine = (sign: string, text: string | null): string =>
-    text === null ? "" : `${sign} ${name}\t${formatListedValue(fromKeyString(text), terminal)}\n`;
+    text === null ? "" : `${sign} ${name}\t${formatValue(text)}\n`;
   return formatLine("-", previous) + formatLine("+", value);
 }
 
