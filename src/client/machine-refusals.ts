@@ -14,6 +14,7 @@ import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { leastOperationOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
 import {
+  ABSENT_MEMBER_TEXT,
   FOREIGN_ADMIN_DETAIL,
   FOREIGN_MACHINE_DETAIL,
   type Rejection,
@@ -37,6 +38,8 @@ export class MachineRefusals {
   #dialedMs: MonotonicMs | null = -Infinity;
   /** Whether a node has ever served data to this client. */
   #wasServed = false;
+  /** The time until which this machine counts as that of an absent member. */
+  #absentUntilMs: MonotonicMs = -Infinity;
   /** The latest refusal after which no node was left to try. Null if data was served since. */
   #unanimous: { readonly text: string; readonly atMs: MonotonicMs } | null = null;
 
@@ -102,8 +105,12 @@ export class MachineRefusals {
     // machine whose address has changed, or whose member has been removed.
     const isConnecting =
       nowMs - Math.max(startedMs, this.#dialedMs ?? nowMs) < SUSPICION_MS.suspect;
+    // After a boot, a program can start before the node, whose data only its owner can see. The
+    // word of one node is enough, because another may know that member under another address.
+    if (rejection.text.includes(ABSENT_MEMBER_TEXT)) this.#absentUntilMs = nowMs + AVOID_MS;
+    const awaitsNode = ids.length > 0 || nowMs < this.#absentUntilMs;
     const maySucceed =
-      !isUnanimous || isConnecting || ids.length > 0 || (isAboutData && this.#wasServed);
+      !isUnanimous || isConnecting || (isAboutData && (awaitsNode || this.#wasServed));
     return maySucceed ? { ...rejection, code: "busy", text } : rejection;
   }
 

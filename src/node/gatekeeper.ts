@@ -17,6 +17,7 @@ import { type Address, isSameAddress, splitUserHost } from "../base/hosts.ts";
 import { isAdminRequest, leastOperationOf, permissionOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
 import {
+  ABSENT_MEMBER_TEXT,
   FOREIGN_ADMIN_DETAIL,
   FOREIGN_MACHINE_DETAIL,
   type Response,
@@ -181,7 +182,7 @@ export class Gatekeeper {
     const finding =
       absentId === undefined
         ? "which it does not know as a member's address. If containers are involved, use a key, or run the command in a node's container"
-        : `the address of node ${absentId}, which has been absent for over ${MAX_ABSENCE_MS / 60_000} minutes. If this is that node's machine, start node ${absentId}`;
+        : `the address of node ${absentId}, ${ABSENT_MEMBER_TEXT} ${MAX_ABSENCE_MS / 60_000} minutes. If this is that node's machine, start node ${absentId}`;
     return `run the command on ${host} (${peers.localAddress().host}), or ${keyAdvice}. The node got this request from ${address.host}, ${finding}`;
   }
 }

@@ -6,7 +6,7 @@ import { textChecksum } from "../../src/formats/bytes.ts";
 import { IDENTITY_FILE } from "../../src/storage/directory/files.ts";
 import type { LiveUpdate } from "../../src/web/portable/api.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import { until } from "../support/e2e/cluster-fixture.ts";
+import { until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import {
   bootstrapLan,
   createIpv6Lan,
@@ -199,11 +199,16 @@ describe.skipIf(noLanReason !== null)("a cluster without a key", () => {
     for (let count = 0; count < 2; count++) await restartAfter(20);
     const refusal = /absent for over 30 minutes.*start node 3/s;
     await expectFailure(third, ["kv", "get", "color", "--timeout", "3s"], 4, refusal);
+    // Another account cannot see the node's data, so only the members can tell it to wait.
+    const otherAccount = { env: { XDG_STATE_HOME: join(third.directory, "other-account") } };
+    const job = third.start(["lock", "job", "--", "echo", "ran"], otherAccount);
+    await waitForText(job, /absent for over 30 minutes/);
 
     await second.node(2).stop();
     await first.node(1).stop();
     await Promise.all([first.up(1).ready(), third.up(3).ready()]);
     await third.mustRun(["log", "--node", "1"]);
+    await job.waitForLine(/^ran$/);
   });
 
   it("keeps a machine with a node waiting, until that node has been added", async () => {

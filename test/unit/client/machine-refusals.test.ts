@@ -81,6 +81,21 @@ describe("MachineRefusals", () => {
     expect(refusals.reasonSince(1_001)).toBeNull();
   });
 
+  it("keeps asking for data while any node says that this is an absent member's machine", () => {
+    // The nodes of earlier releases send these words too, so they must not change.
+    const text = "the address of node 3, which has been absent for over 30 minutes";
+    const absent = { ...REFUSAL, text };
+    const refusals = afterDialing();
+    expect(refuseAll(refusals, 1_000, absent)).toEqual(["busy", "busy"]);
+    expect(refuseAll(refusals, 1_100)).toEqual(["busy", "busy"]);
+    const denial = { ...absent, number: FOREIGN_ADMIN_DETAIL };
+    expect(refuseAll(refusals, 1_200, denial)).toEqual(["forbidden", "forbidden"]);
+
+    refuseAll(refusals, 7_000);
+    refusals.handleReport(REPORT, 7_000);
+    expect(refuseAll(refusals, 8_000)).toEqual(["forbidden", "forbidden"]);
+  });
+
   it("keeps trying if the client has been served data before, but not only the status", () => {
     const refusals = afterDialing();
     refusals.handleSuccess({ type: "leader" });
