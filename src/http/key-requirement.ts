@@ -1,6 +1,6 @@
 /**
- * Tells a separate `raft http` whether its cluster requires the key yet. During the rotation to a
- * first key, the gateway's own key file cannot tell, because no step gives it the finished one.
+ * Tells a gateway whether its cluster has finished a key rotation. Its own key file cannot tell,
+ * because a rotation waits only for members, and the gateway works on any machine.
  */
 
 import { MAX_ABSENCE_MS, type Operation } from "../base/access.ts";
@@ -8,18 +8,24 @@ import { isLoopback } from "../base/hosts.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { RaftClient } from "../client/client.ts";
 import { isRaftError } from "../client/errors.ts";
+import { listDroppedKeys } from "../client/status/keys.ts";
 import type { ClusterStatus } from "../client/types.ts";
+import { type ClusterKey, fingerprintOf, withoutPreviousKey } from "../network/transport/key.ts";
 
 /** The time for which an answer of the nodes counts, and for which a request waits for one. */
 const ANSWER_MS = 2_000;
 
-/** Asks the nodes what a client of this machine may do without the key. */
+/** Asks the nodes what a client of this machine may do without the newest key. */
 export class KeyRequirement {
   readonly #client: Pick<RaftClient, "status">;
   readonly #localHosts: () => readonly string[];
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** True once a node has required the key. That is final, because a key cannot be removed. */
   #isRequired = false;
+  /** The fingerprint of the key that the gateway may go on accepting as the previous one. */
+  #confirmedKey: string | null = null;
+  /** The fingerprint of the last key that a member has dropped. That is final too. */
+  #droppedKey: string | null = null;
   #status: Promise<ClusterStatus | null> = Promise.resolve(null);
   #askedMs = -Infinity;
 
@@ -51,6 +57,22 @@ export class KeyRequirement {
       .filter(({ member }) => member !== "none")
       .filter(({ reachable, lastContactMs: ms }) => reachable || (ms ?? Infinity) < MAX_ABSENCE_MS)
       .some(({ address }) => address !== null && isLocal(address.host));
+  }
+
+  /**
+   * Resolves with `key`, but without its previous key if a member has dropped that. A gateway that
+   * starts during a rotation also leaves that key out until a member has responded.
+   */
+  async withoutDroppedKey(key: ClusterKey): Promise<ClusterKey> {
+    const [current, previous] = [fingerprintOf(key), key.previous && fingerprintOf(key.previous)];
+    if (previous === null) this.#confirmedKey = current;
+    else if (previous !== this.#droppedKey) {
+      const reports = (await this.#fetchStatus())?.reports ?? [];
+      if (reports.some(({ state }) => state === "member")) this.#confirmedKey = previous;
+      if (listDroppedKeys(reports, [{ current, previous }]).length > 0) this.#droppedKey = previous;
+    }
+    const isAccepted = previous === this.#confirmedKey && previous !== this.#droppedKey;
+    return isAccepted ? key : withoutPreviousKey(key);
   }
 
   #fetchStatus(): Promise<ClusterStatus | null> {

@@ -41,7 +41,7 @@ export class LocalUsers {
   }
 
   /**
-   * Reports whether a separate gateway serves an operation to the accounts that `findDenial`
+   * Reports whether a gateway serves an operation to the accounts that `findDenial`
    * rejects, because the cluster does not require its first key yet. It may ask the nodes.
    */
   isOpenToAll(operation: Operation): Promise<boolean> {

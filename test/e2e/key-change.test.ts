@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { RaftClient } from "../../src/client/client.ts";
 import type { CredentialPaths } from "../../src/service/tls/files.ts";
 import { freePorts } from "../bench/free-ports.ts";
+import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture, until, waitForText } from "../support/e2e/cluster-fixture.ts";
 import { ETCDCTL } from "../support/etcd/real-etcd.ts";
 import { checkInstalled } from "../support/programs.ts";
@@ -204,4 +205,108 @@ describe("raft key rotate", () => {
     rmSync(keyFile(2));
     expect((await fixture.run(["up", "--id", "2"], on(2))).stderr).toContain("CLUSTER_KEY_MISSING");
   });
+});
+
+describe("a key file from the middle of a rotation", () => {
+  it.each([
+    ["a first key", false, /accepts clients without a key/],
+    ["another key", true, /accepts the retired key \w{8}/],
+  ])("lets no node join after the rotation to %s", async (_, hasKey, reason) => {
+    const { fixture, keyFile, on, up, copyTo } = createMachines();
+    const keyFlags = ["--key-file", keyFile(1)];
+    if (hasKey) await fixture.mustRun(["key", "new", ...keyFlags]);
+    await up(1, "--size", "1").ready();
+    await fixture.mustRun(["key", "rotate", ...keyFlags]);
+    copyTo(2);
+    const { stderr } = await fixture.run(["key", "rotate", "--finish", ...keyFlags]);
+    expect(stderr).toMatch(/replace its copies on client machines/);
+    await fixture.node(1).waitForLine(/accepts only the cluster key/);
+
+    // The command starts first, so it must also examine a node that connects while it waits.
+    const add = ["members", "add", "2", "--timeout", "30s", ...keyFlags];
+    const refused = fixture.run(add);
+    const node = up(2, "--join-only");
+    expect(await refused).toMatchObject({ code: 8, stderr: expect.stringMatching(reason) });
+    await expectFailure(fixture, [...add, "--learner"], 8, keyFile(2));
+    const options = { keyFile: keyFile(1), multicastPort: fixture.multicastPort };
+    await using client = await RaftClient.connect({ ...options, loopbackOnly: true });
+    await expect(client.addMember(2, { timeoutMs: 30_000 })).rejects.toThrow(reason);
+
+    copyTo(2);
+    await node.waitForLine(/accepts only the cluster key/);
+    await fixture.mustRun(add, on(1));
+  });
+
+  it("replaces a member until another member has dropped the previous key", async () => {
+    const { fixture, keyFile, on, up, copyTo } = createMachines();
+    await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
+    const oldKey = readFileSync(keyFile(1));
+    for (const id of [2, 3]) copyTo(id);
+    for (const id of IDS) up(id);
+    await fixture.ready();
+    const restartEmpty = async (): Promise<void> => {
+      await fixture.node(3).stop();
+      rmSync(fixture.dataDirOf(3), { recursive: true });
+      await waitForText(up(3, "--join-only"), /cannot rejoin/);
+    };
+    const replace = ["members", "replace", "3", "--timeout", "30s", "--key-file", keyFile(1)];
+
+    // Node 2 accepts only one key, like a member that has finished, but that key is the old one.
+    await fixture.mustRun(["key", "rotate"], on(1));
+    copyTo(3);
+    await restartEmpty();
+    await fixture.mustRun(replace);
+
+    // Only a follower finishes, so the leader still accepts both keys.
+    copyTo(2);
+    await fixture.runUntil(["transfer-leader", "2", "--key-file", keyFile(1)], 0);
+    await fixture.runUntil(["key", "rotate", "--finish", "--key-file", keyFile(1)], 0);
+    await fixture.node(1).waitForLine(/accepts only the cluster key/);
+    expect((await fixture.run(["members", "add", "3"], on(1))).code).toBe(0);
+    await restartEmpty();
+    await expectFailure(fixture, replace, 8, /accepts the retired key/);
+    writeFileSync(keyFile(3), oldKey);
+    await restartEmpty();
+    await expectFailure(fixture, replace, 8, /accepts the retired key/);
+  });
+
+  it.skipIf(Bun.which("curl") === null)(
+    "lets no gateway accept the old certificates after the rotation",
+    async () => {
+      const { fixture, keyFile, on, up, copyTo } = createMachines();
+      const issue = async (out: string): Promise<CredentialPaths> => {
+        const args = ["key", "cert", "app", "--all-keys", "--json", "--out", out];
+        return JSON.parse(await fixture.mustRun(args, on(1)));
+      };
+      const reads = async ({ ca, cert, key }: CredentialPaths, port: number): Promise<boolean> => {
+        const files = ["--cacert", ca, "--cert", cert, "--key", key];
+        const args = ["-s", "--noproxy", "*", ...files, `https://127.0.0.1:${port}/log`];
+        return (await fixture.run(args, { program: "curl" })).stdout.includes("secret");
+      };
+      await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
+      await up(1, "--size", "1").ready();
+      await fixture.mustRun(["send", "secret"], on(1));
+      const oldFiles = await issue("old");
+      await fixture.mustRun(["key", "rotate"], on(1));
+      const newFiles = await issue("new");
+      // This client trusts the new CA too, so that only the gateway can refuse the connection.
+      const retired = { ...oldFiles, ca: newFiles.ca };
+      copyTo(2);
+      const [nodePort, separatePort, latePort] = (await freePorts(3)) as [number, number, number];
+      const serve = (port: number) => fixture.start(["http", String(port), "--http-tls"], on(2));
+      up(2, "--join-only", "--http", String(nodePort), "--http-tls");
+      serve(separatePort);
+      for (const port of [nodePort, separatePort])
+        await until("the old certificate works", () => reads(retired, port));
+
+      await fixture.mustRun(["key", "rotate", "--finish"], on(1));
+      for (const port of [nodePort, separatePort]) {
+        await until("the old certificate is refused", async () => !(await reads(retired, port)));
+        expect(await reads(newFiles, port)).toBe(true);
+      }
+      await serve(latePort).waitForLine(/http\.listening/);
+      expect(await reads(retired, latePort)).toBe(false);
+      await until("the new certificate works", () => reads(newFiles, latePort));
+    },
+  );
 });

@@ -182,6 +182,23 @@ sys.stdin.read()`;
     expect(await read(ben)).toMatch(NO_KEY);
   });
 
+  it("refuse other users at the gateway of a non-member that has the unfinished key file", async () => {
+    const { fixture, ana, ben, spare, keyFile, readLog, start } = await createMachine();
+    const node = await start(ONE_NODE);
+    await fixture.mustRun(["key", "rotate", "--key-file", keyFile], ana);
+    await node.waitForLine(/loaded the new cluster key/);
+    const copy = join(ana.cwd, "copy.key");
+    await fixture.mustRun([keyFile, copy], { ...ana, program: "cp" });
+    const flags = ["--id", "2", "--join-only", "--http", String(spare), "--key-file", copy];
+    await fixture.start(["up", ...flags], ana).waitForLine(/http\.listening/);
+    const read = (account: Account) => readLog(account, "127.0.0.1", spare);
+    await until("ben reads", async () => (await read(ben)).includes("secret"));
+
+    await fixture.mustRun(["key", "rotate", "--finish"], ana);
+    await until("ben is refused", async () => NO_KEY.test(await read(ben)));
+    expect(await read(ana)).toContain("secret");
+  });
+
   it.skipIf(Bun.which("strace") === null)(
     "tell the users apart on all addresses in a sandbox without SO_PEERNAME, such as gVisor",
     async () => {

@@ -5,6 +5,7 @@ import { formatAddress } from "../../base/hosts.ts";
 import { printable } from "../../base/text.ts";
 import { advice } from "../../diagnostics/format.ts";
 import { localHosts } from "../../base/os/host.ts";
+import type { ClusterKey } from "../../network/transport/key.ts";
 import { certificateHosts } from "../../service/endpoint.ts";
 import type { CredentialSource } from "../../service/tls/credentials.ts";
 import { fileCredentials } from "../../service/tls/files.ts";
@@ -21,6 +22,13 @@ import { isChildService } from "./service-command.ts";
 /** The maximum number of CAs that a log message names. */
 const MAX_LISTED_AUTHORITIES = 4;
 
+/** The optional settings of {@link startTls}. */
+interface TlsOptions {
+  readonly prefersHttp2?: boolean;
+  /** Returns the part of the key from which the port accepts certificates. */
+  readonly restrictKey?: (key: ClusterKey) => Promise<ClusterKey>;
+}
+
 /**
  * Loads the certificates of a port and keeps them up to date. Resolves with null if the port never
  * uses TLS.
@@ -34,14 +42,14 @@ export async function startTls(
   log: Logger,
   context: CommandContext,
   revocations: RevocationSource,
-  options?: { readonly prefersHttp2: boolean },
+  options: TlsOptions = {},
 ): Promise<TlsTerminator | null> {
   const isAlwaysInsecure = port.security === "insecure" && target.keyPath !== null;
   if (port.security === "plain" || isAlwaysInsecure) return null;
   if (!isChildService(context)) checkCredentials(port, target);
   // Import lazily, so that a service without TLS does not load node:tls.
   const { TlsTerminator } = await import("../../service/tls/terminator.ts");
-  const source = chooseSource(port, target, log);
+  const source = chooseSource(port, target, log, options);
   const onEvent = (event: TlsEvent): void => log(formatEvent(event, port, target));
   return TlsTerminator.start(source, context.clock, onEvent, revocations, options);
 }
@@ -64,12 +72,17 @@ function withCertificateAdvice(text: string, suggestions: ClusterTarget["suggest
   );
 }
 
-function chooseSource(port: PortSettings, target: ClusterTarget, log: Logger): CredentialSource {
+function chooseSource(
+  port: PortSettings,
+  target: ClusterTarget,
+  log: Logger,
+  { restrictKey }: TlsOptions,
+): CredentialSource {
   if (port.files !== null) return fileCredentials(port.files);
   let { key } = target;
   const currentKey = () => (key = target.reloadKey() ?? key);
   const currentHosts = () => certificateHosts(port, hostname(), localHosts("both"));
-  const issued = issuedCredentials(currentKey, currentHosts);
+  const issued = issuedCredentials(() => restrictKey?.(currentKey()) ?? currentKey(), currentHosts);
   let isInsecure = port.security === "insecure";
   return async () => {
     // End --etcd-insecure once the cluster has a key. This service starts to use that key, so its

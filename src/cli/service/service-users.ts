@@ -10,6 +10,7 @@ import { testSocketOwners } from "../../service/listen.ts";
 import { LocalUsers } from "../../service/local-users.ts";
 import type { ClusterTarget } from "../cluster/target.ts";
 import type { CommandContext } from "../command.ts";
+import { isChildService } from "./service-command.ts";
 
 /** The interval at which a port reloads the key, which a standalone gateway reads from its file. */
 const KEY_RELOAD_INTERVAL_MS = 500;
@@ -18,15 +19,16 @@ const KEY_RELOAD_INTERVAL_MS = 500;
  * Creates the check of local accounts for a service of `target`.
  *
  * @param demo - Returns the parts of the policy that do not depend on the key.
- * @param isKeyOptional - Asks the nodes whether an operation needs no key yet. Only a `raft http`
- *   that no node has started passes it.
+ * @param isKeyOptional - Asks the nodes whether an operation needs no key yet. Only the HTTP
+ *   gateway passes it.
  */
 export function createLocalUsers(
   target: ClusterTarget,
   demo: () => Omit<AccessPolicy, "hasKey">,
-  { machine, clock }: CommandContext,
+  context: CommandContext,
   isKeyOptional: ((operation: Operation) => Promise<boolean>) | null = null,
 ): LocalUsers {
+  const { machine, clock } = context;
   testSocketOwners();
   let { key } = target;
   let reloadAtMs = -Infinity;
@@ -35,11 +37,10 @@ export function createLocalUsers(
     reloadAtMs = clock.monotonicMs() + KEY_RELOAD_INTERVAL_MS;
     return (key = target.reloadKey() ?? key);
   };
-  // A node's service learns from its node when the rotation to a first key ends. A separate gateway
-  // does not, so it checks from the start, except while the nodes say that the key is optional.
-  const isStandalone = isKeyOptional !== null;
-  const hasKey = (): boolean =>
-    currentKey().auth === "key" || (isStandalone && key.previous !== null);
+  // The etcd port learns from its member when the rotation to a first key ends. A gateway needs no
+  // member, so it checks from the start, except while the nodes say that the key is optional.
+  const asksNodes = isKeyOptional !== null;
+  const hasKey = (): boolean => currentKey().auth === "key" || (asksNodes && key.previous !== null);
   // Check the content too, because any user may be able to create a file at one of the paths.
   const holdsKey = (path: string): boolean => {
     const found = orNull(() => findKey(path, machine));
@@ -53,9 +54,12 @@ export function createLocalUsers(
     policy: () => (hasKey() ? KEY_POLICY : { ...demo(), hasKey: false }),
     mayReadKey: (uid) => keyPaths().some((path) => mayRead(uid, path) && holdsKey(path)),
     userHost: userAtHost(),
-    isStandalone,
+    isStandalone: !isChildService(context),
     isOpenToAll: async (operation) =>
-      isStandalone && !dependsOnUser({ ...demo(), hasKey: false }) && isKeyOptional(operation),
+      asksNodes &&
+      key.auth === "none" &&
+      !dependsOnUser({ ...demo(), hasKey: false }) &&
+      isKeyOptional(operation),
     clock,
   });
 }

@@ -1,11 +1,11 @@
 /** Applies membership changes (thesis §4.1), and waits for a new member to become a voter. */
 
-import type { MonotonicMs } from "../../base/types.ts";
+import type { MonotonicMs, NodeId } from "../../base/types.ts";
 import { formatDiagnostic } from "../../diagnostics/diagnostics.ts";
 import { commandMessageContext } from "../../diagnostics/message-context.ts";
 import { formatMemberExists } from "../../diagnostics/request-failures.ts";
 import { sleep } from "../../base/os/clock.ts";
-import type { NodeReport } from "../../formats/status-report.ts";
+import { NO_KEY_FINGERPRINT, type NodeReport } from "../../formats/status-report.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration, MembershipChange } from "../../raft/types.ts";
 import type { TimeLimit } from "../call.ts";
@@ -13,7 +13,9 @@ import { isRaftError, RaftError, SAFE_TO_RETRY } from "../errors.ts";
 import { progressUnknownError, outcomeUnknownError, rejectionOf } from "../failures.ts";
 import type { JoinOptions, CallOptions } from "../options.ts";
 import type { RpcClient } from "../rpc.ts";
+import { collectStatus } from "../status/collect.ts";
 import { diagnoseJoining } from "../status/diagnostics.ts";
+import { listDroppedKeys } from "../status/keys.ts";
 import { MIN_DISCOVERY_MS } from "../timeouts.ts";
 import { leaderReport, POLL_INTERVAL_MS } from "./leader.ts";
 import type { TimeLimits } from "../time-limits.ts";
@@ -173,10 +175,13 @@ export class MembershipChanges {
     // The leader would take a node that connects between two attempts, so wait for it here. If none
     // comes, make only one attempt, whose rejection gives the reason.
     const lastPollMs = Math.min(busyDeadlineMs, limit.deadlineMs - MIN_CHANGE_RETRY_TIME_MS);
-    let isChecked = check?.(report) ?? true;
+    const examine = async (leader: NodeReport): Promise<boolean> =>
+      (check?.(leader) ?? true) &&
+      (!("incarnation" in change) || this.#checkKeys(change.id, leader, lastPollMs, limit));
+    let isChecked = await examine(report);
     while (!isChecked && this.#nowMs < lastPollMs) {
       await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
-      isChecked = check!(await leaderReport(this.#rpc, limit));
+      isChecked = await examine(await leaderReport(this.#rpc, limit));
     }
     const traits = { busyDeadlineMs: isChecked ? busyDeadlineMs : this.#nowMs };
     for (let before = first; ;) {
@@ -196,6 +201,54 @@ export class MembershipChanges {
         check?.(await leaderReport(this.#rpc, limit));
       }
     }
+  }
+
+  /**
+   * Checks that a joining node would not bring back a key that a member has dropped. A rotation
+   * leaves its unfinished key file on the client machines, one of which may later get a node.
+   *
+   * @returns False if the leader has not obtained the node's report by `deadlineMs`.
+   * @throws {RaftError} `REJECTED` if the node accepts such a key.
+   */
+  async #checkKeys(
+    id: NodeId,
+    leader: NodeReport,
+    deadlineMs: MonotonicMs,
+    limit: TimeLimit,
+  ): Promise<boolean> {
+    if (id === leader.id || (leader.keys?.current ?? NO_KEY_FINGERPRINT) === NO_KEY_FINGERPRINT)
+      return true;
+    const relayLimit = {
+      ...limit,
+      deadlineMs: Math.max(deadlineMs, this.#nowMs + POLL_INTERVAL_MS),
+    };
+    const node = await this.#rpc
+      .request({ type: "status", targetId: id }, "leader", relayLimit)
+      .then(
+        ({ report }) => report,
+        (error: unknown) => (isRaftError(error) ? null : Promise.reject(error)),
+      );
+    if (node === null) return false;
+    const { keys, incarnation, userHost } = node;
+    const isMember = memberOf(configurationOf(leader), id)?.incarnation === incarnation;
+    if (isMember || keys === undefined) return true;
+    if (keys.previous === null && keys.current === leader.keys?.current) return true;
+    const { reports } = await collectStatus(this.#rpc, { ...limit, startedMs: this.#nowMs });
+    // A node from before the rotation can still connect to a leader that has not finished it.
+    const dropped = listDroppedKeys([leader, ...reports], [keys, leader.keys!]);
+    const key = dropped.find((each) => each === keys.current || each === keys.previous);
+    if (key === undefined) return true;
+    const accepted =
+      key === NO_KEY_FINGERPRINT ? "clients without a key" : `the retired key ${key}`;
+    const remedy =
+      keys.file === null
+        ? `Restart the program of node ${id} with the finished key`
+        : `Copy the finished key file from a member over ${keys.file} of ${userHost}`;
+    throw new RaftError(
+      "REJECTED",
+      `node ${id} cannot join, because it has missed the end of a key rotation and accepts ${accepted}`,
+      { advice: `The membership was not changed. ${remedy}, and try again.` },
+    );
   }
 
   /**

@@ -9,6 +9,8 @@ import type { ClusterStatus } from "../types.ts";
 
 /** The part of a cluster's status that shows who its members are, and which keys they have. */
 type Membership = Pick<ClusterStatus, "bootstrapped" | "nodes" | "reports">;
+/** The keys that a process accepts. */
+type Fingerprints = Pick<NodeKeys, "current" | "previous">;
 
 /**
  * Returns the keys of the members that have responded, and the IDs of the other members. Before the
@@ -74,6 +76,17 @@ export function acceptsDroppedKey(status: Membership): boolean {
   return diagnoseKeyRotation(status)?.step === "drop" || diagnoseLaggingPorts(status).length > 0;
 }
 
+/** Returns those previous keys of `nodes` that a member in `reports` has dropped. */
+export function listDroppedKeys(
+  reports: readonly NodeReport[],
+  nodes: readonly Fingerprints[],
+): readonly string[] {
+  const members = reports.filter(({ state }) => state === "member").flatMap(keysOf);
+  return nodes.flatMap((node) =>
+    members.some((member) => hasDroppedKeyOf(member, node)) ? (node.previous ?? []) : [],
+  );
+}
+
 /** Returns the evidence that member `id` is running with another cluster key, if there is any. */
 export function findOtherKey(
   id: NodeId,
@@ -99,7 +112,7 @@ function keysOf({ id, keys }: NodeReport): NodeKeys | [] {
 }
 
 /** Reports whether `node` has the new key of a rotating node, but not that node's previous key. */
-function hasDroppedKeyOf(node: NodeKeys, { current, previous }: NodeKeys): boolean {
+function hasDroppedKeyOf(node: NodeKeys, { current, previous }: Fingerprints): boolean {
   return previous !== null && accepts(node, current) && !accepts(node, previous);
 }
 

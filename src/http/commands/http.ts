@@ -81,12 +81,13 @@ export const httpCommand = defineRaftCommand({
       const { cluster } = target;
       const log = openLog(cluster);
       // Ask the cluster and not the parent, because the gateway serves data that its node may lack.
-      const tls = await startTls(address, target, log, context, (known) =>
-        client.pollRevocations(known),
-      );
-      const demo = parent === null ? watchForDemo(cluster, client, machine) : () => parent.policy;
+      const revocations = client.pollRevocations.bind(client);
       const requirement = new KeyRequirement(client, () => localHosts("both"), clock);
-      const isKeyOptional = parent === null ? requirement.isOptionalFor.bind(requirement) : null;
+      const tls = await startTls(address, target, log, context, revocations, {
+        restrictKey: (key) => requirement.withoutDroppedKey(key),
+      });
+      const demo = parent === null ? watchForDemo(cluster, client, machine) : () => parent.policy;
+      const isKeyOptional = requirement.isOptionalFor.bind(requirement);
       const users = createLocalUsers(target, demo, context, isKeyOptional);
       const gateway = await openGateway(address, {
         client,

@@ -175,9 +175,7 @@ export async function finishRotation(
         : `Copy ${path} over the key file of every other node.`,
       key.auth === "none" &&
         "A port with --etcd-insecure changes from plain text to TLS when its node has this file. Switch its clients to https:// and their certificates now.",
-      key.auth === "key" &&
-        "If you run 'raft http --http-tls' by itself, copy the file there too. Until then, that gateway accepts the old certificates, and 'raft status' cannot see it.",
-      "If you keep a copy of the key for your backups, replace that too.",
+      "Also replace its copies on client machines, because a node cannot join with the unfinished file, and any copy for your backups.",
       advice("Then check that no node was missed:", suggestions.command("status --check")),
     ),
   );

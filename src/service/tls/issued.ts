@@ -14,12 +14,12 @@ import {
  * @param currentHosts - Returns the names and IP addresses by which clients reach the server.
  */
 export function issuedCredentials(
-  currentKey: () => ClusterKey,
+  currentKey: () => Promise<ClusterKey> | ClusterKey,
   currentHosts: () => readonly string[],
 ): CredentialSource {
   let last: { inputs: unknown; credentials: ServerCredentials } | null = null;
   return async () => {
-    const [secret, previousSecret] = authoritySecrets(currentKey());
+    const [secret, previousSecret] = authoritySecrets(await currentKey());
     // Without a secret, also stop using the current certificate. The key file may have been
     // replaced in a key rotation, which revokes the CA that was derived from the old key.
     if (secret === undefined)

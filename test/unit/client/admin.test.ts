@@ -309,6 +309,14 @@ describe("RaftClient.setRetention", () => {
 });
 
 describe("RaftClient.addMember and RaftClient.replaceMember", () => {
+  /** Lets the leader relay a status report of node 4, from which the client learns its keys. */
+  function relayReportOfNode4(cluster: InterceptedCluster): void {
+    const report = { ...cluster.machine(1).node!.report(), id: 4 };
+    cluster.intercept("status", ({ targetId }) =>
+      targetId === 4 ? { type: "status", report } : undefined,
+    );
+  }
+
   /**
    * Creates a cluster whose leader reports that node 4 is joining. A test changes `joiningNode` to
    * set the reported role of node 4, and how many of the 100 entries node 4 has copied.
@@ -319,6 +327,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
       role: "joining",
       entries: 0,
     };
+    relayReportOfNode4(cluster);
     const configuration = () => {
       const last = joiningNode.role === null ? [] : [memberOf(4, joiningNode.role)];
       return { index: 7, members: [...[1, 2, 3].map((id) => memberOf(id)), ...last] };
@@ -364,6 +373,7 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     const { cluster, fail } = await setUp();
     const refusal = { ...rejectionOf("forbidden", "not here"), number: FOREIGN_ADMIN_DETAIL };
     cluster.intercept("members", () => refusal);
+    relayReportOfNode4(cluster);
     const error = await fail((client) => client.joinChecked("add", 4, {}, () => true));
     expect(error.code).toBe("PERMISSION_DENIED");
   });

@@ -1,9 +1,11 @@
-/** Tests for what a separate gateway serves every user during the rotation to a first key. */
+/** Tests what a gateway serves without the newest key during a key rotation. */
 
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
 import { KeyRequirement } from "../../../src/http/key-requirement.ts";
+import { fingerprintOf, withPreviousKey } from "../../../src/network/transport/key.ts";
+import { KEY_A, KEY_B } from "../../support/service/certificates.ts";
 import { stub } from "../../support/stub.ts";
 
 type Reports = readonly { readonly auth: "none" | "key"; readonly isInsecure?: boolean }[];
@@ -68,5 +70,55 @@ describe("KeyRequirement", () => {
     const optionalAfter = setUp("10.0.0.5");
     expect(await optionalAfter([{ auth: "none" }])).toEqual(["append"]);
     expect(await optionalAfter([{ auth: "none", isInsecure: true }])).toEqual(["append", "data"]);
+  });
+});
+
+describe("KeyRequirement.withoutDroppedKey", () => {
+  const ROTATING = withPreviousKey(KEY_B, KEY_A);
+  const [a, b] = [fingerprintOf(KEY_A), fingerprintOf(KEY_B)];
+  const reportOf = (current: string, previous: string | null, state = "member") => ({
+    state,
+    keys: { current, previous },
+  });
+
+  /** Returns a function that tells whether a gateway accepts key A after these reports, or none. */
+  function setUpGateway() {
+    let reports: readonly unknown[] | null = null;
+    let nowMs = 0;
+    const status = (): Promise<ClusterStatus> =>
+      reports === null
+        ? Promise.reject(new RaftError("NO_RESPONSE", "no node responds"))
+        : Promise.resolve({ reports } as ClusterStatus);
+    const requirement = new KeyRequirement({ status }, () => [], { monotonicMs: () => nowMs });
+    const acceptsAfter = async (next: typeof reports): Promise<boolean> => {
+      reports = next;
+      nowMs += 2_000;
+      return (await requirement.withoutDroppedKey(ROTATING)).previous !== null;
+    };
+    return { requirement, acceptsAfter };
+  }
+
+  it("accepts the previous key from the first response of a member, also through an outage", async () => {
+    const { acceptsAfter } = setUpGateway();
+    expect(await acceptsAfter(null)).toBe(false);
+    expect(await acceptsAfter([reportOf(b, a, "waiting")])).toBe(false);
+    expect(await acceptsAfter([reportOf(a, null), reportOf(b, a)])).toBe(true);
+    expect(await acceptsAfter(null)).toBe(true);
+  });
+
+  it("keeps accepting its key if a rotation starts while no node responds", async () => {
+    const { requirement, acceptsAfter } = setUpGateway();
+    expect(await requirement.withoutDroppedKey(KEY_A)).toBe(KEY_A);
+    expect(await acceptsAfter(null)).toBe(true);
+  });
+
+  it.each([
+    ["has finished the rotation", reportOf(b, null)],
+    ["has begun the next rotation", reportOf("0badcafe", b)],
+  ])("drops the previous key permanently once a member %s", async (_, report) => {
+    const { acceptsAfter } = setUpGateway();
+    expect(await acceptsAfter([reportOf(b, a)])).toBe(true);
+    expect(await acceptsAfter([reportOf(b, a), report])).toBe(false);
+    expect(await acceptsAfter([reportOf(b, a)])).toBe(false);
   });
 });
