@@ -122,8 +122,14 @@ export function* selectKeys(
   // Given a sort target but no order and no filter, etcd sorts only the first `limit + 1` keys.
   const needsAllKeys =
     comparator !== undefined && (request.sortOrder !== SORT_ORDER.none || hasFilter(request));
+  const compare: typeof comparator =
+    comparator && isDescending ? (a, b) => comparator(b, a) : comparator;
+  // A lock's contender needs only the best key. Values can be too long to compare during the scan.
+  const keepsOnlyBest =
+    compare !== undefined && limit === 1 && request.sortTarget !== SORT_TARGET.value;
 
   let kvs: StoredVersion[] = [];
+  let matched = 0;
   const isFiltered = hasFilter(request);
   const isReversed = isDescending && comparator === undefined;
   for (let rest: KeyRange | null = request; rest !== null;) {
@@ -137,18 +143,16 @@ export function* selectKeys(
         rest = remainderOf(request, kv.key, isReversed);
         break;
       }
-      if (!isFiltered || passesFilters(request, kv)) kvs.push(kv);
-      if (kvs.length > limit && !needsAllKeys) break;
+      if (isFiltered && !passesFilters(request, kv)) continue;
+      if (++matched === 1 || !keepsOnlyBest) kvs.push(kv);
+      else if (compare(kv, kvs[0]!) < 0) kvs[0] = kv;
+      if (matched > limit && !needsAllKeys) break;
     }
     if (rest !== null) yield;
   }
-  if (comparator !== undefined)
-    kvs = yield* sortInSteps<StoredVersion>(
-      kvs,
-      isDescending ? (a, b) => comparator(b, a) : comparator,
-      sortStepOf(request, kvs),
-    );
-  const more = kvs.length > limit;
+  if (compare !== undefined)
+    kvs = yield* sortInSteps<StoredVersion>(kvs, compare, sortStepOf(request, kvs));
+  const more = matched > limit;
   if (more) kvs.length = limit;
   if (request.keysOnly)
     for (const [position, kv] of kvs.entries()) {

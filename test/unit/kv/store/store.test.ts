@@ -1,6 +1,7 @@
 /** Tests the rules of the store with examples. model.test.ts covers their combinations. */
 
 import { describe, expect, it, vi } from "vitest";
+import { runToCompletion } from "../../../../src/base/steps.ts";
 import { encodeSnapshot } from "../../../../src/kv/store/snapshot.ts";
 import {
   COMPARE_RESULT,
@@ -49,6 +50,26 @@ describe("a range", () => {
     const fields = { limit: 1, sortTarget: SORT_TARGET.value };
     expect(fixture.list(fields)).toEqual(["b=2"]);
     expect(fixture.list({ ...fields, sortOrder: SORT_ORDER.ascend })).toEqual(["c=1"]);
+  });
+
+  it.each([
+    ["ascending", SORT_ORDER.ascend, "k0000="],
+    ["descending", SORT_ORDER.descend, "k3000="],
+  ])("finds the first key in %s order without sorting the others", (_, sortOrder, expected) => {
+    const fixture = new StoreFixture();
+    for (let i = 0; i < 5_000; i++) fixture.put(`k${String(i).padStart(4, "0")}`);
+    // Both orders have a tie, which the lowest key wins.
+    for (const key of ["k4500", "k3000"]) fixture.put(key);
+    const { store } = fixture;
+    const select = (limit: number) => {
+      const fields = { limit, sortTarget: SORT_TARGET.version, sortOrder };
+      return store.selectKeys(rangeRequest("k", "l", fields), store.revision);
+    };
+    const { kvs, more } = runToCompletion(select(1))!;
+    expect([formatKvs(kvs), more]).toEqual([[expected], true]);
+    expect(formatKvs(runToCompletion(select(2))!.kvs)[0]).toBe(expected);
+    // The scan pauses twice. A sort of this many keys would add pauses of its own.
+    expect([...select(1)]).toHaveLength(2);
   });
 
   it("reads pages of a large range at an old revision while keys come and go", () => {
