@@ -222,6 +222,52 @@ describe("the queue of a lock", () => {
     expect(order).toEqual(["cleo", "ben"]);
   });
 
+  it("has no two contenders of one client that wait for each other", async () => {
+    await hold(ana);
+    const { kv } = ben.client;
+    const put = kv.put.bind(kv);
+    // The response to the first put is late, so the older contender joins last.
+    const response = Promise.withResolvers<void>();
+    vi.spyOn(kv, "put").mockImplementationOnce(async (...args) => {
+      const result = await put(...args);
+      await response.promise;
+      return result;
+    });
+    const older = enqueue(ben);
+    await runFor(200);
+    const contender = ben.client.lockContender("vip", TTL_MS, () => fixture.cluster.nowMs);
+    const newer = enqueue({ ...ben, contender });
+    await runFor(200);
+    response.resolve();
+    await runFor(200);
+    await wait(ana.contender.release());
+    const { token } = await wait(older);
+    await wait(ben.contender.release());
+    expect((await wait(newer)).token).toBeGreaterThan(token);
+  });
+
+  it.each(["loses its key", "gives up"])(
+    "moves up if a contender of the same client %s",
+    async (event) => {
+      await hold(ana);
+      const controller = new AbortController();
+      ben.contender.acquire({ deadlineMs: Infinity, signal: controller.signal }).catch(() => {});
+      await runFor(200);
+      const { entries } = await wait(ana.client.kv.list({ prefix: "locks/" }));
+      const contender = ben.client.lockContender("vip", TTL_MS, () => fixture.cluster.nowMs);
+      const newer = enqueue({ ...ben, contender });
+      await runFor(200);
+      if (event === "gives up") {
+        controller.abort();
+        await wait(ben.contender.release());
+      } else
+        await wait(ana.client.kv.delete(entries.find(({ value }) => value === "ben@lab-08")!.key));
+      await wait(ana.contender.release());
+      const { token } = await wait(newer);
+      expect(await wait(ana.client.locks())).toMatchObject([{ token }]);
+    },
+  );
+
   it("keeps the place that a delayed put of an earlier attempt has created", async () => {
     const { kv } = ben.client;
     const put = kv.put.bind(kv);

@@ -9,6 +9,7 @@
  * without any comparison of clocks. lock/keys.ts defines the keys.
  */
 
+import { onAbort } from "../../base/abort.ts";
 import { MAX_TTL_MS } from "../../base/limits.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { type Clock, sleep } from "../../base/os/clock.ts";
@@ -19,6 +20,7 @@ import { toKeyRange, toPrefixRange } from "../kv/conversions.ts";
 import type { KvClient, KvEntry, KvLease } from "../kv/types.ts";
 import { RENEW_INTERVAL_FRACTION, TERMINATE_FRACTION } from "./lease-deadlines.ts";
 import { contenderKey, describeLock, type HeldLock, type LockInfo, lockPrefix } from "./keys.ts";
+import type { QueueReadLimiter } from "./queue-read-limiter.ts";
 
 /**
  * The minimum TTL of a lock, in multiples of the longest election timeout. Half of the TTL must be
@@ -28,12 +30,22 @@ export const MIN_TTL_ELECTION_TIMEOUTS = 12;
 /** The pause after a watch has failed, before the contender reads the keys again. */
 const WATCH_RETRY_DELAY_MS = 200;
 
+/** A contender's place in a queue, as the other contenders of its client see it. */
+export interface QueuePlace {
+  readonly key: string;
+  /** The controller that is aborted when the contender stops waiting, or has lost this place. */
+  readonly ended: AbortController;
+}
+
 /** The facilities that a {@link LockContender} needs. */
 export interface ContenderDependencies {
   readonly kv: Pick<
     KvClient,
     "get" | "list" | "readRanges" | "put" | "watch" | "grantLease" | "renewLease" | "revokeLease"
   >;
+  readonly queueReads: QueueReadLimiter;
+  /** For each lock, the place of this client's contender that has joined last, while it waits. */
+  readonly newestPlaces: Map<string, QueuePlace>;
   readonly clock: Clock;
   /** Reads the clock for lease deadlines, which also advances while the machine sleeps. */
   readonly leaseClockMs: () => number;
@@ -188,9 +200,15 @@ export class LockContender {
     const key = contenderKey(this.#name, lease.id);
     // After a failed call, the key may exist, and a full store would refuse to write it again.
     let own = await kv.get(key, { signal });
+    let place: QueuePlace | undefined;
     for (;;) {
       const token =
         own?.createRevision ?? (await kv.put(key, userHost, { lease: lease.id, signal })).revision;
+      if (own === null) {
+        place?.ended.abort();
+        place = { key, ended: linkedController(signal) };
+        await this.#waitForLocalContender(place, options);
+      }
       // Read the queue after every wait. This contender's key may be gone too, and the predecessor
       // may have been a contender that gave up.
       const queue = await this.#readQueue({ key, token }, signal);
@@ -203,6 +221,37 @@ export class LockContender {
       options.onWaiting?.(lock!);
       await this.#waitForDeletion(predecessor, revision, options);
     }
+  }
+
+  /**
+   * Waits until the contender of the same client that has joined just before this one stops
+   * waiting, if its key is older. A search for the predecessor examines every key, and a watch
+   * polls, so a crowd must not do either for each of its members.
+   */
+  async #waitForLocalContender(place: QueuePlace, options: AcquireOptions): Promise<void> {
+    const { kv, clock, newestPlaces } = this.#deps;
+    const { deadlineMs, signal, onWaiting } = options;
+    const other = newestPlaces.get(this.#name);
+    signal.throwIfAborted();
+    newestPlaces.set(this.#name, place);
+    onAbort(place.ended.signal, () => {
+      if (newestPlaces.get(this.#name) === place) newestPlaces.delete(this.#name);
+    });
+    // `onWaiting` needs the holder, which only a search finds.
+    if (other === undefined || onWaiting !== undefined) return;
+    const ranges = [place, other].map(({ key }) => ({ ...EMPTY_RANGE, ...toKeyRange(key) }));
+    const { results } = await kv.readRanges(ranges, { signal });
+    const [ownToken = 0, otherToken = Infinity] = results.map(
+      ({ entries }) => entries[0]?.createRevision,
+    );
+    const remainingMs = deadlineMs - clock.monotonicMs();
+    if (otherToken >= ownToken || remainingMs <= 0 || other.ended.signal.aborted) return;
+    const wait = linkedController(signal);
+    const removeHandler = onAbort(other.ended.signal, () => wait.abort());
+    if (remainingMs !== Infinity) await sleep(clock, remainingMs, wait.signal);
+    else if (!signal.aborted) await new Promise<void>((resolve) => onAbort(wait.signal, resolve));
+    removeHandler();
+    wait.abort();
   }
 
   /** Checks that the contender with the oldest key may begin its work. */
@@ -308,7 +357,9 @@ export class LockContender {
         { ...EMPTY_RANGE, ...toKeyRange(place.key) },
         { ...byAge, sortOrder: SORT_ORDER.descend, maxCreateRevision: place.token - 1 },
       );
-    const { results, revision } = await this.#deps.kv.readRanges(ranges, { signal });
+    const { kv, queueReads } = this.#deps;
+    const read = () => kv.readRanges(ranges, { signal });
+    const { results, revision } = await queueReads.run(this.#name, signal, read);
     const [holder, own = null, predecessor = null] = results.map(({ entries }) => entries[0]);
     const lock = holder === undefined ? null : describeLock(this.#name, holder, results[0]!.count);
     return { revision, lock, own, predecessor };
