@@ -68,6 +68,8 @@ export const FULL_ONLY_FILES = [
   // named-scenarios, free-play-steps, replay-properties and replay-transcripts.
   "test/simulation/{challenges,folding,lessons,playground,replay-claims,switches,tester-stories}.test.ts",
   "test/simulation/rescue.test.ts",
+  // It is slow, because it sends hundreds of requests through the simulated network.
+  "test/simulation/scenarios-gateway-crowds.test.ts",
   // It is slow. The gate compares the same layouts with etcd, in etcd-certificates.test.ts.
   "test/unit/service/tls/certificate-layouts.test.ts",
 ];

@@ -21,7 +21,7 @@ import { Problem, toStoreProblem } from "./problem.ts";
 import { parseFlag, parseQuery, parseRevision, percentDecode } from "./query.ts";
 import { formatEntityTag, jsonResponse, storedBytesResponse } from "./responses.ts";
 import type { HttpRouter, KvDependencies, RouteContext } from "./route-context.ts";
-import { IDLE_TIMEOUT_S } from "./transfer-budget.ts";
+import { IDLE_TIMEOUT_S, SMALL_BODY_BYTES } from "./transfer-budget.ts";
 
 const KEY_PATH = "/kv/";
 
@@ -83,7 +83,7 @@ async function handleGet(
 /** Handles `PUT /kv/KEY`. Stores the request body as the value, or with `renew=1` keeps it. */
 async function handlePut(
   kv: KvClient,
-  { budget }: KvDependencies,
+  { budget, fencedKv, largeKv, renewalKv }: KvDependencies,
   context: RouteContext,
 ): Promise<Response> {
   const { req, env } = context;
@@ -105,9 +105,12 @@ async function handlePut(
   // The call outlives a client that disconnects, because after a failed condition it must still
   // revoke the lease.
   const ttlMs = ttl === undefined ? undefined : ttl * 1_000;
+  let writer = renew === true ? renewalKv : kv;
+  if (value.length > SMALL_BODY_BYTES) writer = largeKv;
+  if (lock !== undefined) writer = fencedKv;
   const { revision, lease = null } = await (renew === true
-    ? kv.keep(key, value, ttlMs!)
-    : kv.put(key, value, { ...condition, ttlMs, lock }));
+    ? writer.keep(key, value, ttlMs!)
+    : writer.put(key, value, { ...condition, ttlMs, lock }));
   const headers = { etag: formatEntityTag(revision) };
   return jsonResponse({ ...fieldJson("key", key), revision, lease }, headers);
 }
@@ -115,7 +118,7 @@ async function handlePut(
 /** Handles `DELETE /kv/KEY`. */
 async function handleDelete(
   kv: KvClient,
-  _deps: KvDependencies,
+  { fencedKv }: KvDependencies,
   context: RouteContext,
 ): Promise<Response> {
   const { req, env } = context;
@@ -123,7 +126,8 @@ async function handleDelete(
   const lock = readFence(context, parseQuery(req, FENCE_PARSERS));
   const condition = readWriteCondition(req.raw);
   checkKeys(env, "KV/DeleteRange", toKeyRange(key));
-  const { deleted, revision } = await kv.delete({ key }, { ...condition, lock });
+  const writer = lock === undefined ? kv : fencedKv;
+  const { deleted, revision } = await writer.delete({ key }, { ...condition, lock });
   if (deleted === 0) throw keyNotFoundProblem();
   return jsonResponse({ deleted, revision });
 }

@@ -23,6 +23,7 @@ import { Problem } from "./problem.ts";
 import { parseQuery, parseQueryKey, parseWait, percentDecode } from "./query.ts";
 import { jsonResponse } from "./responses.ts";
 import type { KvDependencies, RouteContext } from "./route-context.ts";
+import { IDLE_TIMEOUT_S } from "./transfer-budget.ts";
 
 /** The start of the path of every lock. */
 export const LOCK_PATH = "/locks/";
@@ -44,7 +45,7 @@ export async function handleAcquire(
   context: RouteContext,
 ): Promise<Response> {
   const { req, env } = context;
-  const name = readLockRequest(context);
+  const name = await readLockRequest(context);
   const query = parseQuery(req, { ttl: parseLockTtlMs, wait: parseWait });
   const options = { ttlMs: query.ttl ?? DEFAULT_TTL_MS, waitMs: query.wait ?? 0 };
   try {
@@ -77,12 +78,12 @@ export async function handleAcquire(
  * @throws {Problem} 404 if the lock is lost.
  */
 export async function handleRenew(
-  kv: KvClient,
-  _deps: KvDependencies,
+  _kv: KvClient,
+  { renewalKv }: KvDependencies,
   context: RouteContext,
 ): Promise<Response> {
-  const lock = readHeldLock(context);
-  const ttlMs = await renewLock(kv, lock);
+  const lock = await readHeldLock(context);
+  const ttlMs = await renewLock(renewalKv, lock);
   if (ttlMs === null) throw lockLostProblem(lock);
   return jsonResponse({ token: lock.token, ttlMs });
 }
@@ -97,7 +98,7 @@ export async function handleRelease(
   _deps: KvDependencies,
   context: RouteContext,
 ): Promise<Response> {
-  const lock = readHeldLock(context);
+  const lock = await readHeldLock(context);
   const isLimited = (context.env.certified?.limits ?? null) !== null;
   const revision = await releaseLock(kv, lock, isLimited).catch((error: unknown) => {
     if (!isRaftError(error, "OUTCOME_UNKNOWN") || isClusterReplaced(error)) throw error;
@@ -126,16 +127,18 @@ export function readFence(
 }
 
 /** Checks what all requests for a lock have in common, and returns the name in the path. */
-function readLockRequest({ req, env }: RouteContext): string {
+async function readLockRequest(context: RouteContext): Promise<string> {
+  const { req, env } = context;
   const encoded = req.path.slice(LOCK_PATH.length);
   const name = toLockName(percentDecode(encoded));
   if (!name.ok) throw new Problem(400, `Invalid lock name "${encoded}" in the path: ${name.rule}.`);
   checkKeys(env, "Lock/Lock", { name: Buffer.from(LOCKS_PREFIX + name.value) });
   // An unread body would stay in memory during a wait, and the client may expect it to have an
   // effect, like a condition.
-  const { headers } = req.raw;
-  const hasBody = Number(headers.get("content-length")) > 0 || headers.has("transfer-encoding");
-  if (hasBody || headers.keys().some((header) => /^(if(-|$)|idempotency-key$)/.test(header)))
+  const hasCondition = req.raw.headers
+    .keys()
+    .some((key) => /^(if(-|$)|idempotency-key$)/.test(key));
+  if (hasCondition || (await hasBody(context)))
     throw new Problem(
       400,
       "Nothing was changed, because a request for a lock takes no body, condition or Idempotency-Key. Put its parameters into the query.",
@@ -143,9 +146,19 @@ function readLockRequest({ req, env }: RouteContext): string {
   return name.value;
 }
 
+/** Reports whether a request has a body. A proxy may send one without a body as chunked. */
+async function hasBody({ req: { raw }, env }: RouteContext): Promise<boolean> {
+  if (!raw.headers.has("transfer-encoding")) return Number(raw.headers.get("content-length")) > 0;
+  // A body that stalls must time out.
+  env.setIdleTimeout(IDLE_TIMEOUT_S);
+  for await (const chunk of raw.body ?? []) if (chunk.length > 0) return true;
+  env.setIdleTimeout(0);
+  return false;
+}
+
 /** Returns the lock that a renewal or a release names. */
-function readHeldLock(context: RouteContext): HeldLock {
-  const name = readLockRequest(context);
+async function readHeldLock(context: RouteContext): Promise<HeldLock> {
+  const name = await readLockRequest(context);
   const { token } = parseQuery(context.req, { token: parseToken });
   if (token === undefined)
     throw new Problem(

@@ -15,7 +15,7 @@ import type { HttpExchange, TransferBudget } from "./transfer-budget.ts";
 export interface RouteDependencies {
   readonly client: Pick<
     RaftClient,
-    "send" | "pages" | "entry" | "leader" | "status" | "acquireHttpLock"
+    "send" | "pages" | "entry" | "leader" | "status" | "acquireHttpLock" | "separateKv"
   >;
   /** The key-value store, or null without `--http-kv`. */
   readonly kv: KvClient | null;
@@ -31,6 +31,15 @@ export interface RouteDependencies {
 /** The objects that the routes of the key-value store and of its locks share. */
 export interface KvDependencies {
   readonly client: Pick<RaftClient, "acquireHttpLock">;
+  /**
+   * The client for fenced writes. A client of the store sends its writes in order, and the leader
+   * admits only a few fenced ones at a time, so they would delay all others.
+   */
+  readonly fencedKv: KvClient;
+  /** The client for puts of large values, which would also delay the writes after them. */
+  readonly largeKv: KvClient;
+  /** The client for renewals, whose reads must not share a request with slow ones. */
+  readonly renewalKv: KvClient;
   readonly feed: KvFeed;
   readonly listWaits: ListWaits;
   /** The limit on concurrent reads of a page of keys. */

@@ -55,6 +55,9 @@ export function createRouter(
   const listReads = new Semaphore(MAX_RANGE_READS);
   addKvRoutes(app, deps.kv, {
     client,
+    fencedKv: client.separateKv(),
+    largeKv: client.separateKv(),
+    renewalKv: client.separateKv(),
     feed: kvFeed,
     listWaits: new ListWaits(clock, listReads),
     rangeReads: listReads,

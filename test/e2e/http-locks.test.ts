@@ -143,6 +143,33 @@ describe("PUT and DELETE /locks/NAME", () => {
 });
 
 describe("a request for a lock", () => {
+  /** Returns a chunked request, as a proxy sends it. */
+  const chunked = (request: string, chunks = ""): string =>
+    `${request} HTTP/1.1\r\nHost: localhost\r\nRaft-Cluster-Id: ${client.clusterId}\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`;
+
+  it("may be chunked if its body is empty", async () => {
+    const refusal = await api.exchange(chunked("POST /locks/chunked", "2\r\n{}\r\n"));
+    expect(refusal).toMatch(/^HTTP\/1.1 400 .*takes no body/s);
+    const grant = await api.exchange(chunked("POST /locks/chunked?ttl=600s"));
+    expect(grant).toMatch(/^HTTP\/1.1 200 /);
+    const token = /"token":(\d+)/.exec(grant)![1];
+    for (const request of [
+      `PUT /locks/chunked?token=${token}`,
+      `PUT /kv/chunked?lock=chunked&token=${token}`,
+      "DELETE /kv/chunked",
+      `DELETE /locks/chunked?token=${token}`,
+    ])
+      expect(await api.exchange(chunked(request))).toMatch(/^HTTP\/1.1 200 /);
+  });
+
+  it("leaves the queue if it is chunked and its client disconnects", async () => {
+    await acquire("proxied");
+    const socket = api.open(chunked("POST /locks/proxied?wait=600s&ttl=600s"));
+    await untilQueueHas("proxied", 2);
+    socket.destroy();
+    await untilQueueHas("proxied", 1);
+  });
+
   it("gets 503 and not 404 while the cluster is down", async () => {
     const cluster = createFixture();
     await cluster.bootstrap(1);

@@ -1,5 +1,6 @@
 /** Provides a test double for the Raft client of the HTTP gateway. */
 
+import type { KvClient } from "../../../src/client/kv/types.ts";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { SendOptions, PagesOptions } from "../../../src/client/options.ts";
 import type { Entry } from "../../../src/client/session.ts";
@@ -109,6 +110,10 @@ export class FakeLogClient implements Client {
 
   acquireHttpLock(): Promise<never> {
     return Promise.reject(new Error("the fake log has no locks"));
+  }
+
+  separateKv(): KvClient {
+    return stub<KvClient>({});
   }
 
   status(): Promise<ClusterStatus> {
