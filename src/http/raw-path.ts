@@ -10,18 +10,44 @@
 import { Problem } from "./problem.ts";
 import { findReplacedBytes } from "./query.ts";
 
-/** The number of segments up to which a path is checked. Bun's router reads fewer than 100. */
+/** The number of non-empty segments up to which a path is checked. Bun reads fewer than 100. */
 const MAX_SEGMENTS = 96;
+/**
+ * The number of segments up to which any three may be empty, as in `/kv/seen/file:///tmp/`. In a
+ * longer path, only a slash at the start or the end of the key may cause an empty segment.
+ */
+const MAX_SHORT_PATH_SEGMENTS = 12;
+const MAX_EMPTY_SEGMENTS = 3;
 
-/** Returns the `routes` for `Bun.serve` that give `handler` the segments of a path as `params`. */
+/**
+ * Returns the `routes` for `Bun.serve` that give `handler` the non-empty segments of a path as
+ * `params`. A parameter matches no empty segment, so each arrangement of those needs its own route.
+ */
 export function createSegmentRoutes<Handler>(handler: Handler): Record<string, Handler> {
-  const routes: Record<string, Handler> = {};
-  let pattern = "";
-  for (let depth = 0; depth < MAX_SEGMENTS; depth++) {
-    pattern += `/:segment${depth}`;
-    routes[pattern] = handler;
+  const patterns = [...generateShortPatterns("/:first", 1, 0), ...generateLongPatterns()];
+  return Object.fromEntries(patterns.map((pattern) => [pattern, handler]));
+}
+
+/** Yields `pattern`, and every way to extend it within the limits for a short path. */
+function* generateShortPatterns(
+  pattern: string,
+  segments: number,
+  emptySegments: number,
+): Generator<string, void> {
+  yield pattern;
+  if (segments === MAX_SHORT_PATH_SEGMENTS) return;
+  yield* generateShortPatterns(`${pattern}/:segment${segments}`, segments + 1, emptySegments);
+  if (emptySegments < MAX_EMPTY_SEGMENTS)
+    yield* generateShortPatterns(`${pattern}/`, segments + 1, emptySegments + 1);
+}
+
+/** Yields the patterns of all lengths whose key may start and end with a slash. */
+function* generateLongPatterns(): Generator<string, void> {
+  let key = "";
+  for (let segments = 1; segments < MAX_SEGMENTS; segments++) {
+    key += `/:segment${segments}`;
+    yield* [`/:first${key}`, `/:first${key}/`, `/:first/${key}`, `/:first/${key}/`];
   }
-  return routes;
 }
 
 /**
@@ -29,7 +55,7 @@ export function createSegmentRoutes<Handler>(handler: Handler): Record<string, H
  *
  * @param path - The path in `request.url`.
  * @param params - The parameters of a route from {@link createSegmentRoutes}. Undefined if no route
- *   has matched, because the path that was sent has an empty segment or too many segments.
+ *   has matched, because the path that was sent has too many segments, or too many empty ones.
  */
 export function checkRawPath(
   path: string,
@@ -37,19 +63,20 @@ export function checkRawPath(
 ): Problem | null {
   const rule = findReplacedBytes(path);
   if (rule !== null) return new Problem(400, `Invalid path: ${rule}.`);
-  // If no route has matched although one fits `path`, then `path` is not what was sent.
-  const isIntact =
-    params === undefined ? !fitsRoute(path) : isSamePath(path, Object.values(params));
-  if (isIntact) return null;
+  if (params === undefined) {
+    // The root has no segment, and names no data.
+    if (path === "/") return null;
+    return new Problem(
+      400,
+      "Invalid path: it has too many slashes, or too many in a row, for the gateway to verify it. Percent-encode the whole name, with %2F for a slash.",
+    );
+  }
+  const withoutEmptySegments = path.replace(/\/(?=\/|$)/g, "");
+  if (isSamePath(withoutEmptySegments, Object.values(params))) return null;
   return new Problem(
     400,
     `Invalid path: it has a backslash or a segment "." or "..", so it would be taken for ${path}. Percent-encode the whole name, with %5C for a backslash and %2F for a slash.`,
   );
-}
-
-function fitsRoute(path: string): boolean {
-  const segments = path.split("/").slice(1);
-  return segments.length <= MAX_SEGMENTS && !segments.includes("");
 }
 
 /**

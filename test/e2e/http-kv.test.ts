@@ -182,6 +182,15 @@ describe("/kv/KEY", () => {
     ["raw//../z", "%2F"],
     ["../log/2", "%2F"],
     [`${"deep/".repeat(94)}a\\b`, "%5C"],
+    ["/raw/a\\b", "%5C"],
+    ["/raw/x/../z", "%2F"],
+    ["raw\\folder/", "%5C"],
+    ["raw/file:///a\\b/", "%5C"],
+    [`/${"deep/".repeat(93)}a\\b/`, "%5C"],
+    // The gateway cannot tell whether these are what the client has sent.
+    ["/raw//a//b/", "too many slashes.*%2F"],
+    [`raw//${"deep/".repeat(9)}a`, "too many slashes.*%2F"],
+    [`${"deep/".repeat(95)}a`, "too many slashes.*%2F"],
     ["raw/\xE8", "%E8"],
     ["raw//\xE8", "%E8"],
   ])("refuses the path %j, which would name another key", async (path, encoding) => {
@@ -196,7 +205,12 @@ describe("/kv/KEY", () => {
     { path: 'plain/.a/..b/{"c"}^#d' },
     { path: "plain/\xC3\xA9%5C%255C", key: "plain/é\\%5C" },
     { path: "%E8%5C%F0%9F/%C3.", key: Buffer.from("\xE8\\\xF0\x9F/\xC3.", "latin1") },
-    ...[95, 96, 99, 200].map((depth) => ({ path: `${"d/".repeat(depth - 1)}d` })),
+    { path: "/" },
+    { path: "plain/file:///tmp/" },
+    { path: `plain//${"d/".repeat(8)}d` },
+    { path: `${"d/".repeat(94)}d` },
+    { path: `/${"d/".repeat(95)}` },
+    { path: "d%2F%2F".repeat(200), key: "d//".repeat(200) },
   ])("writes the key that the unencoded path $path names", async ({ path, key = path }) => {
     expect(await sendRaw("PUT", `/kv/${path}`)).toMatch(/^.{9}200/);
     expect(await kv.delete({ key })).toMatchObject({ deleted: 1 });
