@@ -5,10 +5,21 @@ import { hashList } from "../client/kv/list-changes.ts";
 import type { KvPage } from "../client/kv/types.ts";
 import { encodeJsonLine } from "./responses.ts";
 
+/** The form of an encoded list. */
+interface ListFormat {
+  readonly keysOnly?: boolean | undefined;
+  /** True if the list has a start or an end, so that `raft kv import --sync` must refuse it. */
+  readonly isPartial?: boolean;
+}
+
 /** Encodes one page of a list as a line of JSON. */
-export function encodeList({ revision, entries, nextBytes }: KvPage, keysOnly = false): Uint8Array {
+export function encodeList(
+  { revision, entries, nextBytes }: KvPage,
+  { keysOnly, isPartial }: ListFormat = {},
+): Uint8Array {
   return encodeJsonLine({
     revision,
+    ...(isPartial && { partial: true }),
     keys: entries.map((entry) => ({
       ...keyValueJson(entry),
       ...(keysOnly && { value: undefined }),

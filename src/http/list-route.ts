@@ -61,7 +61,8 @@ export async function handleList(
   const isWhole = Object.keys(pageQuery).length === 0 && page.nextBytes === undefined;
   const etag = isWhole ? listTag(page) : null;
   if (etag !== null && readKnownListTags(req.raw.headers).includes(etag)) return notModified(etag);
-  const body = encodeList(page, keysOnly);
+  const isPartial = (options.start ?? NO_BYTES).length > 0 || options.end !== undefined;
+  const body = encodeList(page, { keysOnly, isPartial });
   deps.budget.reserve(env, body.length);
   return bytesResponse(body, "application/json", etag === null ? {} : { etag });
 }

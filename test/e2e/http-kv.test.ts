@@ -352,6 +352,14 @@ describe("GET /kv", () => {
     expect(await list("prefix=%25FE")).toMatchObject({ keys: [{ key: "%FE" }] });
   });
 
+  it("marks a list that has a start or an end as partial, and no other", async () => {
+    for (const key of ["part/a", "part/b"]) await kv.put(key, "");
+    for (const bound of ["start=part/b", "end=part/b"])
+      expect(await list(`prefix=part/&${bound}`)).toMatchObject({ partial: true });
+    for (const query of ["prefix=part/", "prefix=part/&start="])
+      expect(await list(query)).not.toHaveProperty("partial");
+  });
+
   it("refuses a prefix with raw bytes, but continues a list at a key with U+FFFD", async () => {
     expect(await sendRaw("GET", "/kv?prefix=\xE8")).toMatch(/^.{9}400[^]*%E8/);
     await kv.put("replaced/\uFFFD", "");
