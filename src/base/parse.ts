@@ -1,5 +1,12 @@
 /** Parses the numbers and durations in command-line options and HTTP query parameters. */
 
+const MS_PER_UNIT: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+};
 const MAX_DURATION_MS = 24 * 3_600_000;
 
 /** The result of parsing user input: a value, or in `rule` the requirement that it violates. */
@@ -33,14 +40,14 @@ export function parseInteger(
 }
 
 /**
- * Parses a duration such as `500ms`, `5s` or `1.5s` into milliseconds. A number without a unit is
- * in milliseconds. The default range is 1 ms to one day.
+ * Parses a duration such as `500ms`, `1.5s`, `5m`, `12h` or `1d` into milliseconds. A number without
+ * a unit is in milliseconds. The default range is 1 ms to one day.
  */
 export function parseDuration(text: string, minMs = 1, maxMs = MAX_DURATION_MS): Parsed<number> {
-  const match = /^(\d{1,12}(?:\.\d{1,6})?)(ms|s)?$/.exec(text);
+  const match = /^(\d{1,12}(?:\.\d{1,6})?)(ms|[smhd])?$/.exec(text);
   if (match === null)
-    return parseFailure("expected a duration in seconds or milliseconds, such as 5s or 500ms");
-  const durationMs = Math.round(Number(match[1]) * (match[2] === "s" ? 1_000 : 1));
+    return parseFailure("expected a duration with the unit ms, s, m, h or d, such as 30s");
+  const durationMs = Math.round(Number(match[1]) * MS_PER_UNIT[match[2] ?? "ms"]!);
   if (durationMs >= minMs && durationMs <= maxMs) return { ok: true, value: durationMs };
   const unit = match[2] === undefined ? ", and a number without a unit means milliseconds" : "";
   return parseFailure(
@@ -57,8 +64,8 @@ export function formatDurationArgument(durationMs: number): string {
  * Parses a timeout as {@link parseDuration} does, but rejects a number below 100 without a unit,
  * because the user probably meant seconds.
  */
-export function parseTimeout(text: string): Parsed<number> {
-  if (!/^[1-9]\d?$/.test(text)) return parseDuration(text);
+export function parseTimeout(text: string, minMs = 1, maxMs = MAX_DURATION_MS): Parsed<number> {
+  if (!/^[1-9]\d?$/.test(text)) return parseDuration(text, minMs, maxMs);
   return parseFailure(`add a unit, either ${text}s for seconds or ${text}ms for milliseconds`);
 }
 

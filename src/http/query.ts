@@ -2,13 +2,7 @@
 
 import type { HonoRequest } from "hono";
 import { formatList } from "../base/lists.ts";
-import {
-  type Parsed,
-  parseDuration,
-  parseInteger,
-  parseFailure,
-  parseTimeout,
-} from "../base/parse.ts";
+import { type Parsed, parseInteger, parseFailure, parseTimeout } from "../base/parse.ts";
 import type { LogIndex } from "../base/types.ts";
 import { Problem } from "./problem.ts";
 
@@ -65,11 +59,9 @@ export function parseFlag(text: string): Parsed<boolean> {
   return text === "1" ? { ok: true, value: true } : parseFailure("the only valid value is 1");
 }
 
-/** Parses the time for which a request of the store waits, into milliseconds. */
+/** Parses the time for which a request of the store waits, into milliseconds. 0 means no wait. */
 export function parseWait(text: string): Parsed<number> {
-  // Only `parseTimeout` explains that a small number needs a unit.
-  const timeout = parseTimeout(text);
-  return timeout.ok ? parseDuration(text, 1, MAX_WAIT_MS) : timeout;
+  return parseTimeout(text, 0, MAX_WAIT_MS);
 }
 
 /** Parses a revision of the key-value store. */

@@ -44,17 +44,21 @@ export async function handleReadLog(
   { req, env }: RouteContext,
 ): Promise<Response> {
   const { client, clock, feed, rangeReads, budget } = deps;
-  const { from, wait, follow } = parseQuery(req, {
+  const {
+    from,
+    follow,
+    wait = 0,
+  } = parseQuery(req, {
     from: indexParser(1),
-    wait: parseTimeout,
+    wait: (text) => parseTimeout(text, 0),
     follow: parseFlag,
   });
   const { signal } = req.raw;
   const limits = follow === true ? STREAM_PAGE_LIMITS : undefined;
   env.setIdleTimeout(0);
   try {
-    let page = await rangeReads.run(() => readPage(client, from, signal, limits));
-    const mustWait = page.lines.length === 0 && wait !== undefined;
+    const page = await rangeReads.run(() => readPage(client, from, signal, limits));
+    const mustWait = page.lines.length === 0 && wait > 0;
     if ((follow === true || mustWait) && feed.subscriberCount >= MAX_SUBSCRIBERS)
       throw new Problem(
         429,

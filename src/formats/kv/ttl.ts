@@ -5,7 +5,6 @@ import { MIN_LEASE_TTL_SECONDS } from "./limits.ts";
 
 const MIN_TTL_MS = MIN_LEASE_TTL_SECONDS * 1_000;
 const MAX_TTL_MS = 365 * 24 * 3_600_000;
-const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { m: 60, h: 3_600, d: 86_400 };
 
 /** Parses a duration from 2 s to one year, such as `30s`, `5m`, `12h` or `1d`, into seconds. */
 export function parseTtlSeconds(text: string): Parsed<number> {
@@ -15,12 +14,8 @@ export function parseTtlSeconds(text: string): Parsed<number> {
 /** Works like {@link parseTtlSeconds}, but with another range. */
 export function parseTtlSecondsBetween(text: string, minMs: number, maxMs: number): Parsed<number> {
   // A number without a unit would be in milliseconds, whereas users of etcd expect seconds.
-  if (/^\d+$/.test(text)) return parseFailure(`add a unit, such as ${text}s for seconds`);
-  const [, amount, unit = ""] = /^(\d{1,12}(?:\.\d{1,6})?)(ms|[smhd])$/.exec(text) ?? [];
-  if (amount === undefined) return parseFailure("expected a duration such as 30s, 5m, 12h or 1d");
-  const factor = SECONDS_PER_UNIT[unit];
-  const normalized = factor === undefined ? text : `${(Number(amount) * factor).toFixed(3)}s`;
-  const duration = parseDuration(normalized, minMs, maxMs);
+  if (/^[\d.]+$/.test(text)) return parseFailure(`add a unit, such as ${text}s for seconds`);
+  const duration = parseDuration(text, minMs, maxMs);
   if (!duration.ok) return duration;
   if (duration.value % 1_000 !== 0) return parseFailure("expected a whole number of seconds");
   return { ok: true, value: duration.value / 1_000 };

@@ -18,7 +18,7 @@ const COLUMNS = 80;
 const MAX_FIRST_COLUMN_WIDTH = 36;
 /** The number of examples that `--help` shows. */
 const MAX_SHORT_EXAMPLES = 5;
-const TIME_NOTE = "TIME is in seconds or milliseconds, such as 5s or 500ms.";
+const TIME_NOTE = "TIME is a duration such as 500ms, 5s or 2m.";
 const JSON_TITLE = "JSON fields (--json)";
 const NO_BREAK_SPACE = "\u00a0";
 

@@ -62,7 +62,7 @@ describe("readKvRequest", () => {
     ["put k v --ttl 60", "add a unit, such as 60s"],
     ["put k v --ttl 1s", "must be from 2s"],
     ["put k v --ttl 2500ms", "whole number of seconds"],
-    ["put k v --ttl 1w", "such as 30s, 5m, 12h or 1d"],
+    ["put k v --ttl 1w", "the unit ms, s, m, h or d"],
     ["put k v --ttl 366d", "must be from 2s"],
     ["put k v --if-revision 0", "use --if-absent"],
     ["put -- k v --ttl 5s", 'Options must come before "--"'],
