@@ -82,12 +82,30 @@ describe("GET with wait=", () => {
     expect(await waiting).toEqual(await list("prefix=wait/"));
   });
 
-  it("names follow if the list has several pages, which have no ETag", async () => {
-    await Promise.all(["a", "b", "c"].map((name) => kv.put(`big/${name}`, "v".repeat(200_000))));
-    const refusal = { status: 409, text: expect.stringContaining("follow=1") };
-    expect(await list("prefix=big/&wait=1s")).toMatchObject(refusal);
+  it("compares a list of several pages, which have no ETag by themselves", async () => {
+    await Promise.all(["a", "b", "c"].map((name) => kv.put(`big/${name}`, "v".repeat(690_000))));
     for (const query of ["prefix=big/", "prefix=big/a&keys-only=1", "prefix=big/a&limit=5"])
       expect(await list(query)).toMatchObject({ status: 200, etag: null });
+    const { etag } = await list("prefix=big/&wait=0s");
+    expect((await list("prefix=big/&wait=1ms", etag)).status).toBe(304);
+    const waiting = list("prefix=big/&wait=5m", etag);
+    await kv.put("big/password", "new");
+    const { keys, next } = JSON.parse((await waiting).text) as { keys: object[]; next?: string };
+    expect([keys.length, keys[3], next]).toMatchObject([4, { value: "new" }, undefined]);
+  });
+
+  it("names follow if the list exceeds 2 MiB", async () => {
+    await Promise.all(["a", "b", "c"].map((name) => kv.put(`huge/${name}`, "v".repeat(700_000))));
+    const refusal = { status: 409, text: expect.stringMatching(/2 MiB.*follow=1/) };
+    expect(await list("prefix=huge/&wait=1s")).toMatchObject(refusal);
+  });
+
+  it("does not wait if the time is 0, on any route", async () => {
+    const { etag } = await list("prefix=none/");
+    expect((await list("prefix=none/&wait=0s", etag)).status).toBe(304);
+    expect(await api.status("/log?from=1000000&wait=0s")).toBe(200);
+    const acquire = (): Promise<Response> => api.fetch("/locks/now?wait=0", { method: "POST" });
+    expect([(await acquire()).status, (await acquire()).status]).toEqual([200, 423]);
   });
 
   it.each(["limit=1", "keys-only=1", "revision=2", "start=a", "follow=1"])(
@@ -95,7 +113,7 @@ describe("GET with wait=", () => {
     async (parameter) => expect((await list(`wait=1s&${parameter}`)).status).toBe(400),
   );
 
-  it.each(["30", "601s", "soon"])("gets 400 for the time %s", async (time) =>
+  it.each(["30", "601s", "11m", "soon"])("gets 400 for the time %s", async (time) =>
     expect((await list(`wait=${time}`)).status).toBe(400),
   );
 

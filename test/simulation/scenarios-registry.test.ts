@@ -4,6 +4,7 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { type Clock, sleep } from "../../src/base/os/clock.ts";
 import { MIN_LIST_INTERVAL_MS } from "../../src/client/kv/list-changes.ts";
 import type { KvClient } from "../../src/client/kv/types.ts";
+import { BATCH_BYTES } from "../../src/formats/kv/queries.ts";
 import { Semaphore } from "../../src/http/concurrency.ts";
 import { type ListSource, ListWaits, type TaggedList } from "../../src/http/list-waits.ts";
 import { ORPHAN_DELAY_MS } from "../../src/kv/leases/orphans.ts";
@@ -134,7 +135,7 @@ describe("kv.keep", () => {
 
 describe("ListWaits", () => {
   it.each([1, 20])("reads a busy list ten times a second for %i clients", async (clients) => {
-    const reads = vi.spyOn(kv, "listPage");
+    const reads = vi.spyOn(kv, "listPages");
     // These clients never know the list, so each request is a new one, and gets a response at once.
     for (let count = 0; count < clients; count++)
       void (async () => {
@@ -149,6 +150,37 @@ describe("ListWaits", () => {
     expect(lists.length).toBeGreaterThan(40);
   });
 
+  it("reads a list of four pages only a quarter as often", async () => {
+    for (const name of "abcd") await wait(kv.put(`web/${name}`, "v".repeat(BATCH_BYTES)));
+    // Repeat the same pages, because the simulator would take their traffic for a message storm.
+    const pages = await wait(Array.fromAsync(kv.listPages({ prefix: PREFIX }, {})));
+    const reads = vi.spyOn(kv, "listPages").mockImplementation(async function* () {
+      yield* pages;
+    });
+    void (async () => {
+      for (;;) await waitForList(null);
+    })();
+    await fixture.sim.runFor(40 * MIN_LIST_INTERVAL_MS);
+    expect(reads.mock.calls.length).toBeOneOf([9, 10]);
+  });
+
+  it("reads again if the history is compacted between two pages", async () => {
+    for (const name of "ab") await wait(kv.put(`web/${name}`, "v".repeat(BATCH_BYTES)));
+    let isCompacted = false;
+    const interrupted: ListSource = {
+      pollWatch: (...args) => kv.pollWatch(...args),
+      async *listPages(...args) {
+        for await (const page of kv.listPages(...args)) {
+          yield page;
+          if (!isCompacted) await kv.compact((await kv.put("web/c", "")).revision);
+          isCompacted = true;
+        }
+      },
+    };
+    const list = await wait(waitForList(null, 30_000, interrupted));
+    expect(keysOf(list)).toEqual(["web/a", "web/b", "web/c"]);
+  });
+
   it("responds to a change of a quiet list without a pause", async () => {
     const waiting = waitForList(await wait(waitForList(null)));
     await fixture.sim.runFor(5_000);
@@ -161,7 +193,10 @@ describe("ListWaits", () => {
   it("gives no request the result of a read that began before it", async () => {
     const slow: ListSource = {
       pollWatch: (...args) => kv.pollWatch(...args),
-      listPage: (...args) => kv.listPage(...args).finally(() => sleep(clock, 1_000)),
+      async *listPages(...args) {
+        yield* kv.listPages(...args);
+        await sleep(clock, 1_000);
+      },
     };
     const early = waitForList(null, 30_000, slow);
     await fixture.sim.runFor(100);
@@ -193,7 +228,7 @@ describe("ListWaits", () => {
     const outcome = waits.wait(kv, PREFIX, options).catch((reason: unknown) => reason);
     await fixture.sim.runFor(500);
     client.abort("disconnected");
-    const calls = [vi.spyOn(kv, "listPage"), vi.spyOn(kv, "pollWatch")];
+    const calls = [vi.spyOn(kv, "listPages"), vi.spyOn(kv, "pollWatch")];
     await fixture.sim.runFor(5_000);
     expect([await outcome, ...calls.map(({ mock }) => mock.calls)]).toEqual([
       "disconnected",
