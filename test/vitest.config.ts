@@ -104,7 +104,7 @@ const mainPaths = ["test/e2e/{readme,replicas}.test.ts"];
 const exclusive = [
   "test/e2e/{attacker,bench,build,chaos-campaigns,raft-bench,resource-usage,simulate}.test.ts",
   "test/e2e/{compiler,git-install,healthy-screen,lock-postgres,malformed-input,screens}.test.ts",
-  "test/e2e/availability-*.test.ts",
+  "test/e2e/{availability-*,http-crowds}.test.ts",
   // These also compile the npm packages into the same directories as package.test.ts does.
   "test/e2e/{replica-snapshots,server-package}.test.ts",
   "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-lessons,ui-live,ui-log-scroll}.test.ts",

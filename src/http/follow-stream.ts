@@ -1,9 +1,13 @@
-/** Produces the response bodies for `follow=1`, which stream entries or changes as they commit. */
+/**
+ * Streams the response bodies that many clients share: entries or changes as they commit
+ * (`follow=1`), and the large result of a wait.
+ */
 
 import type { Clock } from "../base/os/clock.ts";
 import type { LogFeed } from "./log-feed.ts";
 import { STREAM_PAGE_LIMITS, type EncodedPage } from "./log-pages.ts";
 import { Problem, toProblem } from "./problem.ts";
+import { bytesResponse } from "./responses.ts";
 import { type HttpExchange, IDLE_TIMEOUT_S, type TransferBudget } from "./transfer-budget.ts";
 
 /**
@@ -33,11 +37,37 @@ export function createFollowStream(
   deps: FollowStreamDependencies,
   exchange: HttpExchange,
 ): ReadableStream<Uint8Array> {
+  const pending = [firstPage];
   return createStream(
-    (signal) => generateChunks(firstPage, deps.feed, exchange, signal),
+    (signal) => generateChunks(pending, deps.feed, exchange, signal),
     deps,
     exchange,
   );
+}
+
+/**
+ * Returns a 200 response with a body that thousands of waiting requests may get at the same moment.
+ * A large body is streamed, because Bun would otherwise copy it for each of them.
+ *
+ * @throws {Problem} 503 if the transfer budget has no room for one copy of the body.
+ */
+export function sharedResponse(
+  body: Uint8Array,
+  contentType: string,
+  headers: Record<string, string>,
+  deps: Omit<FollowStreamDependencies, "feed">,
+  exchange: HttpExchange,
+): Response {
+  if (body.length <= STREAM_PAGE_LIMITS.bytes) {
+    deps.budget.track(exchange, body.length);
+    return bytesResponse(body, contentType, headers);
+  }
+  deps.budget.reservePage(exchange, body.subarray(0, STREAM_PAGE_LIMITS.bytes));
+  async function* generate(): AsyncGenerator<Uint8Array, void> {
+    yield* slicePage({ lines: body });
+  }
+  const stream = createStream(generate, deps, exchange);
+  return new Response(stream, { headers: { "content-type": contentType, ...headers } });
 }
 
 /**
@@ -87,14 +117,15 @@ export function createStream(
   );
 }
 
+/** @param pending - The first page. It is removed, so that it can be freed once it is sent. */
 async function* generateChunks(
-  firstPage: EncodedPage,
+  pending: EncodedPage[],
   feed: LogFeed,
   { checkUser }: HttpExchange,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
-  yield* slicePage(firstPage);
-  let { next } = firstPage;
+  let { next } = pending[0]!;
+  yield* slicePage(pending.pop()!);
   try {
     for await (const page of feed.subscribe(next, signal)) {
       await checkUser?.();

@@ -43,8 +43,9 @@ export function addKvRoutes(app: HttpRouter, kv: KvClient | null, deps: KvDepend
         return await handle(kv, deps, context);
       } catch (error) {
         const response = toStoreProblem(error).response();
-        // The error for a failed condition contains the key's value.
-        deps.budget.track(context.env, Number(response.headers.get("content-length")));
+        // The error for a failed condition contains the key's value. If there is no room for it,
+        // 503 is true too, because the request has had no effect.
+        deps.budget.reserve(context.env, Number(response.headers.get("content-length")));
         return response;
       } finally {
         context.env.setIdleTimeout(IDLE_TIMEOUT_S);

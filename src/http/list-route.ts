@@ -6,6 +6,7 @@ import type { KvClient, KvPage, KvListOptions } from "../client/kv/types.ts";
 import { NO_BYTES } from "../formats/kv/keys.ts";
 import { checkKeys } from "./access.ts";
 import { readKnownListTags } from "./conditions.ts";
+import { sharedResponse } from "./follow-stream.ts";
 import { encodeList, listTag } from "./list-encoding.ts";
 import { Problem } from "./problem.ts";
 import {
@@ -70,19 +71,18 @@ export async function handleList(
 /** Responds once the list differs from If-None-Match, or with 304 after `waitMs`. */
 async function waitForList(
   kv: KvClient,
-  { feed, listWaits, budget }: KvDependencies,
+  deps: KvDependencies,
   { req, env }: RouteContext,
   prefix: Uint8Array,
   waitMs: number,
 ): Promise<Response> {
   const knownTags = readKnownListTags(req.raw.headers);
-  const { etag, body } = await feed.admit(req.raw.signal, (signal) =>
-    listWaits.wait(kv, prefix, { knownTags, waitMs, signal }),
+  const { etag, body } = await deps.feed.admit(req.raw.signal, (signal) =>
+    deps.listWaits.wait(kv, prefix, { knownTags, waitMs, signal }),
   );
   await env.checkUser?.();
   if (knownTags.includes(etag)) return notModified(etag);
-  budget.track(env, body().length);
-  return bytesResponse(body(), "application/json", { etag });
+  return sharedResponse(body(), "application/json", { etag }, deps, env);
 }
 
 /** Reads as many keys as one reply of the store holds, and the first key that it leaves out. */

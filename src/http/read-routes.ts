@@ -3,7 +3,7 @@
 import { parseTimeout } from "../base/parse.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { Semaphore } from "./concurrency.ts";
-import { createFollowStream } from "./follow-stream.ts";
+import { createFollowStream, sharedResponse } from "./follow-stream.ts";
 import type { LogFeed } from "./log-feed.ts";
 import { STREAM_PAGE_LIMITS, type EncodedPage, readPage } from "./log-pages.ts";
 import { Problem } from "./problem.ts";
@@ -66,15 +66,17 @@ export async function handleReadLog(
       );
     budget.reserve(env, page.lines.length);
     if (follow === true) return streamResponse(createFollowStream(page, deps, env));
-    if (mustWait) {
-      page = await waitForEntries(feed, page, clock, wait, signal);
-      await env.checkUser?.();
-      budget.track(env, page.lines.length);
-    }
-    return bytesResponse(page.lines, NDJSON_CONTENT_TYPE, { "raft-next": String(page.next) });
+    if (!mustWait) return bytesResponse(page.lines, NDJSON_CONTENT_TYPE, nextHeader(page));
+    const shared = await waitForEntries(feed, page, clock, wait, signal);
+    await env.checkUser?.();
+    return sharedResponse(shared.lines, NDJSON_CONTENT_TYPE, nextHeader(shared), deps, env);
   } finally {
     env.setIdleTimeout(IDLE_TIMEOUT_S);
   }
+}
+
+function nextHeader({ next }: EncodedPage): Record<string, string> {
+  return { "raft-next": String(next) };
 }
 
 /**

@@ -47,6 +47,7 @@ export interface KvDependencies {
   /** The limit on concurrent reads of a single key. */
   readonly pointReads: Semaphore;
   readonly budget: TransferBudget;
+  readonly clock: Clock;
 }
 
 /** The Hono application that routes requests. Each request carries its `HttpExchange` in `env`. */

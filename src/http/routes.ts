@@ -63,6 +63,7 @@ export function createRouter(
     rangeReads: listReads,
     pointReads: new Semaphore(MAX_POINT_READS),
     budget,
+    clock,
   });
   app.get("/leader", async () =>
     jsonResponse(leaderJson(await pointReads.run(() => client.leader()))),

@@ -60,15 +60,21 @@ export class TransferBudget {
    */
   reserve(exchange: HttpExchange, bytes: number): void {
     if (bytes <= SMALL_BODY_BYTES) return;
-    const user = userOf(exchange);
-    if (this.#pool.findExceeded(user, bytes) !== null) this.reclaim(bytes, user);
-    if (!this.#pool.hasRoom(user, bytes)) {
-      throw new Problem(
-        503,
-        "The HTTP gateway is overloaded, because too many large requests and responses are in flight. This request had no effect, so it is safe to retry.",
-      );
-    }
+    this.#requireRoom(userOf(exchange), bytes);
     this.track(exchange, bytes);
+  }
+
+  /**
+   * Counts the first chunk of a stream as `trackChunk` does, but admits a page that the user is not
+   * sending yet only if there is room for it.
+   *
+   * @throws {Problem} 503 if the budget has too little space left.
+   */
+  reservePage(exchange: HttpExchange, chunk: Uint8Array): void {
+    const user = userOf(exchange);
+    const senders = this.#senders.get(chunk.buffer)?.get(user.label) ?? 0;
+    if (senders === 0) this.#requireRoom(user, chunk.buffer.byteLength);
+    this.trackChunk(exchange, chunk);
   }
 
   /**
@@ -121,6 +127,15 @@ export class TransferBudget {
       if (!transfer.hasStallTimeout) exchange.setIdleTimeout(STALL_TIMEOUT_S);
       transfer.hasStallTimeout = true;
     }
+  }
+
+  #requireRoom(user: PoolUser, bytes: number): void {
+    if (this.#pool.findExceeded(user, bytes) !== null) this.reclaim(bytes, user);
+    if (this.#pool.hasRoom(user, bytes)) return;
+    throw new Problem(
+      503,
+      "The HTTP gateway is overloaded, because too many large requests and responses are in flight. This request had no effect, so it is safe to retry.",
+    );
   }
 
   #add(exchange: HttpExchange, bytes: number): Transfer {

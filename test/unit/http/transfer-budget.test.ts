@@ -33,6 +33,14 @@ describe("TransferBudget (the memory limit for HTTP bodies)", () => {
     expect(() => budget.reserve(createExchange(), 1 << 20)).not.toThrow();
   });
 
+  it("admits any number of senders of one page, but no other page once they fill it", () => {
+    const budget = new TransferBudget();
+    const createChunk = (): Uint8Array => new Uint8Array(2 << 20).subarray(0, 64 << 10);
+    const chunk = createChunk();
+    for (let count = 0; count < 2_000; count++) budget.reservePage(createExchange(), chunk);
+    expect(() => budget.reservePage(createExchange(), createChunk())).toThrow(/in flight/);
+  });
+
   it("shortens the timeout for stalled connections while memory is exhausted", () => {
     const { budget, holder } = createExhaustedBudget();
     budget.reclaim();
