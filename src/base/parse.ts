@@ -40,8 +40,8 @@ export function parseInteger(
 }
 
 /**
- * Parses a duration such as `500ms`, `1.5s`, `5m`, `12h` or `1d` into milliseconds. A number without
- * a unit is in milliseconds. The default range is 1 ms to one day.
+ * Parses a duration such as `500ms`, `1.5s`, `5m`, `12h` or `1d` into milliseconds. A number
+ * without a unit is in milliseconds. The default range is 1 ms to one day.
  */
 export function parseDuration(text: string, minMs = 1, maxMs = MAX_DURATION_MS): Parsed<number> {
   const match = /^(\d{1,12}(?:\.\d{1,6})?)(ms|[smhd])?$/.exec(text);

@@ -21,7 +21,7 @@ import type { KvClient, KvPage, KvRawEntry } from "../client/kv/types.ts";
 import { type KeyString, toKeyString } from "../formats/kv/keys.ts";
 import { OVERHEAD_BYTES } from "../formats/kv/limits.ts";
 import { BATCH_BYTES } from "../formats/kv/queries.ts";
-import type { Semaphore } from "./concurrency.ts";
+import type { Semaphore } from "../client/semaphore.ts";
 import { encodeList, listTag } from "./list-encoding.ts";
 import { Problem } from "./problem.ts";
 

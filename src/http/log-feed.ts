@@ -14,7 +14,7 @@
 import type { LogIndex } from "../base/types.ts";
 import type { RaftError } from "../client/errors.ts";
 import { isRaftError } from "../client/errors.ts";
-import type { Semaphore } from "./concurrency.ts";
+import type { Semaphore } from "../client/semaphore.ts";
 import {
   type EntryBatch,
   STREAM_PAGE_LIMITS,

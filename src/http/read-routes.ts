@@ -2,7 +2,7 @@
 
 import { parseTimeout } from "../base/parse.ts";
 import type { Clock } from "../base/os/clock.ts";
-import type { Semaphore } from "./concurrency.ts";
+import type { Semaphore } from "../client/semaphore.ts";
 import { createFollowStream, sharedResponse } from "./follow-stream.ts";
 import type { LogFeed } from "./log-feed.ts";
 import { STREAM_PAGE_LIMITS, type EncodedPage, readPage } from "./log-pages.ts";

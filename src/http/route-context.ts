@@ -5,7 +5,7 @@ import type { RaftClient } from "../client/client.ts";
 import type { KvClient } from "../client/kv/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { TlsTerminator } from "../service/tls/terminator.ts";
-import type { Semaphore } from "./concurrency.ts";
+import type { Semaphore } from "../client/semaphore.ts";
 import type { KvFeed } from "./kv-feed.ts";
 import type { ListWaits } from "./list-waits.ts";
 import type { ParentNode } from "./parent-node.ts";

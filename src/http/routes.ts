@@ -4,7 +4,7 @@ import { Hono } from "hono";
 import { formatList } from "../base/lists.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
 import { handleAppend } from "./append-route.ts";
-import { Semaphore } from "./concurrency.ts";
+import { Semaphore } from "../client/semaphore.ts";
 import { KvFeed } from "./kv-feed.ts";
 import { addKvRoutes } from "./kv-routes.ts";
 import { ListWaits } from "./list-waits.ts";

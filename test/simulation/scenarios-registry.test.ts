@@ -5,7 +5,7 @@ import { type Clock, sleep } from "../../src/base/os/clock.ts";
 import { MIN_LIST_INTERVAL_MS } from "../../src/client/kv/list-changes.ts";
 import type { KvClient } from "../../src/client/kv/types.ts";
 import { BATCH_BYTES } from "../../src/formats/kv/queries.ts";
-import { Semaphore } from "../../src/http/concurrency.ts";
+import { Semaphore } from "../../src/client/semaphore.ts";
 import { type ListSource, ListWaits, type TaggedList } from "../../src/http/list-waits.ts";
 import { ORPHAN_DELAY_MS } from "../../src/kv/leases/orphans.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";

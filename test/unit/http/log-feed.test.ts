@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/base/random.ts";
 import { RaftError } from "../../../src/client/errors.ts";
-import { Semaphore } from "../../../src/http/concurrency.ts";
+import { Semaphore } from "../../../src/client/semaphore.ts";
 import { LogFeed, MAX_READ_AHEAD_BYTES } from "../../../src/http/log-feed.ts";
 import { FakeLogClient } from "../../support/http/fake-log-client.ts";
 
