@@ -16,6 +16,7 @@ import type { RpcClient } from "../rpc.ts";
 import { collectStatus } from "../status/collect.ts";
 import { diagnoseJoining } from "../status/diagnostics.ts";
 import { listDroppedKeys } from "../status/keys.ts";
+import { runningNonMembers } from "../status/reports.ts";
 import { MIN_DISCOVERY_MS } from "../timeouts.ts";
 import { leaderReport, POLL_INTERVAL_MS } from "./leader.ts";
 import type { TimeLimits } from "../time-limits.ts";
@@ -183,6 +184,7 @@ export class MembershipChanges {
       await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
       isChecked = await examine(await leaderReport(this.#rpc, limit));
     }
+    if (!isChecked) await this.#requireAbsent(change.id, limit);
     const traits = { busyDeadlineMs: isChecked ? busyDeadlineMs : this.#nowMs };
     for (let before = first; ;) {
       const request = { type: "members", configurationIndex: before.index, change } as const;
@@ -198,9 +200,24 @@ export class MembershipChanges {
         if (callLimit.deadlineMs - this.#nowMs < MIN_CHANGE_RETRY_TIME_MS) throw error;
         if (current.index === before.index) await sleep(this.#rpc.clock, POLL_INTERVAL_MS);
         before = current;
-        check?.(await leaderReport(this.#rpc, limit));
+        if (check !== undefined || !isChecked) await examine(await leaderReport(this.#rpc, limit));
       }
     }
+  }
+
+  /**
+   * Checks that the leader has no running node to add, so that it will reject an unchecked attempt.
+   *
+   * @throws {RaftError} `BUSY` if there is such a node.
+   */
+  async #requireAbsent(id: NodeId, limit: TimeLimit): Promise<void> {
+    const leader = await leaderReport(this.#rpc, limit);
+    if (!runningNonMembers(leader).some((peer) => peer.id === id)) return;
+    throw new RaftError(
+      "BUSY",
+      `node ${id} cannot join yet, because it has not reported its keys and its account in time\nCheck that the node is running.`,
+      { advice: SAFE_TO_RETRY },
+    );
   }
 
   /**
@@ -234,7 +251,8 @@ export class MembershipChanges {
     if (isMember || keys === undefined) return true;
     if (keys.previous === null && keys.current === leader.keys?.current) return true;
     const { reports } = await collectStatus(this.#rpc, { ...limit, startedMs: this.#nowMs });
-    // A node from before the rotation can still connect to a leader that has not finished it.
+    // Examine the leader's previous key too. A node that has only that key can still connect to a
+    // leader that has not finished the rotation, although another member has.
     const dropped = listDroppedKeys([leader, ...reports], [keys, leader.keys!]);
     const key = dropped.find((each) => each === keys.current || each === keys.previous);
     if (key === undefined) return true;

@@ -369,6 +369,23 @@ describe("RaftClient.addMember and RaftClient.replaceMember", () => {
     expect(await cluster.settled(adding)).toMatchObject({ index: 7 });
   });
 
+  it("sends no change for a running node whose keys it could not check", async () => {
+    const { cluster, fail } = await setUp();
+    cluster.intercept("status", ({ targetId }) => (targetId === 4 ? "drop" : undefined));
+    alterReport(cluster, 1, ({ peers }) => ({
+      peers: [...peers, peerReportOf(4, { member: false })],
+    }));
+    const error = await fail((client) => client.addMember(4));
+    expect(cluster.requestsOf("members")).toEqual([]);
+    expect(error).toMatchObject({ code: "BUSY", summary: expect.stringContaining("its keys") });
+  });
+
+  it("gives the leader's reason if the node is not running", async () => {
+    const { fail } = await setUp();
+    const error = await fail((client) => client.addMember(4));
+    expect(error.message).toContain("node 4 is not connected to the leader");
+  });
+
   it("reports the refusal of this machine as final after a check", async () => {
     const { cluster, fail } = await setUp();
     const refusal = { ...rejectionOf("forbidden", "not here"), number: FOREIGN_ADMIN_DETAIL };
