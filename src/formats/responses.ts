@@ -83,7 +83,10 @@ export type RejectionCode = ValueOf<typeof rejectionCode>;
 export const FOREIGN_MACHINE_DETAIL = 1;
 /** The same if only those machines may administer the cluster. A client of 3.0.0 ignores it. */
 export const FOREIGN_ADMIN_DETAIL = 2;
-/** The words in the `text` of both for an absent member's address. Clients look for them. */
+/**
+ * The words by which the `text` of a refusal says that the client has an absent member's address.
+ * Clients look for them, so they must not change.
+ */
 export const ABSENT_MEMBER_TEXT = "which has been absent for over";
 
 /** The wire code of the `appended` response. */

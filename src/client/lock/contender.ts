@@ -226,7 +226,8 @@ export class LockContender {
   /**
    * Waits until the contender of the same client that has joined just before this one stops
    * waiting, if its key is older. A search for the predecessor examines every key, and a watch
-   * polls, so a crowd must not do either for each of its members.
+   * polls, so a crowd must not do either for each of its members. This wait only saves work. The
+   * caller still reads the queue afterward, and only that read decides who holds the lock.
    */
   async #waitForLocalContender(place: QueuePlace, options: AcquireOptions): Promise<void> {
     const { kv, clock, newestPlaces } = this.#deps;
@@ -241,6 +242,7 @@ export class LockContender {
     if (other === undefined || onWaiting !== undefined) return;
     const ranges = [place, other].map(({ key }) => ({ ...EMPTY_RANGE, ...toKeyRange(key) }));
     const { results } = await kv.readRanges(ranges, { signal });
+    // If either key is gone, these defaults skip the wait.
     const [ownToken = 0, otherToken = Infinity] = results.map(
       ({ entries }) => entries[0]?.createRevision,
     );
