@@ -109,7 +109,7 @@ describe("a renewed certificate", () => {
     expect(await limitsOf(...both, "--read-write")).toBe(writable);
   });
 
-  it("gets neither full access nor the right to write from another name's file", async () => {
+  it("gets no full access from another name's file, and no other limits than it had", async () => {
     const { pathOf, issue, expectRefusal } = await createIssuer();
     await issue("admin", "--all-keys");
     const writer = await issue("writer", "--prefix", "a/");
@@ -118,7 +118,8 @@ describe("a renewed certificate", () => {
     const likeWriter = ["--like", pathOf("2", "writer.crt")];
     for (const name of ["writer", "new"])
       await expectRefusal(/belongs to another name/, name, ...likeAdmin);
-    await expectRefusal(/is read-only/, "shop", ...likeWriter);
+    await expectRefusal(/would replace its limits/, "shop", ...likeWriter);
+    await expectRefusal(/would replace its limits/, "writer", "--like", pathOf("3", "shop.crt"));
     expect(await issue("admin", ...likeAdmin)).toEqual(DEFAULT_TERMS);
     expect(await issue("new", ...likeWriter)).toEqual(writer);
     expect(await issue("cart", "--like", pathOf("3", "shop.crt"))).toEqual(SHOP_TERMS);

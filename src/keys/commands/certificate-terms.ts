@@ -125,9 +125,10 @@ function chooseLimits(
       `cannot tell which keys "${name}" may use, because you have no record of that name on this machine\nTo renew a certificate, copy its limits with --like OLD.crt. For a new client, add --prefix PREFIX or --all-keys.`,
       false,
     );
-  if (modelPath !== null && model !== previous && copied === FULL_ACCESS)
+  // Another name's file may start a new limited client. In any other case, it is probably a slip.
+  if (modelPath !== null && model !== previous && (previous !== null || copied === FULL_ACCESS))
     throw new UsageError(
-      `${quoted(modelPath)} belongs to another name than "${name}", and would give it full access\nGive --like the certificate of "${name}". If you want full access, use --all-keys instead.`,
+      `${quoted(modelPath)} belongs to another name than "${name}", and would ${copied === FULL_ACCESS ? "give it full access" : "replace its limits"}\nGive --like the certificate of "${name}", or ${EXPLICIT_ADVICE}.`,
       false,
     );
   const isReadOnly =
@@ -135,7 +136,7 @@ function chooseLimits(
   const wasReadOnly = previous !== null && accessOf(previous).isReadOnly;
   if (wasReadOnly && !isReadOnly && request.isReadOnly === null)
     throw new UsageError(
-      `the previous certificate for "${name}" is read-only, but the new one could write\n${modelPath === null ? "Add --read-only to keep that limit, or --read-write to drop it" : `Give --like the certificate of "${name}", or ${EXPLICIT_ADVICE}`}.`,
+      `the previous certificate for "${name}" is read-only, but the new one could write\nAdd --read-only to keep that limit, or --read-write to drop it.`,
       false,
     );
   return prefixes.includes("") && !isReadOnly ? null : { prefixes, isReadOnly };
