@@ -64,8 +64,8 @@ export function checkRawPath(
   const rule = findReplacedBytes(path);
   if (rule !== null) return new Problem(400, `Invalid path: ${rule}.`);
   if (params === undefined) {
-    // The root has no segment, and names no data.
-    if (path === "/") return null;
+    // A path whose first segment is empty names no data. It is the root, or it gets 404.
+    if (/^\/(\/|$)/.test(path)) return null;
     return new Problem(
       400,
       "Invalid path: it has too many slashes, or too many in a row, for the gateway to verify it. Percent-encode the whole name, with %2F for a slash.",

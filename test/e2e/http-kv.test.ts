@@ -216,6 +216,9 @@ describe("/kv/KEY", () => {
     expect(await kv.delete({ key })).toMatchObject({ deleted: 1 });
   });
 
+  it("responds with 404 if the base URL has a slash too many", async () =>
+    expect(await sendRaw("GET", "//kv/started")).toMatch(/^.{9}404/));
+
   it("compares and swaps, so that concurrent increments lose no update", async () => {
     expect(await put("counter", "0", { "if-none-match": "*" })).toMatchObject({ status: 200 });
     const taken = { status: 412, current: { value: "0" } };
