@@ -14,7 +14,10 @@ const OTHER_MISTAKE: Mistake = ["a value, a field or a bracket is missing or wro
 
 /** The mistakes that the parser's name for an error identifies. */
 const MISTAKES: Readonly<Record<string, Mistake>> = {
-  InvalidSymbol: ["text is outside of double quotes", 'Inside a string, write a quote as \\".'],
+  InvalidSymbol: [
+    "text is outside of double quotes",
+    'Put straight double quotes around each string, and write a quote inside it as \\".',
+  ],
   InvalidEscapeCharacter: BAD_ESCAPE,
   InvalidUnicode: BAD_ESCAPE,
   InvalidCharacter: ["a string has a control character", "Write a tab as \\t."],
