@@ -66,7 +66,7 @@ export async function handleAcquire(
     const { lock } = error.details;
     throw new Problem(
       423,
-      `The lock is held by ${formatHolder(lock)}. To wait for it, use the query parameter 'wait', such as wait=600s.`,
+      `The lock is held by ${formatHolder(lock)}. To wait for it, use the query parameter 'wait', such as wait=600s. Behind a proxy, repeat the request with wait=45s, although a waiter then loses its place each time.`,
       { holder: lock.holder },
     );
   }

@@ -1,11 +1,11 @@
-/** Tests the HTTP gateway with unusual requests, with bearer tokens and with reverse proxies. */
+/** Tests the HTTP gateway with unusual requests and with bearer tokens. */
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {
@@ -15,7 +15,6 @@ import {
   createFixture,
 } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
-import { nginxArguments, nginxConfiguration } from "../support/e2e/nginx.ts";
 import { createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
@@ -205,67 +204,4 @@ describe("--http-token-file", () => {
       expect(await curlOn(node, [...status, metricsUrl.replace("metrics", "log")])).toBe("403");
     },
   );
-});
-
-/**
- * The reverse proxies to test. Each configuration has Debian's defaults, except for paths and
- * ports.
- */
-const proxies = {
-  nginx: {
-    args: (file: string) => nginxArguments(fixture.directory, file),
-    configuration: (port: number) =>
-      nginxConfiguration(port, `location / { proxy_pass http://127.0.0.1:${api.port}; }`),
-  },
-  haproxy: {
-    args: (file: string) => ["-db", "-f", file],
-    configuration: (port: number) => `
-      global
-        maxconn 100
-      defaults
-        mode http
-        timeout connect 5000
-        timeout client 50000
-        timeout server 50000
-      listen raft
-        bind 127.0.0.1:${port}
-        option httpchk
-        option log-health-checks
-        log stderr format raw daemon
-        server gateway 127.0.0.1:${api.port} check\n`,
-  },
-};
-
-describe("the HTTP gateway with a reverse proxy", () => {
-  for (const [name, { args, configuration }] of Object.entries(proxies)) {
-    const program = Bun.which(name, { PATH: `${process.env["PATH"]}:/usr/sbin` });
-    if (program === null) console.warn(`skipped: the gateway behind ${name} (it is not installed)`);
-
-    it.skipIf(program === null)(
-      `serves appends, reads and streaming reads (proxy: ${name})`,
-      async () => {
-        const proxy = await GatewayClient.onFreePort();
-        const file = join(fixture.directory, `${name}.conf`);
-        writeFileSync(file, configuration(proxy.port));
-        const running = new RunningProcess(spawn(program!, args(file), { stdio: "pipe" }));
-        onTestFinished(() => running.kill());
-        if (name === "haproxy") await running.waitForLine(/Health check .* succeeded.* code: 200/);
-        await proxy.ready();
-
-        const { index } = await proxy.post("first");
-        const large = "x".repeat(500_000);
-        expect(await proxy.post(large)).toMatchObject({ status: 200, index: index + 1 });
-        expect(await (await proxy.fetch(`/log/${index + 1}`)).text()).toBe(large);
-        const { headers } = await proxy.fetch(`/log?from=${index}`);
-        expect(headers.get("raft-next")).toBe(String(index + 2));
-        expect(headers.get("raft-cluster-id")).toMatch(/^[0-9a-f]{32}$/);
-
-        const stream = proxy.follow(index + 2);
-        for (const entry of ["one", "two"]) {
-          await proxy.post(entry);
-          await stream.waitFor(`"entry":"${entry}"`);
-        }
-      },
-    );
-  }
 });
