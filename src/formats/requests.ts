@@ -166,7 +166,7 @@ export const requests = variants({
    * which the client expects the service to hold them. `consistency` is what the node ensures
    * first:
    *
-   * - "stale": Nothing. The service then refuses linearizable reads.
+   * - "stale": Nothing. The service then refuses linearizable reads, except for ranges.
    * - "linearizable": That the service has every command that was committed before the request.
    * - "leader": The same, and that this node is still the leader. Other nodes forward the request.
    */

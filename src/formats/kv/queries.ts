@@ -65,7 +65,10 @@ type Query =
 /** A query of the given type. */
 export type StoreQuery<Type = string> = Extract<Readonly<Query>, { type: Type }>;
 
-/** Reports whether a query must see every command that was committed before it was sent. */
+/**
+ * Reports whether a query must see every command that was committed before it was sent. A client
+ * can waive that for a range.
+ */
 export function isLinearizableRead({ type }: StoreQuery): boolean {
   return type !== "result" && type !== "watch" && type !== "snapshot";
 }

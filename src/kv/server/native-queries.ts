@@ -83,11 +83,14 @@ export class NativeQueries {
     const batch = decodeQueries(body);
     if (typeof batch === "string") return null;
     const { queries, txnBytes } = limitTransactions(batch);
-    if (!isCurrent && queries.some(isLinearizableRead)) return null;
+    // A range may be stale. The node sends no query before this service has loaded the store up to
+    // a leader's commit index, so a restart cannot make the keys look deleted.
+    if (!isCurrent && queries.some((it) => it.type !== "range" && isLinearizableRead(it)))
+      return null;
     const record = this.#startTiming(queries);
     try {
       const evaluate = await this.#prepare(queries, txnBytes, leaderTerm);
-      const { budget } = this.#deps;
+      const { budget, store } = this.#deps;
       // A poll has already waited for its turn. A renewal needs no turn, because it costs almost
       // nothing, and its lease could expire while it waits behind other queries.
       const isPoll = queries.length === 1 && queries[0]!.type === "watch";
@@ -96,6 +99,8 @@ export class NativeQueries {
       const replies = encodeReplies(queries, (query) => {
         // The client sends the remaining queries of the batch again.
         if (needsTurn && budget.nextTurn !== null) return null;
+        // A stale store cannot tell that a later revision does not exist.
+        if (!isCurrent && query.type === "range" && query.revision > store.revision) return null;
         const reply = evaluate(query);
         this.#deps.onProgress?.();
         record(query, failureOf(reply));

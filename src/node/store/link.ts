@@ -218,6 +218,8 @@ export class StoreLink {
 
   /** Relays queries, and calls `onReply` once. The reply to a watch or a snapshot takes seconds. */
   query(queries: Omit<NodeMessage<"queries">, "type" | "id">, onReply: ReplyHandler): void {
+    // The store of a node that was removed or replaced is not just stale, but never changes again.
+    if (!queries.isCurrent && this.#service?.exclusion) return onReply(null);
     this.#call({ type: "queries", id: this.#nextCallId++, ...queries }, onReply);
   }
 

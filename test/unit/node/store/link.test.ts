@@ -45,6 +45,16 @@ function connect(replica: Replica | null = null) {
 }
 
 describe("StoreLink", () => {
+  it("relays a stale query only while the node is neither removed nor replaced", () => {
+    const { link, relayedIds } = connect();
+    const onReply = vi.fn();
+    for (const exclusion of ["the cluster has been replaced", null]) {
+      link.reportExclusion(exclusion);
+      link.query({ body: new Uint8Array(1), isCurrent: false, leaderTerm: null }, onReply);
+    }
+    expect([onReply.mock.calls, relayedIds.length]).toEqual([[[null]], 1]);
+  });
+
   it("counts commands as applied although the service's reply has no results", () => {
     vi.spyOn(StoreFeed.prototype, "afterCommitted").mockImplementation((_, __, run) => run(true));
     onTestFinished(() => void vi.restoreAllMocks());
