@@ -110,7 +110,7 @@ async function handlePut(
   if (value.length > SMALL_BODY_BYTES) writer = largeKv;
   if (lock !== undefined) writer = fencedKv;
   const { revision, lease = null } = await (renew === true
-    ? writer.keep(key, value, ttlMs!)
+    ? writer.renewOrPut(key, value, ttlMs!)
     : writer.put(key, value, { ...condition, ttlMs, lock }));
   const headers = { etag: formatEntityTag(revision) };
   return jsonResponse({ ...fieldJson("key", key), revision, lease }, headers);

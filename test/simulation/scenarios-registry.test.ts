@@ -1,4 +1,4 @@
-/** Tests a registry of services: `kv.keep`, and the waiters of an HTTP gateway for its list. */
+/** Tests a registry of services: `kv.renewOrPut`, and the waiters of an HTTP gateway for its list. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { type Clock, sleep } from "../../src/base/os/clock.ts";
@@ -42,7 +42,7 @@ function startService(key: string): () => void {
   const killed = new AbortController();
   void (async () => {
     while (!killed.signal.aborted) {
-      await kv.keep(key, "up", TTL_MS).catch(() => {});
+      await kv.renewOrPut(key, "up", TTL_MS).catch(() => {});
       await sleep(clock, TTL_MS / 3);
     }
   })();
@@ -99,37 +99,37 @@ describe("a registry of 200 services with 20 balancers", () => {
   });
 });
 
-describe("kv.keep", () => {
+describe("kv.renewOrPut", () => {
   it("renews only a lease that it has created for this key", async () => {
     const leasesFor = {
       put: async (key: string) => (await kv.put(key, "", { ttlMs: HOUR_MS })).lease!,
       granted: async () => (await kv.grantLease(HOUR_MS)).id,
-      "another key": async () => (await kv.keep("other", "up", HOUR_MS)).lease!,
+      "another key": async () => (await kv.renewOrPut("other", "up", HOUR_MS)).lease!,
     };
     for (const [key, leaseFor] of Object.entries(leasesFor)) {
       const lease = await wait(leaseFor(key));
       const { revision } = await wait(kv.put(key, "up", { lease }));
       await fixture.sim.runFor(5_000);
-      const kept = await wait(kv.keep(key, "up", HOUR_MS));
+      const kept = await wait(kv.renewOrPut(key, "up", HOUR_MS));
       expect([kept.revision, kept.lease === lease], key).toEqual([revision + 1, false]);
       expect((await wait(kv.getLease(lease)))!.remainingMs, key).toBeLessThan(HOUR_MS - 4_000);
     }
   });
 
   it.each([false, true])("has a lease that ends with its key (new leader: %s)", async (elects) => {
-    const { lease } = await wait(kv.keep("a", "up", HOUR_MS));
-    expect((await wait(kv.keep("a", "up", HOUR_MS))).lease).toBe(lease);
+    const { lease } = await wait(kv.renewOrPut("a", "up", HOUR_MS));
+    expect((await wait(kv.renewOrPut("a", "up", HOUR_MS))).lease).toBe(lease);
     if (elects) await fixture.etcd.replaceLeader();
     await fixture.sim.runFor(2_000);
-    await wait(kv.keep("a", "busy", HOUR_MS));
+    await wait(kv.renewOrPut("a", "busy", HOUR_MS));
     await fixture.sim.runFor(ORPHAN_DELAY_MS + 1_000);
     expect(await wait(kv.getLease(lease!))).toBeNull();
   });
 
   it("writes its key again after an expiry", async () => {
-    const { revision } = await wait(kv.keep("a", "up", TTL_MS));
+    const { revision } = await wait(kv.renewOrPut("a", "up", TTL_MS));
     await fixture.sim.runFor(TTL_MS + 1_000);
-    expect((await wait(kv.keep("a", "up", TTL_MS))).revision).toBe(revision + 2);
+    expect((await wait(kv.renewOrPut("a", "up", TTL_MS))).revision).toBe(revision + 2);
   });
 });
 

@@ -21,6 +21,22 @@ describe("withTestCluster", () => {
     ),
   );
 
+  it("keeps a key through an outage of a minute in simulated time", () =>
+    withTestCluster(
+      async (cluster) => {
+        const { kv } = await cluster.connect();
+        const registration = await kv.keep("web/a", "up", { ttlMs: 10_000 });
+        for (const id of cluster.nodes) cluster.crash(id);
+        await cluster.sleep(60_000);
+        for (const id of cluster.nodes) cluster.restart(id);
+        // This outlasts the grace period that a lease gets after an outage.
+        await cluster.sleep(120_000);
+        expect(await kv.get("web/a")).toMatchObject({ value: "up", version: 1 });
+        expect([await registration.close(), await kv.get("web/a")]).toEqual([null, null]);
+      },
+      { nodes: 1 },
+    ));
+
   it("fails the reads of a partitioned replica until the partition heals", () =>
     withTestCluster(async (cluster) => {
       const list = {

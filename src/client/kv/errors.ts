@@ -14,6 +14,7 @@ import {
   RaftError,
   type RaftErrorCode,
   RETRY_WILL_FAIL,
+  reworded,
   SAFE_TO_RETRY,
   statusOfError,
 } from "../errors.ts";
@@ -213,6 +214,31 @@ export function unavailableError(rpc: RpcClient, { startedMs, signal }: TimeLimi
   const summary = `no node has served the key-value store within ${formatLatency(context.waitedMs)}\nThe store may be loading, overloaded or down.`;
   const options = { ...explainedBy(statusOf(context)), advice: SAFE_TO_RETRY };
   return new RaftError("STORE_UNAVAILABLE", summary, options);
+}
+
+/**
+ * Returns what to say about stale reads after a read of keys has failed, or null if the cause is
+ * not the lack of a quorum.
+ *
+ * @param option - The way in which the caller's interface asks for a stale read.
+ * @param wasStale - True if the read already had that option.
+ */
+export function formatStaleAdvice(
+  error: unknown,
+  option: string,
+  wasStale: boolean,
+): string | null {
+  if (!isRaftError(error, "NO_LEADER")) return null;
+  return wasStale
+    ? "No reachable node could serve a stale read either. A node that has restarted during the outage cannot answer, and neither can one of raft 4.0.0."
+    : `To accept data that may be out of date, use ${option}.`;
+}
+
+/** Adds {@link formatStaleAdvice} to the error of a read, if it applies. */
+export function withStaleAdvice(error: unknown, wasStale: boolean): unknown {
+  const advice = formatStaleAdvice(error, "the option stale: true", wasStale);
+  if (advice === null || !isRaftError(error)) return error;
+  return reworded(error, error.summary, { advice: `${SAFE_TO_RETRY} ${advice}` });
 }
 
 /** Returns the error for a failed append, without the advice about request IDs. */

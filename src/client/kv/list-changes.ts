@@ -1,14 +1,63 @@
-/** Tells when the list of the keys with a prefix may have changed, and whether it has. */
+/**
+ * Follows the list of the keys with a prefix. The changes only tell when to read the list again,
+ * and a hash whether it differs.
+ */
 
 import { createHash } from "node:crypto";
 import type { WatchPosition } from "../../formats/kv/queries.ts";
-import { ignoreRaftError } from "../errors.ts";
-import type { KvClient, KvData, KvRawEntry } from "./types.ts";
+import { ignoreRaftError, isRaftError } from "../errors.ts";
+import { isOutage } from "./errors.ts";
+import { type ClientLifetime, pause } from "./pause.ts";
+import type {
+  KvClient,
+  KvData,
+  KvList,
+  KvPrefix,
+  KvRawEntry,
+  KvWatchListOptions,
+} from "./types.ts";
 
 /** The shortest time between two reads of a list by a caller that waits for its changes. */
 export const MIN_LIST_INTERVAL_MS = 100;
 
 const HASH_DIGITS = 32;
+
+/** Implements `client.kv.watchList`. The caller has checked the arguments. */
+export async function* watchLists(
+  kv: Pick<KvClient, "list" | "pollWatch">,
+  client: ClientLifetime,
+  keys: KvPrefix,
+  options: KvWatchListOptions,
+): AsyncGenerator<KvList, void> {
+  const { signal = new AbortController().signal, timeoutMs, onUnavailable } = options;
+  let yieldedHash: string | null = null;
+  let revision = 0;
+  let isWaiting = false;
+  while (!signal.aborted) {
+    const nextMs = client.clock.monotonicMs() + MIN_LIST_INTERVAL_MS;
+    try {
+      // Only the first list may be stale, so that the lists never go back in time.
+      const stale = yieldedHash === null && options.stale;
+      const list = await kv.list(keys, { signal, timeoutMs, stale });
+      ({ revision } = list);
+      if (isWaiting) onUnavailable?.(null, revision);
+      isWaiting = false;
+      const hash = hashList(list.entries);
+      if (hash !== yieldedHash) yield list;
+      yieldedHash = hash;
+      await waitForListChange(kv, keys.prefix, revision, signal);
+    } catch (error) {
+      if (signal.aborted) return;
+      // After a compaction between two pages, the next read simply starts at a later revision.
+      if (!isRaftError(error, "COMPACTED")) {
+        if (yieldedHash === null || !isOutage(error)) throw error;
+        if (!isWaiting) onUnavailable?.(error, revision);
+        isWaiting = true;
+      }
+    }
+    await pause(client, nextMs - client.clock.monotonicMs(), signal);
+  }
+}
 
 /** Returns a hash of the keys and values of a list. Revisions and leases do not affect it. */
 export function hashList(entries: readonly KvRawEntry[]): string {

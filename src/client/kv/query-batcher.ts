@@ -41,12 +41,15 @@ interface PendingQuery extends PendingCall {
  */
 export class QueryBatcher {
   readonly #rpc: RpcClient;
+  readonly #readConsistency: "linearizable" | "stale";
   readonly #pending: PendingCalls<PendingQuery>;
   #nextBatch: PendingQuery[] = [];
   #nextBatchBytes = 0;
 
-  constructor(rpc: RpcClient) {
+  /** @param reads - "stale" to accept whatever keys the responding node has. */
+  constructor(rpc: RpcClient, reads: "linearizable" | "stale" = "linearizable") {
     this.#rpc = rpc;
+    this.#readConsistency = reads;
     this.#pending = new PendingCalls(rpc);
   }
 
@@ -97,7 +100,7 @@ export class QueryBatcher {
     const deadlineMs = Math.max(...batch.map(({ limits }) => limits.deadlineMs));
     const queries = batch.map(({ query }) => query);
     const needsLeader = queries.some(isLeaderQuery);
-    const readConsistency = queries.some(isLinearizableRead) ? "linearizable" : "stale";
+    const readConsistency = queries.some(isLinearizableRead) ? this.#readConsistency : "stale";
     const consistency = needsLeader ? "leader" : readConsistency;
     const request = {
       type: "store",

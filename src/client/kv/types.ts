@@ -37,6 +37,13 @@ export interface KvCallOptions {
 export interface KvGetOptions extends KvCallOptions {
   /** The revision at which to read, which is at least 1. Default: the current revision. */
   readonly revision?: number | undefined;
+  /**
+   * If true, the read also works without a quorum, and may then return an earlier state. It falls
+   * back on a single node only if no current result has arrived within a second. For the next five
+   * seconds, reads with this option skip that wait. A node that has restarted during the outage
+   * cannot answer.
+   */
+  readonly stale?: boolean | undefined;
 }
 
 /** The options of `KvClient.list`. The timeout applies to each page, unless it is arriving. */
@@ -252,6 +259,53 @@ export interface KvWatchOptions {
   readonly onUnavailable?: (reason: RaftError | null, from: number) => void;
 }
 
+/** The options of `KvClient.watchList`. */
+export interface KvWatchListOptions {
+  /** The time to wait for each list, in milliseconds. Only the first fails after that time. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the watch without an error. */
+  readonly signal?: AbortSignal | undefined;
+  /** If true, the first list is read as by `list` with this option. Later lists need a quorum. */
+  readonly stale?: boolean | undefined;
+  /**
+   * Called with the error at the start of an outage, and with null at its end. `revision` is that
+   * of the latest read. If this callback throws, the watch ends.
+   */
+  readonly onUnavailable?: (reason: RaftError | null, revision: number) => void;
+}
+
+/** The options of `KvClient.keep`. If one of its callbacks throws, the renewals end. */
+export interface KvKeepOptions {
+  /**
+   * The time for which the key outlives a program that has died, in milliseconds. It is at least
+   * 2,000, and is rounded up to whole seconds.
+   */
+  readonly ttlMs: number;
+  /** The timeout of each attempt, in milliseconds. Default: the client's `timeoutMs`, or 5,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the wait for the first write with an error. Later, it works like `close`. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called after each write, including the first, but not after a renewal. */
+  readonly onWrite?: (result: KvPutResult) => void;
+  /** Called with the error at the start of an outage, and with null at its end. */
+  readonly onUnavailable?: (reason: RaftError | null) => void;
+}
+
+/** A key that this program keeps. Disposing of it calls `close`. */
+export interface KvRegistration extends AsyncDisposable {
+  /**
+   * Rejects with the error that has ended the renewals, such as `CLUSTER_REPLACED` after a restore.
+   * Resolves once the registration or its client has been closed. Always await it, because the
+   * program would otherwise run on without its key.
+   */
+  readonly ended: Promise<void>;
+  /**
+   * Stops the renewals and removes the key, unless another program has written it since. It never
+   * rejects, and resolves with an error if the key may stay until it expires, or else with null.
+   */
+  close(): Promise<RaftError | null>;
+}
+
 /**
  * The result of one poll of a watch.
  *
@@ -267,8 +321,8 @@ export interface KvChanges {
  * The cluster's key-value store. It has the same keys as `raft kv` and the etcd API. The first
  * write starts the store service on every node. Until then, the store reads as empty.
  *
- * Every call is linearizable, and concurrent calls share requests. The client retries after packet
- * loss or a failover, and a write is still applied only once.
+ * Every call without `stale` is linearizable, and concurrent calls share requests. The client
+ * retries after packet loss or a failover, and a write is still applied only once.
  *
  * If two writes of one client both succeed, they are applied in call order, even if other writes
  * time out, are aborted or are rejected. A read does not wait for pending writes, and the renewals
@@ -344,13 +398,28 @@ export interface KvClient {
   put(key: KvData, value: KvData, options?: KvPutOptions): Promise<KvPutResult>;
 
   /**
+   * Writes a key, and keeps it for as long as this program runs. It renews the key three times per
+   * TTL, through any outage, and writes it again if it is gone or differs. A renewal causes no
+   * event. Give each process a key of its own.
+   *
+   * Resolves after the first write, for which it waits until `signal` is aborted.
+   *
+   * @throws {RaftError} `TOO_LARGE`, `STORE_FULL` or any other error that is not an outage.
+   *
+   * @example
+   * await using registration = await client.kv.keep("web/lab-5", "10.0.0.5:80", { ttlMs: 10_000 });
+   * await registration.ended;
+   */
+  keep(key: KvData, value: KvData, options: KvKeepOptions): Promise<KvRegistration>;
+
+  /**
    * Makes sure that a key has a value for the next `ttlMs`. If an earlier call has written that
    * value with that TTL, this only renews the key's lease, and returns the revision of that write.
    * Otherwise it works like `put`. Its lease ends with the key, even if it has been renewed.
    *
    * @internal
    */
-  keep(key: KvData, value: KvData, ttlMs: number, options?: KvCallOptions): Promise<KvPutResult>;
+  renewOrPut(key: KvData, value: KvData, ttlMs: number): Promise<KvPutResult>;
 
   /**
    * Deletes one key, or all keys with a prefix, atomically. A missing key is not an error.
@@ -403,6 +472,21 @@ export interface KvClient {
   watch(keys: KvSelector, options?: KvWatchOptions): AsyncGenerator<KvEvent, void>;
 
   /**
+   * Yields the keys with a prefix as a whole list: at the start, and then the newest list whenever
+   * its keys or values differ, at most ten times a second. Unlike `watch`, it never shows a part of
+   * a transaction, and a slow caller skips lists instead of falling behind. After the first list,
+   * it waits through outages and compactions.
+   *
+   * @throws {RaftError} As `list` does if the first list cannot be read. Later only an error that
+   *   is not an outage, such as `CLUSTER_REPLACED` or `CLOSED`.
+   *
+   * @example
+   * for await (const { entries } of client.kv.watchList({ prefix: "app/" }))
+   *   console.log(new Map(entries.map(({ key, value }) => [key, value])));
+   */
+  watchList(keys: KvPrefix, options?: KvWatchListOptions): AsyncGenerator<KvList, void>;
+
+  /**
    * Takes the first step of `watch`, for a caller that then uses `pollWatch`.
    *
    * @returns The revision of the store's next change.
@@ -446,6 +530,7 @@ export interface KvClient {
   /**
    * Renews a lease now and then three times per TTL. Resolves when `signal` is aborted or the
    * client is closed, and leaves the lease to expire. The renewals do not wait for other writes.
+   * To keep a key through outages, use `keep` instead.
    *
    * @throws {RaftError} As `renewLease` does for the first renewal. Later `LEASE_NOT_FOUND`, or
    *   `LEASE_LOST` as soon as no renewal has been confirmed for a whole TTL.

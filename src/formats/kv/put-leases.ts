@@ -4,8 +4,8 @@
  *
  *     0 | 1 | kept | checksum of the key (25 bits) | random (36 bits)
  *
- * A *kept* lease comes from `KvClient.keep`, which finds it through its key for each renewal. No
- * program therefore needs it once the key is gone.
+ * A *kept* lease comes from `KvClient.keep` or `renew=1`, which find it through its key for each
+ * renewal. No program therefore needs it once the key is gone.
  *
  * These IDs are at least 2^62, which exceeds those that the store chooses. An etcd client can
  * choose any ID, but a random one matches a given key with a probability of only 2^-26.

@@ -4,7 +4,8 @@ import { sleep } from "../../base/os/clock.ts";
 import { quoted } from "../../base/text.ts";
 import { isClusterReplaced, isRaftError } from "../../client/errors.ts";
 import { isOutage } from "../../client/kv/errors.ts";
-import { RENEWALS_PER_TTL, RETRY_DELAY_MS } from "../../client/kv/store-client.ts";
+import { RENEWALS_PER_TTL } from "../../client/kv/keeper.ts";
+import { RETRY_DELAY_MS } from "../../client/kv/pause.ts";
 import type { KvClient, KvData } from "../../client/kv/types.ts";
 import { inheritedClusterId } from "../../client/lookup/variables.ts";
 import { labeled } from "../../diagnostics/format.ts";
@@ -66,7 +67,7 @@ async function keepInCluster(
   while (!signal.aborted) {
     let nextMs = clock.monotonicMs() + ttlMs / RENEWALS_PER_TTL;
     try {
-      const { revision, lease } = await kv.keep(key, value, ttlMs, { signal });
+      const { revision, lease } = await kv.renewOrPut(key, value, ttlMs);
       if (isWaiting) terminal.printMessage("Resumed the renewals.");
       isWaiting = false;
       const isWritten = revision !== lastRevision;

@@ -1,0 +1,70 @@
+/**
+ * Serves the reads that have the option `stale`.
+ *
+ * Such a read is first an ordinary one, and falls back on a node's own state only if that takes too
+ * long. Asking for stale data at once would often return an old value while the cluster is healthy,
+ * because a node that is cut off from the others responds just as quickly.
+ */
+
+import { onAbort } from "../../base/abort.ts";
+import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
+import type { RpcClient } from "../rpc.ts";
+import { pause } from "./pause.ts";
+import type { QueryLimit } from "./pending-calls.ts";
+import { QueryBatcher } from "./query-batcher.ts";
+
+/** The time for which only a current result is accepted, unless that is over half the timeout. */
+export const HEAD_START_MS = 1_000;
+/** The time for which later reads skip the head start, once it has been in vain. */
+export const ASSUMED_OUTAGE_MS = 5_000;
+
+type RangeReply = StoreReply<"range" | "unused">;
+
+/** The stale reads of one client. */
+export class StaleReads {
+  readonly #rpc: RpcClient;
+  readonly #current: QueryBatcher;
+  /** The fallbacks, which must not share a request with a query that waits for a quorum. */
+  readonly #stale: QueryBatcher;
+  #outageUntilMs = -Infinity;
+
+  /** @param current - The batcher of the client's linearizable reads. */
+  constructor(rpc: RpcClient, current: QueryBatcher) {
+    this.#rpc = rpc;
+    this.#current = current;
+    this.#stale = new QueryBatcher(rpc, "stale");
+  }
+
+  /** Returns the first reply to a linearizable read and to a stale one that starts later. */
+  async read(query: StoreQuery<"range">, limits: QueryLimit): Promise<RangeReply> {
+    const ended = new AbortController();
+    if (limits.signal?.aborted === true) ended.abort();
+    const removeAbortHandler = onAbort(limits.signal, () => ended.abort());
+    const ownLimits = { ...limits, signal: ended.signal };
+    try {
+      return await Promise.race([
+        this.#readCurrent(query, ownLimits),
+        this.#readStale(query, ownLimits),
+      ]);
+    } finally {
+      removeAbortHandler();
+      ended.abort();
+    }
+  }
+
+  async #readCurrent(query: StoreQuery<"range">, limits: QueryLimit): Promise<RangeReply> {
+    const reply = await this.#current.send(query, "range", limits);
+    this.#outageUntilMs = -Infinity;
+    return reply;
+  }
+
+  async #readStale(query: StoreQuery<"range">, limits: QueryLimit): Promise<RangeReply> {
+    const { startedMs, deadlineMs, signal } = limits;
+    // A read without a head start shows no outage, so it must not extend the assumed one.
+    if (startedMs < this.#outageUntilMs) return this.#stale.send(query, "range", limits);
+    await pause(this.#rpc, Math.min(HEAD_START_MS, (deadlineMs - startedMs) / 2), signal);
+    const reply = await this.#stale.send(query, "range", limits);
+    this.#outageUntilMs = this.#rpc.clock.monotonicMs() + ASSUMED_OUTAGE_MS;
+    return reply;
+  }
+}

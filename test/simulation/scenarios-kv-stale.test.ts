@@ -1,0 +1,115 @@
+/** Tests the reads of `client.kv` with the option `stale`. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { ASSUMED_OUTAGE_MS, HEAD_START_MS } from "../../src/client/kv/stale-reads.ts";
+import type { KvClient } from "../../src/client/kv/types.ts";
+import { BATCH_BYTES } from "../../src/formats/kv/queries.ts";
+import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
+
+const STALE = { stale: true };
+
+let fixture: SimulatedKvFixture;
+let kv: KvClient;
+
+const wait = <T>(promise: Promise<T>): Promise<T> => fixture.sim.wait(promise);
+const readPassword = async (client = kv) => (await wait(client.get("app/password", STALE)))?.value;
+
+/** Kills two nodes, so that only node 3 is left. */
+function loseQuorum(): void {
+  for (const id of [1, 2]) fixture.sim.scenario.machine(id).kill();
+}
+
+/** Returns the time that a stale read takes. */
+async function timeRead(): Promise<number> {
+  const startedMs = fixture.etcd.nowMs;
+  await readPassword();
+  return fixture.etcd.nowMs - startedMs;
+}
+
+describe("a stale read", () => {
+  beforeEach(async () => {
+    fixture = await SimulatedKvFixture.start();
+    ({ kv } = fixture);
+    await wait(kv.put("app/password", "old"));
+    await fixture.sim.runFor(1_000);
+  });
+
+  it("returns a key and a list of several pages without a quorum, also to a new client", async () => {
+    await wait(kv.put("app/large", "v".repeat(BATCH_BYTES)));
+    await fixture.sim.runFor(1_000);
+    loseQuorum();
+    const { client } = await fixture.sim.connect();
+    expect(await readPassword(client.kv)).toBe("old");
+    const { entries } = await wait(client.kv.list({ prefix: "app/" }, STALE));
+    expect(entries.map(({ key }) => key)).toEqual(["app/large", "app/password"]);
+  });
+
+  it("is named in the error of a normal read without a quorum", async () => {
+    loseQuorum();
+    for (const read of [() => kv.get("app/password"), () => kv.list()])
+      expect((await fixture.sim.failure(read())).message).toMatch(/stale: true/);
+  });
+
+  it.each(["leader", "follower"] as const)(
+    "is current while only a %s is cut off from the quorum",
+    async (role) => {
+      const { id } = fixture.sim.scenario[role]()!;
+      const clients = [kv];
+      fixture.etcd.isolate(fixture.services.get(id)!);
+      await wait(kv.put("app/password", "new", { timeoutMs: 30_000 }));
+      for (let count = 0; count < 10; count++)
+        clients.push((await fixture.sim.connect()).client.kv);
+      for (const client of clients) expect(await readPassword(client)).toBe("new");
+    },
+  );
+
+  it("skips the wait for a current result only for a while after a stale one", async () => {
+    loseQuorum();
+    expect(await timeRead()).toBeGreaterThanOrEqual(HEAD_START_MS);
+    await fixture.sim.runFor(ASSUMED_OUTAGE_MS - 1_000);
+    expect(await timeRead()).toBeLessThan(HEAD_START_MS);
+    await fixture.sim.runFor(1_000);
+    expect(await timeRead()).toBeGreaterThanOrEqual(HEAD_START_MS);
+  });
+
+  it("falls back in time even if its timeout is short", async () => {
+    loseQuorum();
+    await fixture.sim.runFor(5_000);
+    const entry = await wait(kv.get("app/password", { ...STALE, timeoutMs: HEAD_START_MS }));
+    expect(entry?.value).toBe("old");
+  });
+
+  it.each(["service", "node"])("fails if the %s has restarted during the outage", async (part) => {
+    loseQuorum();
+    await fixture.sim.runFor(2_000);
+    const machine = fixture.sim.scenario.machine(3);
+    if (part === "node") {
+      machine.kill();
+      machine.start();
+      await fixture.sim.until("the node runs", () => machine.node !== null);
+    }
+    await fixture.etcd.spawnService(machine);
+    const error = await fixture.sim.failure(kv.list({ prefix: "app/" }, STALE));
+    expect(error.message).toMatch(/restarted during the outage/);
+  });
+
+  it("does not call a revision future that only its node lacks", async () => {
+    fixture.etcd.isolate(fixture.services.get(3)!);
+    const { revision } = await wait(kv.put("app/password", "new", { timeoutMs: 30_000 }));
+    loseQuorum();
+    const read = (at: number) => kv.get("app/password", { ...STALE, revision: at });
+    const [earlier, later] = await wait(Promise.allSettled([read(revision - 1), read(revision)]));
+    expect(earlier).toMatchObject({ value: { value: "old" } });
+    expect(later).toMatchObject({ reason: { isRetryable: true } });
+  });
+});
+
+describe("a stale read of a store that has never been used", () => {
+  it("needs a quorum, because the node may have missed the first write", async () => {
+    fixture = await SimulatedKvFixture.withoutStore();
+    ({ kv } = fixture);
+    expect(await readPassword()).toBeUndefined();
+    loseQuorum();
+    expect((await fixture.sim.failure(kv.get("app/password", STALE))).isRetryable).toBe(true);
+  });
+});
