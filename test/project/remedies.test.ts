@@ -22,7 +22,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "cli/args/parser.ts: ${executable} ${command.name} ${argumentSyntax}",
     "cli/args/parser.ts: ${executable} ${command.name} ${programAfter} -- COMMAND...",
     "cli/args/suggestions.ts: ${executable} ${line}",
-    "kv/commands/request.ts: ${executable} kv ${action} ${}",
+    "kv/commands/request.ts: ${executable} kv ${subcommand.usage}",
     "main/failures.ts: ${executable} ${line}",
     "main/main.ts: ${context.executable} ${first}",
     "main/main.ts: ${context.executable} kv serve",
@@ -32,7 +32,7 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "web/commands/simulate.ts: ${formatCommandLine}",
     "web/commands/simulate.ts: ${formatCommandLine}${}",
     "kv/commands/offline.ts: ${executable} kv ${} ${options}${argument}",
-    "kv/commands/request.ts: ${executable} kv ${command}",
+    "kv/commands/request.ts: ${executable} kv ${allKeysCommand}",
     "main/failures.ts: ${formatCommandLine}",
   ],
   "a part of formatRetryCommand": [

@@ -4,7 +4,7 @@ import { quoted } from "../../base/text.ts";
 import type { KvPage } from "../../client/kv/types.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import { type KeyString, toKeyString } from "../../formats/kv/keys.ts";
-import { isExported } from "./export.ts";
+import { isExported } from "./export-keys.ts";
 import type { CheckedList, ValueString } from "./key-list.ts";
 import { formatKey, KeyListError, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
 import type { Write } from "./list-transactions.ts";

@@ -1,30 +1,47 @@
 /** Turns the errors of `client.kv` into those of `raft kv`, with commands as their remedies. */
 
 import { quoted, shellQuote } from "../../base/text.ts";
-import { RaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
+import { RaftError, type RaftErrorCode, SAFE_TO_RETRY, isRaftError } from "../../client/errors.ts";
 import { keyValueJson } from "../../client/json.ts";
-import type { KvEntry } from "../../client/kv/types.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
 import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import { CommandError, EXIT } from "../../cli/exit-codes.ts";
 import { formatBytes } from "../../cli/output/entries.ts";
-import { formatRangeOptions, type KvRequest } from "./request.ts";
+import {
+  type Condition,
+  formatPrefixHint,
+  formatRangeOptions,
+  type ReadRequest,
+  type Selection,
+} from "./request.ts";
 
 /** The maximum number of terminal columns of a value that an error message repeats. */
 const MAX_ECHO_COLUMNS = 60;
 
+/** The advice that replaces the library's, by the code of the error. */
+export type Remedies = Readonly<Partial<Record<RaftErrorCode, string>>>;
+
 /** Converts a `RaftError` to a `CommandError` with its code. Returns other errors unchanged. */
 export function explainKvError(
   error: unknown,
-  request: KvRequest,
   { explain, suggestions }: Pick<CommandClient, "explain" | "suggestions">,
+  ownRemedies: Remedies = {},
 ): unknown {
   if (!(error instanceof RaftError)) return error;
-  if (error.code === "CONDITION_FAILED")
-    return conditionFailedError(request.key, error.details.current);
-  const remedy = formatRemedy(error, request, suggestions);
+  const remedies: Remedies = {
+    LEASE_LOST:
+      "Nothing was changed. This command was started by 'raft lock', so it can write only while that lock is held.",
+    STORE_FULL: advice(
+      "Nothing was changed. Reads still work. To see what fills the store, and how to make room:",
+      suggestions.command("kv quota"),
+    ),
+    // The library's advice is about its abort signal, which here stands for Ctrl-C.
+    ABORTED: SAFE_TO_RETRY,
+    ...ownRemedies,
+  };
+  const remedy = remedies[error.code] ?? null;
   const { message, exitCode, details } = explain(error, remedy === null) as CommandError;
   return new CommandError(lines(message, remedy ?? false), exitCode, {
     ...details,
@@ -33,7 +50,10 @@ export function explainKvError(
   });
 }
 
-function conditionFailedError(key: string, current: KvEntry | null): CommandError {
+/** Converts the error of a failed condition on `key`. Returns other errors unchanged. */
+export function explainConditionError(error: unknown, key: string): unknown {
+  if (!isRaftError(error, "CONDITION_FAILED")) return error;
+  const { current } = error.details;
   const state =
     current === null
       ? "does not exist"
@@ -45,46 +65,41 @@ function conditionFailedError(key: string, current: KvEntry | null): CommandErro
   );
 }
 
-/** Returns the advice that replaces the library's, or null to keep the library's. */
-function formatRemedy(
-  { code }: RaftError,
-  request: KvRequest,
+/** Returns the error for a key that does not exist. */
+export function keyNotFoundError(
+  request: Selection & Partial<ReadRequest> & { readonly condition?: Condition },
+): CommandError {
+  const { key, revision, format, condition } = request;
+  const state = revision === undefined ? "does not exist" : `did not exist at revision ${revision}`;
+  const hint = condition || format === "raw" ? "" : formatPrefixHint(request);
+  const details = { code: "KEY_NOT_FOUND" };
+  return new CommandError(`the key ${quoted(key)} ${state}${hint}`, EXIT.keyNotFound, details);
+}
+
+/** Returns the remedies for a failed read. */
+export function readRemedies(
+  request: Selection & Partial<ReadRequest>,
   suggestions: CommandSuggestions,
-): string | null {
-  const { action, key, isPrefix, revision } = request;
-  if (action === "quota" && code === "OUTCOME_UNKNOWN")
-    return advice("The quota may have been changed. To check:", suggestions.command("kv quota"));
-  if (action === "quota" && code === "STORE_FULL")
-    return advice(
-      "Nothing was changed. Choose a larger quota. To see what fills the store:",
-      suggestions.command("kv quota"),
-    );
-  if (action === "clear" && code === "OUTCOME_UNKNOWN")
-    return advice("The store may have been emptied. To check:", suggestions.command("kv quota"));
+): Remedies {
+  const read = advice("To read at the current revision:", formatReadCommand(request, suggestions));
+  return {
+    FUTURE_REVISION: read,
+    COMPACTED:
+      request.isPrefix && request.revision === undefined
+        ? "The store was compacted during the list. Run the command again. If another program reads its output, save the list to a file first."
+        : `A backup may still hold that revision. To read it there, add --offline DIR.\n${read}`,
+  };
+}
+
+/** Returns the remedies for a failed write. */
+export function writeRemedies(keys: Selection, suggestions: CommandSuggestions): Remedies {
+  const text = "The change may have been applied, or may still be applied later. To check:";
+  return { OUTCOME_UNKNOWN: advice(text, formatReadCommand(keys, suggestions)) };
+}
+
+/** Returns the command that reads the selected keys at the current revision. */
+export function formatReadCommand(keys: Selection, suggestions: CommandSuggestions): string {
+  const { key, isPrefix } = keys;
   const command = suggestions.command(isPrefix ? "kv list" : "kv get");
-  const read = `${command}${formatRangeOptions(request)}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
-  if (code === "OUTCOME_UNKNOWN" && action !== "defrag")
-    return advice(
-      "The change may have been applied, or may still be applied later. To check:",
-      read,
-    );
-  if (action === "watch" && ["COMPACTED", "FUTURE_REVISION", "CLUSTER_REPLACED"].includes(code))
-    return advice("Read the current keys, then start a new watch:", read);
-  if (code === "COMPACTED" && isPrefix && revision === null)
-    return "The store was compacted during the list. Run the command again. If another program reads its output, save the list to a file first.";
-  if (code === "COMPACTED" || code === "FUTURE_REVISION")
-    return lines(
-      code === "COMPACTED" &&
-        "A backup may still hold that revision. To read it there, add --offline DIR.",
-      advice("To read at the current revision:", read),
-    );
-  if (code === "LEASE_LOST")
-    return "Nothing was changed. This command was started by 'raft lock', so it can write only while that lock is held.";
-  if (code === "STORE_FULL")
-    return advice(
-      "Nothing was changed. Reads still work. To see what fills the store, and how to make room:",
-      suggestions.command("kv quota"),
-    );
-  // The library's advice is about its abort signal, which here stands for Ctrl-C.
-  return code === "ABORTED" ? SAFE_TO_RETRY : null;
+  return `${command}${formatRangeOptions(keys)}${key.startsWith("-") ? " --" : ""} ${shellQuote(key)}`;
 }

@@ -20,7 +20,7 @@ import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { tryInspect } from "../../cli/host/node-data.ts";
 import { ImportProgress } from "./import-progress.ts";
-import type { KvRequest } from "./request.ts";
+import type { ImportRequest } from "./import.ts";
 
 /** The factor by which a suggested quota exceeds the need, so that the store can still grow. */
 const QUOTA_MARGIN = 1.25;
@@ -33,9 +33,9 @@ const PHASE_LABELS: Readonly<Record<ImportPhase, string>> = {
   commit: "Committing",
 };
 
-/** Imports `file`, which `request.key` names, into the empty store. */
+/** Imports `file`, which `request.path` names, into the empty store. */
 export async function importSnapshot(
-  request: KvRequest,
+  request: ImportRequest,
   file: DiskFile,
   commandClient: CommandClient,
   context: CommandContext,
@@ -46,7 +46,7 @@ export async function importSnapshot(
   const { Importer } = await import("../etcd/snapshot-file/importer.ts");
   const { SnapshotFile } = await import("../etcd/snapshot-file/reader.ts");
   const { clock, signal } = context;
-  const path = request.key;
+  const path = request.path;
   const progress = new ImportProgress(context);
   let phase: ImportPhase = "checksum";
   let summary: SnapshotSummary | null = null;
@@ -199,7 +199,7 @@ function explainInterruption(
 }
 
 async function printResult(
-  { format }: KvRequest,
+  { format }: ImportRequest,
   summary: SnapshotSummary,
   { revision, compactRevision }: RevisionRange,
   { terminal }: CommandContext,

@@ -1,105 +1,77 @@
-/** Opens the input of `raft kv import`, which is either a list of keys or a snapshot of etcd. */
+/** Declares `raft kv import`. Only its `run` loads the code for files, which is large. */
 
-import type { DiskFile } from "../../base/os/disk.ts";
-import { checkAccess, isDirectory, isRegularFile, realPath } from "../../base/os/file-system.ts";
-import { openInputFile } from "../../base/os/real-disk.ts";
-import { decodeTextFile } from "../../base/os/text-file.ts";
-import { absolutePath } from "../../client/lookup/paths.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { importList, readList } from "./import-list.ts";
-import { formatInputAdvice, formatRestoreAdvice, importSnapshot } from "./import-snapshot.ts";
-import { MAX_LIST_BYTES } from "./key-list.ts";
-import { KeyListError } from "./list-errors.ts";
-import { readInput } from "./operations.ts";
-import type { KvRequest } from "./request.ts";
-import { syncPrefix } from "./sync.ts";
+import { quoted } from "../../base/text.ts";
+import { withClient } from "../../cli/cluster/with-client.ts";
+import { IMPORT_TIMEOUT_MS } from "./options.ts";
+import {
+  DANGEROUS_PREFIXES,
+  type KvArguments,
+  type OutputFormat,
+  parseBound,
+  readFormat,
+} from "./request.ts";
+import type { KvSubcommand } from "./subcommand.ts";
 
-/** The number of bytes at the start of the input in which a list must begin. */
-const START_BYTES = 4_096;
+/** The validated command line of `raft kv import`. */
+export interface ImportRequest {
+  /** The file to import, or "-" for standard input. */
+  readonly path: string;
+  /** The prefix that `import` makes equal to its list. Null if it leaves all other keys. */
+  readonly syncPrefix: string | null;
+  /** True if `import` only prints the difference. */
+  readonly isDryRun: boolean;
+  /** True if `import` prints the values of the difference in full, wherever the output goes. */
+  readonly showsValues: boolean;
+  readonly format: OutputFormat;
+  /** True if the user has confirmed in advance with --yes. */
+  readonly isConfirmed: boolean;
+}
 
-const NOT_A_FILE = "a snapshot must be a regular file, because it is read more than once";
+/** The declaration of `raft kv import`. */
+export const importSubcommand: KvSubcommand<ImportRequest> = {
+  usage: "import FILE",
+  summary: "Load a list of keys, or a snapshot of etcd",
+  notes: [
+    "`kv import FILE` writes the keys from the output of `kv export`, `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
+    "`kv import FILE --sync PREFIX` prints the difference between the prefix and the list, and writes only that. It deletes the prefix's other keys, after confirmation, except for those that an export leaves out. Up to 128 changes are atomic. Exit code 0 means that the prefix equaled the list at one revision.",
+    "The difference has values only on a terminal, with --show-values or with --json. Otherwise it has one line per key, with + to create, ~ to update or - to delete it.",
+    "Without --sync, FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
+  ],
+  options: ["sync", "dry-run", "show-values", "all-keys", "yes"],
+  parse(args) {
+    checkSyncOptions(args);
+    return {
+      path: args.positionals[1] ?? "",
+      syncPrefix: args.read("sync", (text) => parseBound(text, "Use a shorter prefix."), null),
+      isDryRun: args.isEnabled("dry-run"),
+      showsValues: args.isEnabled("show-values"),
+      format: readFormat(args),
+      isConfirmed: args.isEnabled("yes"),
+    };
+  },
+  async run(request, args, context) {
+    const { importFile } = await import("./import-file.ts");
+    return withClient(args, context, (client) => importFile(request, client, context), {
+      defaultTimeoutMs: IMPORT_TIMEOUT_MS,
+      reportsLongWait: false,
+    });
+  },
+};
 
-/** Imports the file that `request.key` names, or standard input if that is "-". */
-export async function importFile(
-  request: KvRequest,
-  commandClient: CommandClient,
-  context: CommandContext,
-): Promise<ExitCode> {
-  const { suggestions } = commandClient;
-  if (request.key === "-") {
-    const bytes = await readInput(context, "the list", MAX_LIST_BYTES);
-    if (bytes === null || startsAsJson(bytes))
-      return importBytes(request, bytes, commandClient, context);
-    const reason = bytes.length === 0 ? "it is empty" : `it is not JSON, and ${NOT_A_FILE}`;
-    throw inputError("standard input", reason, formatInputAdvice(suggestions));
+/** Checks the options that belong to `import --sync`. */
+function checkSyncOptions(args: KvArguments): void {
+  const prefix = args.text("sync");
+  if (prefix === null) {
+    for (const flag of ["dry-run", "all-keys", "show-values", "yes"] as const)
+      if (args.isSpecified(flag)) args.problems.push(`--${flag} needs --sync PREFIX`);
+    return;
   }
-  const file = openFile(request.key, suggestions, context);
-  try {
-    if (!startsAsJson(file.readSync(0, START_BYTES))) {
-      if (request.syncPrefix === null)
-        return await importSnapshot(request, file, commandClient, context);
-      const reason = file.size() === 0 ? "it is empty" : "it is not JSON, which starts with { or [";
-      const remedy = "--sync needs a list of keys, such as the output of 'raft kv export'.";
-      throw listError(request, new KeyListError(reason, remedy));
-    }
-    const bytes = file.size() > MAX_LIST_BYTES ? null : file.readSync(0, file.size());
-    return await importBytes(request, bytes, commandClient, context);
-  } finally {
-    file.close();
-  }
-}
-
-/** Imports a list. `bytes` is null if the list is too large. */
-async function importBytes(
-  request: KvRequest,
-  bytes: Uint8Array | null,
-  commandClient: CommandClient,
-  context: CommandContext,
-): Promise<ExitCode> {
-  const run = request.syncPrefix === null ? importList : syncPrefix;
-  try {
-    return await run(request, readList(request, bytes), commandClient, context);
-  } catch (error) {
-    throw error instanceof KeyListError ? listError(request, error) : error;
-  }
-}
-
-function listError({ key }: KvRequest, { message, remedy, code }: KeyListError): CommandError {
-  const source = key === "-" ? "standard input" : key;
-  const text = `cannot import ${source}: ${message}\nNothing was imported. ${remedy}`;
-  return new CommandError(text, EXIT.rejected, { code });
-}
-
-/**
- * Tells a list from a snapshot, whose first bytes are zero. A comment or the marker of a merge
- * conflict counts as the start of a list, so that the list's error names it.
- */
-function startsAsJson(bytes: Uint8Array): boolean {
-  return /^\s*([{[#]|\/[/*]|<{7})/.test(decodeTextFile(bytes.subarray(0, START_BYTES)));
-}
-
-function openFile(
-  path: string,
-  suggestions: CommandSuggestions,
-  context: CommandContext,
-): DiskFile {
-  const absolute = absolutePath(context.machine, path);
-  checkAccess(absolute, false);
-  if (isRegularFile(absolute)) return openInputFile(absolute);
-  const isMissing = !path.startsWith("/dev/") && realPath(absolute) === null;
-  const reason = isDirectory(absolute)
-    ? "it is a directory, and not a file"
-    : isMissing
-      ? "the file does not exist"
-      : `${NOT_A_FILE}\nTo read a list from a pipe, give - as the file.`;
-  const remedy = formatRestoreAdvice(path, suggestions, context) ?? formatInputAdvice(suggestions);
-  throw inputError(path, reason, remedy);
-}
-
-function inputError(source: string, reason: string, remedy: string): CommandError {
-  const message = `cannot import ${source}: ${reason}\n${remedy}`;
-  return new CommandError(message, EXIT.usage, { code: "NOT_A_SNAPSHOT" });
+  const isDangerous = DANGEROUS_PREFIXES.includes(prefix);
+  // --yes cannot guard these prefixes, because every routine sync in a script has it.
+  if (isDangerous && !args.isEnabled("all-keys"))
+    args.problems.push(
+      `--sync ${quoted(prefix)} can delete the keys of all other applications\nIf the prefix comes from a variable, check that the variable is set. If you mean this prefix, add --all-keys.`,
+    );
+  if (!isDangerous && args.isEnabled("all-keys"))
+    args.problems.push('--all-keys can be used only with --sync "" or --sync /');
 }

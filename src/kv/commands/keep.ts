@@ -10,51 +10,56 @@ import type { KvClient, KvData } from "../../client/kv/types.ts";
 import { inheritedClusterId } from "../../client/lookup/variables.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
-import { print, readValue } from "./operations.ts";
-import type { KvRequest } from "./request.ts";
-
-/** Opens a client, runs `task` with it, and closes it. */
-type WithClient = (task: (opened: CommandClient) => Promise<ExitCode>) => Promise<ExitCode>;
+import { print, readValue } from "./io.ts";
+import type { PutRequest } from "./put.ts";
+import type { KvArguments } from "./request.ts";
+import { withStore } from "./subcommand.ts";
 
 /**
  * Keeps the request's key until the command is interrupted, and then deletes it. If the cluster is
  * restored or set up again, continues in the new one.
  */
 export async function keepKey(
-  request: KvRequest,
-  withClient: WithClient,
+  request: PutRequest,
+  args: KvArguments,
   context: CommandContext,
 ): Promise<ExitCode> {
   let value: KvData | null = request.value;
   for (;;) {
-    const exitCode = await withClient(async ({ client, cluster }) => {
-      const { environment } = context.machine;
-      if (inheritedLock(cluster, environment) !== null)
-        throw new UsageError(
-          "--keep cannot be used under 'raft lock', because a renewal does not check the lock\nRepeat a put with --ttl instead, or start this command outside the lock.",
-          false,
-        );
-      value ??= await readValue(context);
-      try {
-        await keepInCluster(request, value, client.kv, context);
-        return EXIT.success;
-      } catch (error) {
-        // With RAFT_CLUSTER_ID, a new client would also use only the old cluster.
-        if (!isClusterReplaced(error) || inheritedClusterId(cluster, environment)) throw error;
-        context.terminal.printMessage("The cluster has been replaced. Connecting to the new one.");
-        return EXIT.rejected;
-      }
-    });
+    const exitCode = await withStore(
+      args,
+      context,
+      { reportsLongWait: false },
+      async ({ client, cluster }) => {
+        const { environment } = context.machine;
+        if (inheritedLock(cluster, environment) !== null)
+          throw new UsageError(
+            "--keep cannot be used under 'raft lock', because a renewal does not check the lock\nRepeat a put with --ttl instead, or start this command outside the lock.",
+            false,
+          );
+        value ??= await readValue(context);
+        try {
+          await keepInCluster(request, value, client.kv, context);
+          return EXIT.success;
+        } catch (error) {
+          // With RAFT_CLUSTER_ID, a new client would also use only the old cluster.
+          if (!isClusterReplaced(error) || inheritedClusterId(cluster, environment)) throw error;
+          context.terminal.printMessage(
+            "The cluster has been replaced. Connecting to the new one.",
+          );
+          return EXIT.rejected;
+        }
+      },
+    );
     if (exitCode === EXIT.success || context.signal.aborted) return EXIT.success;
   }
 }
 
 /** Prints each write, and reports the start and the end of each outage on standard error. */
 async function keepInCluster(
-  request: KvRequest,
+  request: PutRequest,
   value: KvData,
   kv: KvClient,
   context: CommandContext,
@@ -73,7 +78,7 @@ async function keepInCluster(
       const isWritten = revision !== lastRevision;
       lastRevision = revision;
       const text = `Stored ${quoted(key)} at revision ${revision}. It stays until this command ends.`;
-      if (isWritten) await print(request, text, { key, revision, lease }, context);
+      if (isWritten) await print(request.format, text, { key, revision, lease }, context);
     } catch (error) {
       if (signal.aborted) break;
       if (!isOutage(error)) throw error;

@@ -29,8 +29,10 @@ import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { type OfflineSource, openOfflineLog, runLogSteps } from "../../cli/host/offline-log.ts";
 import { formatUnfinishedRun } from "./log-defects.ts";
-import { keyNotFoundError, printKeys, printValue } from "./operations.ts";
-import { formatRangeOptions, type KvRequest, listOptionsOf } from "./request.ts";
+import { keyNotFoundError } from "./failures.ts";
+import { printValue } from "./get.ts";
+import { printKeys } from "./list.ts";
+import { formatRangeOptions, type KvArguments, type ReadRequest } from "./request.ts";
 
 /**
  * The latest evidence of a key that no longer exists: its deletion, or the end of an earlier
@@ -38,16 +40,18 @@ import { formatRangeOptions, type KvRequest, listOptionsOf } from "./request.ts"
  */
 type LastTrace = { readonly deleted: Deletion } | { readonly lastSeenRevision: Revision };
 
-/** Prints a key, or the keys with a prefix, from the backup or the stopped node in `path`. */
+/** Prints a key, or the keys with a prefix, from the backup or the stopped node of --offline. */
 export async function getKeysOffline(
-  request: KvRequest,
-  path: string,
+  request: ReadRequest,
+  args: KvArguments,
   context: CommandContext,
 ): Promise<ExitCode> {
+  args.throwIfInvalid();
+  const path = args.text("offline")!;
   const source = openOfflineLog(path, context);
-  const { revision, start, end } = request;
+  const { revision = null, start, end } = request;
   const query = request.isPrefix
-    ? toListQuery({ prefix: request.key }, listOptionsOf(request))
+    ? toListQuery({ prefix: request.key }, request)
     : toRangeQuery(toKeyRange(request.key), 0, 1);
   const range = { ...EMPTY_RANGE, key: query.key, rangeEnd: query.rangeEnd };
   const command = (at: Revision): string => formatCommand(request, path, at, context.executable);
@@ -66,7 +70,7 @@ export async function getKeysOffline(
     const trace = await runLogSteps(search, "Searching for a deletion", source, context);
     if (!request.isPrefix) throw deletedKeyError(request, trace, command);
     if (trace !== null) {
-      const scope = start === null && end === null ? "with this prefix" : "in this range";
+      const scope = start === undefined && end === undefined ? "with this prefix" : "in this range";
       const hint = formatTrace(`the last key ${scope}`, trace, command);
       context.terminal.printMessage(labeled("note", `no key was found\n${hint}`));
     }
@@ -214,7 +218,7 @@ function unusableError(
 }
 
 function deletedKeyError(
-  request: KvRequest,
+  request: ReadRequest,
   trace: LastTrace | null,
   command: (revision: Revision) => string,
 ): CommandError {
@@ -244,7 +248,7 @@ function formatTrace(
 
 /** Returns the command that makes the same request at another revision. */
 function formatCommand(
-  request: KvRequest,
+  request: ReadRequest,
   path: string,
   revision: Revision,
   executable: string,

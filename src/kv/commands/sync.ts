@@ -13,14 +13,14 @@ import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { formatBytes } from "../../cli/output/entries.ts";
 import type { Terminal } from "../../cli/output/terminal.ts";
 import { type Change, checkListForPrefix, findChanges, isSameDifference } from "./difference.ts";
-import { explainKvError } from "./failures.ts";
+import { explainKvError, readRemedies } from "./failures.ts";
 import { formatListNotes } from "./import-list.ts";
 import { runTransactions } from "./import-writes.ts";
 import type { CheckedList } from "./key-list.ts";
 import { formatListedValue } from "./keys.ts";
 import { KeyListError } from "./list-errors.ts";
 import { toTransactions } from "./list-transactions.ts";
-import type { KvRequest } from "./request.ts";
+import type { ImportRequest } from "./import.ts";
 
 /** The number of characters of output that are collected before they are written. */
 const OUTPUT_BATCH_LENGTH = 65_536;
@@ -43,7 +43,7 @@ interface Counts {
  * @throws {KeyListError} Before the first write, if the list does not suit the prefix.
  */
 export async function syncPrefix(
-  request: KvRequest,
+  request: ImportRequest,
   list: CheckedList,
   commandClient: CommandClient,
   context: CommandContext,
@@ -109,14 +109,15 @@ export async function syncPrefix(
 
 /** Reads the prefix at one revision, and returns the changes that make it equal to the list. */
 async function readChanges(
-  request: KvRequest,
+  request: ImportRequest,
   { values }: CheckedList,
   commandClient: CommandClient,
 ): Promise<Change[]> {
   const prefix = request.syncPrefix!;
   const pages = commandClient.client.kv.listPages({ prefix }, {});
   const changes = await findChanges(values, pages).catch((error: unknown) => {
-    throw explainKvError(error, { ...request, key: prefix, isPrefix: true }, commandClient);
+    const remedies = readRemedies({ key: prefix, isPrefix: true }, commandClient.suggestions);
+    throw explainKvError(error, commandClient, remedies);
   });
   if (values.size > 0 || changes.length === 0) return changes;
   // An empty list usually comes from an export of the wrong prefix or cluster.
@@ -176,7 +177,7 @@ function formatCounts({ created, updated, deleted }: Counts, revision: number | 
  */
 function formatChange(
   { type, key, previous, value }: Change,
-  { showsValues }: KvRequest,
+  { showsValues }: ImportRequest,
   terminal: Terminal,
 ): string {
   // Double each backslash, so that a line feed does not look like a backslash and an "n".

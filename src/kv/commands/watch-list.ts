@@ -7,8 +7,8 @@ import { hashList, MIN_LIST_INTERVAL_MS, waitForListChange } from "../../client/
 import type { KvClient } from "../../client/kv/types.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { printKeys } from "./operations.ts";
-import type { KvRequest } from "./request.ts";
+import { printKeys } from "./list.ts";
+import type { WatchRequest } from "./watch.ts";
 
 /**
  * Prints the keys with a prefix now and whenever their keys or values differ, until the user
@@ -17,13 +17,13 @@ import type { KvRequest } from "./request.ts";
  * @throws {RaftError} If the first list cannot be read, or if the cluster has been replaced.
  */
 export async function watchList(
-  request: KvRequest,
+  request: WatchRequest,
   kv: KvClient,
   context: CommandContext,
 ): Promise<ExitCode> {
   const { key: prefix, format } = request;
   const { clock, signal, terminal } = context;
-  let remaining = request.count ?? Infinity;
+  let remaining = request.count;
   let printedHash: string | null = null;
   let isWaiting = false;
   while (!signal.aborted) {

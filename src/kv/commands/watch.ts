@@ -3,12 +3,70 @@
 import { printableJson } from "../../base/text.ts";
 import { eventJson } from "../../client/json.ts";
 import type { KvClient, KvEvent } from "../../client/kv/types.ts";
+import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
+import { advice } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { formatBytes } from "../../cli/output/entries.ts";
 import type { Terminal } from "../../cli/output/terminal.ts";
+import { formatReadCommand, type Remedies } from "./failures.ts";
 import { formatListedValue } from "./keys.ts";
-import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
+import {
+  checkExclusive,
+  formatPrefixHint,
+  type OutputFormat,
+  readFormat,
+  type Selection,
+  selectorOf,
+} from "./request.ts";
+import { type KvSubcommand, withStore } from "./subcommand.ts";
+import { watchList } from "./watch-list.ts";
+
+/** The validated command line of `raft kv watch`. */
+export interface WatchRequest extends Selection {
+  /** The first revision to print. Null to start with the next change. */
+  readonly fromRevision: number | null;
+  /** The number of changes or lists after which the watch ends. Infinity for no limit. */
+  readonly count: number;
+  readonly format: OutputFormat;
+}
+
+/** The declaration of `raft kv watch`. */
+export const watchSubcommand: KvSubcommand<WatchRequest> = {
+  usage: "watch KEY",
+  summary: "Print each change to a key",
+  notes: [
+    "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
+    "With --list, watch instead prints what list prints, at the start and whenever the keys or values differ, but at most ten times a second. Each list ends with an empty line, or with --json is one line.",
+  ],
+  options: ["prefix", "list", "from", "count"],
+  hints: { revision: "To watch from a revision, use --from." },
+  allKeysCommand: 'watch --prefix ""',
+  parse(args) {
+    const isPrefix = args.isEnabled("prefix");
+    checkExclusive(args, "list", "from");
+    if (args.isEnabled("list") && !isPrefix) args.problems.push("--list needs --prefix");
+    return {
+      key: args.positionals[1] ?? "",
+      isPrefix,
+      fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
+      count:
+        args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER) ?? Infinity,
+      format: readFormat(args),
+    };
+  },
+  run(request, args, context) {
+    const watch = args.isEnabled("list") ? watchList : watchKeys;
+    const options = { remedies: watchRemedies.bind(null, request), reportsLongWait: false };
+    return withStore(args, context, options, ({ client }) => watch(request, client.kv, context));
+  },
+};
+
+function watchRemedies(keys: Selection, suggestions: CommandSuggestions): Remedies {
+  const read = formatReadCommand(keys, suggestions);
+  const remedy = advice("Read the current keys, then start a new watch:", read);
+  return { COMPACTED: remedy, FUTURE_REVISION: remedy, CLUSTER_REPLACED: remedy };
+}
 
 /**
  * Prints the changes to a key or a prefix, until the user interrupts it or `request.count` is
@@ -16,8 +74,8 @@ import { formatPrefixHint, type KvRequest, selectorOf } from "./request.ts";
  *
  * @throws {RaftError} If the watch cannot start, or if changes would be missed.
  */
-export async function watchKeys(
-  request: KvRequest,
+async function watchKeys(
+  request: WatchRequest,
   kv: KvClient,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
@@ -36,7 +94,7 @@ export async function watchKeys(
       isWaiting = reason !== null;
     },
   });
-  let remaining = request.count ?? Infinity;
+  let remaining = request.count;
   for await (const event of events) {
     await terminal.writeOutput(`${formatEvent(event, request, terminal)}\n`);
     if (--remaining === 0) return EXIT.success;
@@ -44,7 +102,7 @@ export async function watchKeys(
   return EXIT.interrupted;
 }
 
-function formatEvent(event: KvEvent, { format }: KvRequest, terminal: Terminal): string {
+function formatEvent(event: KvEvent, { format }: WatchRequest, terminal: Terminal): string {
   const { type, keyBytes, revision } = event;
   if (format === "json") return printableJson(eventJson(event));
   if (type === "delete") return `${revision}\tdelete\t${formatBytes(keyBytes)}`;

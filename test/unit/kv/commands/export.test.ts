@@ -3,10 +3,10 @@
 import { describe, expect, it } from "vitest";
 import type { CommandContext } from "../../../../src/cli/command.ts";
 import type { KvEntry, KvPage } from "../../../../src/client/kv/types.ts";
-import { exportKeys } from "../../../../src/kv/commands/export.ts";
+import { exportKeys } from "../../../../src/kv/commands/export-keys.ts";
 import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
-import { printKeys } from "../../../../src/kv/commands/operations.ts";
-import type { KvRequest } from "../../../../src/kv/commands/request.ts";
+import { printKeys } from "../../../../src/kv/commands/list.ts";
+import type { ReadRequest } from "../../../../src/kv/commands/request.ts";
 
 function entryOf(key: string): KvEntry {
   const bytes = Buffer.from(key);
@@ -31,7 +31,7 @@ async function run(pages: string[][], failure?: Error, { result, context } = cre
     for (const keys of pages) yield { revision: 1, count: 0, entries: keys.map(entryOf) };
     if (failure) throw failure;
   }
-  await exportKeys({ key: "" }, { listPages }, context).catch((e) => (result.error = e));
+  await exportKeys("", { listPages }, context).catch((e) => (result.error = e));
   return result;
 }
 
@@ -51,7 +51,7 @@ describe.each([
   it(`has ${isAscii ? "only ASCII" : "plain UTF-8"} from printKeys`, async () => {
     const { result, context } = createContext(platform, stdoutIsTerminal);
     const page = { revision: 1, count: 2, entries: [entryOf(key)], nextBytes: Buffer.from("é") };
-    await printKeys({ format: "json", start: null, end: null } as KvRequest, [page], context);
+    await printKeys({ format: "json" } as ReadRequest, [page], context);
     expect(JSON.parse(result.output)).toMatchObject({ keys: [{ key, value: key }], next: "é" });
     expect(/^[ -~\n]+$/.test(result.output)).toBe(isAscii);
   });

@@ -2,8 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { ArgumentReader } from "../../../../src/cli/args/argument-reader.ts";
-import { kvCommand } from "../../../../src/kv/commands/kv.ts";
-import { readKvRequest } from "../../../../src/kv/commands/request.ts";
+import { kvCommand, readKvRequest } from "../../../../src/kv/commands/kv.ts";
 import { parseLine } from "../../../support/cli/run-command.ts";
 
 async function read(line: string) {
@@ -11,7 +10,7 @@ async function read(line: string) {
   if (parsed.type !== "ok") throw new Error(JSON.stringify(parsed));
   const args = new ArgumentReader(parsed.args, {});
   return {
-    request: readKvRequest(args, { argv: line.split(" "), executable: "raft" }),
+    request: readKvRequest(args, { argv: line.split(" "), executable: "raft" }).request,
     problems: args.problems,
   };
 }
@@ -71,7 +70,7 @@ describe("readKvRequest", () => {
   });
 
   it.each([
-    ["list", { key: "", isPrefix: true, revision: null }],
+    ["list", { key: "", isPrefix: true, revision: undefined }],
     ["list ", { key: "", isPrefix: true }],
     ["list app/ --revision 7", { key: "app/", isPrefix: true, revision: 7 }],
     ["list a/ --start-base64  --end=a/", { start: Buffer.of(), end: "a/" }],
