@@ -105,12 +105,15 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
     if (!guard.makeRoomForRequest() && !PUBLIC_PATHS.includes(path))
       throw new Problem(503, TOO_MANY_CONNECTIONS, {}, { connection: "close" });
     // Skip the address lookup on a loopback socket, because all its clients are local.
-    const remoteHost = isLoopback(host) ? host : (server.requestIP(request)?.address ?? "");
+    const remoteHost = isLoopback(host)
+      ? host
+      : unmapIpv4(server.requestIP(request)?.address ?? "");
     let owners: Promise<readonly SocketOwner[]> | undefined;
     const findOwners = () => (owners ??= clientOwners.find(request));
-    return handle(request, unmapIpv4(remoteHost), {
+    return handle(request, remoteHost, {
       isActive: () => server.requestIP(request) !== null,
       setIdleTimeout: (seconds) => server.timeout(request, seconds),
+      remoteHost: isLoopback(remoteHost) ? undefined : remoteHost,
       certified: certified ?? undefined,
       checkUser: hasCredential
         ? undefined

@@ -23,7 +23,7 @@ import { Problem } from "./problem.ts";
 import { parseQuery, parseQueryKey, parseWait, percentDecode } from "./query.ts";
 import { jsonResponse } from "./responses.ts";
 import type { KvDependencies, RouteContext } from "./route-context.ts";
-import { IDLE_TIMEOUT_S } from "./transfer-budget.ts";
+import { type HttpExchange, IDLE_TIMEOUT_S } from "./transfer-budget.ts";
 
 /** The start of the path of every lock. */
 export const LOCK_PATH = "/locks/";
@@ -48,9 +48,10 @@ export async function handleAcquire(
   const name = await readLockRequest(context);
   const query = parseQuery(req, { ttl: parseLockTtlMs, wait: parseWait });
   const options = { ttlMs: query.ttl ?? DEFAULT_TTL_MS, waitMs: query.wait ?? 0 };
+  const origin = formatOrigin(env);
   try {
     return await feed.admit(req.raw.signal, async (signal) => {
-      const { token, ttlMs } = await client.acquireHttpLock(name, { ...options, signal });
+      const { token, ttlMs } = await client.acquireHttpLock(name, origin, { ...options, signal });
       try {
         // During the wait, the client may have lost its permission or closed its connection.
         await env.checkUser?.();
@@ -124,6 +125,14 @@ export function readFence(
   checkKeys(context.env, "KV/Range", toPrefixRange(lockPrefix(name)));
   requireClusterId(context);
   return { name, token };
+}
+
+/**
+ * Returns the words that tell a holder from the gateway's other clients, or null if it is local.
+ */
+function formatOrigin({ certified, remoteHost }: HttpExchange): string | null {
+  if (certified !== undefined) return `with the certificate "${certified.name}"`;
+  return remoteHost === undefined ? null : `from ${remoteHost}`;
 }
 
 /** Checks what all requests for a lock have in common, and returns the name in the path. */

@@ -30,6 +30,8 @@ export interface HttpExchange {
    * credential. A request that waits must call it again, because the cluster may have got a key.
    */
   readonly checkUser?: (() => Promise<void>) | undefined;
+  /** The client's IP address. Absent if the client is on loopback, or the port has TLS. */
+  readonly remoteHost?: string | undefined;
   /** The client as its certificate describes it. Absent if the port has no TLS. */
   readonly certified?: CertifiedClient | undefined;
 }

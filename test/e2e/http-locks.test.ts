@@ -48,7 +48,7 @@ function untilQueueHas(name: string, count: number) {
 describe("POST /locks/NAME", () => {
   it("responds with 423 at once or after the wait, and leaves no key in the queue", async () => {
     await acquire("busy");
-    const holder = expect.stringMatching(/^an HTTP client of .+@/);
+    const holder = expect.stringMatching(/^an HTTP client of [^,]+@[^,]+$/);
     for (const query of ["", "?wait=100ms&ttl=600s"])
       expect(await call(`POST /locks/busy${query}`)).toMatchObject({ status: 423, holder });
     await untilQueueHas("busy", 1);

@@ -191,7 +191,7 @@ describe("--http-token-file", () => {
     async () => {
       const [server, other] = createLan(2);
       const flags = ["--http", "0.0.0.0:8080", "--http-token-file", writeToken(server!)];
-      const node = server!.up(1, "--size", "1", ...flags);
+      const node = server!.up(1, "--size", "1", "--http-kv", ...flags);
       const tokenless = other!.start(["http", "0.0.0.0:8080"]);
       await node.ready();
       const [, logUrl = ""] = await node.waitForLine(/127.0.0.1:8080\/log and (\S+)/);
@@ -202,6 +202,13 @@ describe("--http-token-file", () => {
       expect(await curlOn(tokenless, [...status, logUrl])).toBe("401");
       expect(await curlOn(node, [...status, "-0", "-H", "Host:", metricsUrl])).toBe("200");
       expect(await curlOn(node, [...status, metricsUrl.replace("metrics", "log")])).toBe("403");
+
+      const lockUrl = logUrl.replace(/log$/, "locks/a?ttl=600s");
+      const acquire = () => curlOn(tokenless, [...withToken, "-X", "POST", lockUrl]);
+      await until("the lock is held", async () => (await acquire()).includes('"status":423'));
+      expect(JSON.parse(await acquire()).holder).toMatch(
+        RegExp(`^an HTTP client of \\S+, from ${new URL(metricsUrl).hostname}$`),
+      );
     },
   );
 });

@@ -212,6 +212,9 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
     await node.process.waitForLine(new RegExp(url.replace("127.0.0.1", ".*")));
     const grant = await holder.curl(`${url}/locks/shop?ttl=600s&wait=20s`, "-i", "-X", "POST");
     const [, idHeader, token] = /(raft-cluster-id: \w+).*"token":(\d+)/is.exec(grant)!;
+    expect(await holder.ctl("get", "--prefix", "locks/shop/")).toMatch(
+      /^an HTTP client of \S+@\S+, with the certificate "holder"$/m,
+    );
     const send = (client: typeof shop, request: string) => {
       const [method, path] = request.split(" ");
       return client.curl(url + path, "-X", method!, "-H", idHeader!);

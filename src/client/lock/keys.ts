@@ -16,7 +16,7 @@ export const LOCKS_PREFIX = "locks/";
 
 const MAX_NAME_BYTES = 64;
 /** The number of characters of a value that name a holder. Any client can write a longer one. */
-const MAX_HOLDER_LENGTH = 100;
+const MAX_HOLDER_LENGTH = 200;
 
 /** The description of the names that {@link isLockName} accepts. */
 export const LOCK_NAME_RULE = `1 to ${MAX_NAME_BYTES} bytes without slashes or control characters`;
