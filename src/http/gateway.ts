@@ -27,6 +27,7 @@ import { coalesce } from "./concurrency.ts";
 import { openListeners, type Serve } from "./listeners.ts";
 import { Problem, toProblem } from "./problem.ts";
 import { checkRawPath } from "./raw-path.ts";
+import { RequestCounter } from "./request-counter.ts";
 import type { RouteDependencies } from "./route-context.ts";
 import { createRouter, pathOf } from "./routes.ts";
 import { type HttpExchange, TransferBudget } from "./transfer-budget.ts";
@@ -87,9 +88,10 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
   let relay: Relay | null = null;
   const budget = new TransferBudget();
   const stopping = new AbortController();
-  const handle = createHandler(options, budget, stopping.signal);
+  const requests = new RequestCounter();
+  const handle = createHandler({ ...options, requests }, budget, stopping.signal);
   const hasCredential = Boolean(tls) || token !== null;
-  const serve: Serve = (request, server, clientOwners) => {
+  const serve = withCounting(requests, (request, server, clientOwners) => {
     const path = pathOf(request);
     const peer = tls && server.requestIP(request);
     const certified = peer && relay?.clientOf({ host: peer.address, port: peer.port });
@@ -119,7 +121,7 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
         ? undefined
         : () => checkUser(request.method, path, users, findOwners),
     });
-  };
+  });
   const listeners = listen(TITLE, { host, port }, () =>
     openListeners({ host, port }, !hasCredential && tellsSocketOwners(), serve, clock),
   );
@@ -156,6 +158,20 @@ export async function openGateway(address: Address, options: GatewayOptions): Pr
       await Promise.race([drained, sleep(clock, FLUSH_TIMEOUT_MS)]);
       void listeners.stop(true);
     },
+  };
+}
+
+/** Returns a function that calls `serve`, converts its errors to responses, and counts them all. */
+function withCounting(requests: RequestCounter, serve: Serve): Serve {
+  return async (request, server, clientOwners) => {
+    let response: Response;
+    try {
+      response = await serve(request, server, clientOwners);
+    } catch (error) {
+      response = toProblem(error).response();
+    }
+    requests.add(request, pathOf(request), response.status);
+    return response;
   };
 }
 

@@ -12,6 +12,7 @@ import type { RejectionCode } from "../formats/responses.ts";
 import type { NodeReport, ServiceReport, TlsReport } from "../formats/status-report.ts";
 import { type HistogramSeries, RecordedHistogram } from "../service/recorded-histogram.ts";
 import type { ParentStatus } from "../node/parent-status.ts";
+import type { RequestCounter } from "./request-counter.ts";
 
 /** The media type of the text that {@link formatMetrics} returns. */
 export const METRICS_CONTENT_TYPE = Registry.PROMETHEUS_CONTENT_TYPE;
@@ -104,8 +105,10 @@ export async function formatMetrics(
   node: ParentStatus | null,
   version: string,
   tls: TlsReport | null,
+  requests: RequestCounter | undefined,
 ): Promise<string> {
   const builder = new MetricsBuilder();
+  if (requests !== undefined) builder.registry.registerMetric(requests.metric);
   builder.gauge("build_info", "Always 1. The version label is the version of the executable.", {
     version: [[node?.report.version ?? version, 1]],
   });

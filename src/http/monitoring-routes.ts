@@ -33,7 +33,7 @@ const SNAPSHOT_TIMEOUT_MS = 2_000;
 /** Registers the handlers of the monitoring paths on `app`. */
 export function addMonitoringRoutes(
   app: HttpRouter,
-  { client, kv, node, version, clock, tls }: RouteDependencies,
+  { client, kv, node, version, clock, tls, requests }: RouteDependencies,
 ): void {
   const getSnapshot = coalesce(clock, async () => node && requestSnapshot(node, "snapshot", clock));
   /**
@@ -58,7 +58,7 @@ export function addMonitoringRoutes(
   });
   const getMetrics = coalesce(clock, async () => {
     const state = node && (await requestSnapshot(node, "metrics", clock));
-    return Buffer.from(await formatMetrics(state, version, tls?.report() ?? null));
+    return Buffer.from(await formatMetrics(state, version, tls?.report() ?? null, requests));
   });
   const checkServices = coalesce(clock, async () => {
     if (node !== null)

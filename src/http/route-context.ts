@@ -9,6 +9,7 @@ import type { Semaphore } from "../client/semaphore.ts";
 import type { KvFeed } from "./kv-feed.ts";
 import type { ListWaits } from "./list-waits.ts";
 import type { ParentNode } from "./parent-node.ts";
+import type { RequestCounter } from "./request-counter.ts";
 import type { HttpExchange, TransferBudget } from "./transfer-budget.ts";
 
 /** The objects and settings that the route handlers need. */
@@ -26,6 +27,8 @@ export interface RouteDependencies {
   readonly clock: Clock;
   /** The terminator for mutual TLS, which the gateway closes. Without one, the port is plain. */
   readonly tls?: TlsTerminator | null;
+  /** The counts that `GET /metrics` reports. `openGateway` provides and updates them. */
+  readonly requests?: RequestCounter;
 }
 
 /** The objects that the routes of the key-value store and of its locks share. */

@@ -272,3 +272,33 @@ describe("an invalid request for a lock", () => {
     expect([status, headers.get("allow")]).toEqual([405, "POST, PUT, DELETE, OPTIONS"]);
   });
 });
+
+describe("GET /metrics", () => {
+  it("counts the requests by method, route and status, without the clients' words", async () => {
+    const { api: own } = await startGateway(fixture, "--http-kv");
+    const token = await acquire("counted", own);
+    for (const sent of [token, token + 1, token + 2])
+      await call(`PUT /locks/counted?token=${sent}`, {}, own);
+    await call("PATCH /unknown", {}, own);
+    await own.exchange("GET /kv/a/../b HTTP/1.0\r\nHost: localhost\r\n\r\n");
+    const waiter = own.open("POST /locks/counted?wait=600s HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    await untilQueueHas("counted", 2);
+    waiter.destroy();
+
+    const scrape = async () => {
+      const text = await (await own.fetch("/metrics")).text();
+      const series = text.match(/(?<=^raft_http_requests_total).*/gm) ?? [];
+      return series.filter((line) => !/readyz|metrics/.test(line)).toSorted();
+    };
+    await expect
+      .poll(scrape, { timeout: 30_000 })
+      .toEqual([
+        '{method="GET",route="/kv/KEY",status="400"} 1',
+        '{method="POST",route="/locks/NAME",status="200"} 1',
+        '{method="POST",route="/locks/NAME",status="499"} 1',
+        '{method="PUT",route="/locks/NAME",status="200"} 1',
+        '{method="PUT",route="/locks/NAME",status="404"} 2',
+        '{method="other",route="other",status="404"} 1',
+      ]);
+  });
+});
