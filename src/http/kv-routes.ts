@@ -1,5 +1,6 @@
 /** Adds the routes of the key-value store and its locks, and handles the requests for `/kv/KEY`. */
 
+import { isClusterReplaced } from "../client/errors.ts";
 import { fieldJson } from "../client/json.ts";
 import { decodeValue, toKeyRange } from "../client/kv/conversions.ts";
 import { conditionFailedError } from "../client/kv/errors.ts";
@@ -42,6 +43,8 @@ export function addKvRoutes(app: HttpRouter, kv: KvClient | null, deps: KvDepend
       try {
         return await handle(kv, deps, context);
       } catch (error) {
+        // The router reports this error.
+        if (isClusterReplaced(error)) throw error;
         const response = toStoreProblem(error).response();
         // The error for a failed condition contains the key's value. If there is no room for it,
         // 503 is true too, because the request has had no effect.

@@ -14,7 +14,7 @@ import { coalesce } from "./concurrency.ts";
 import { formatMetrics, METRICS_CONTENT_TYPE } from "./metrics.ts";
 import { nodeStatusJson, type ParentNode, type SnapshotKind } from "./parent-node.ts";
 import type { ParentStatus } from "../node/parent-status.ts";
-import { Problem } from "./problem.ts";
+import { Problem, toProblem } from "./problem.ts";
 import { MAX_INDEX } from "./query.ts";
 import { clusterReadiness, nodeReadiness } from "./readiness.ts";
 import { jsonResponse, bytesResponse } from "./responses.ts";
@@ -76,7 +76,7 @@ export function addMonitoringRoutes(
     if (exclusion !== undefined) throw nonMemberProblem(exclusion);
   };
   const handleReadiness = async ({ req }: RouteContext): Promise<Response> => {
-    const [refusal] = await Promise.all([checkReady(), checkMembership()]);
+    const [refusal] = await Promise.all([checkReady(), checkMembership()]).catch(throwNotReady);
     if (req.query("exclude") === "services") return jsonResponse({ ready: true });
     if (refusal !== null) {
       const text = `This gateway serves only appends. ${refusal}`;
@@ -107,6 +107,13 @@ export function addMonitoringRoutes(
   });
   app.on(methods, "/readyz", handleReadiness);
   app.on(methods, "/metrics", async () => bytesResponse(await getMetrics(), METRICS_CONTENT_TYPE));
+}
+
+/** Throws the error of a failed check with the status 503, which load balancers expect. */
+function throwNotReady(error: unknown): never {
+  if (!isRaftError(error)) throw error;
+  const { message, fields } = toProblem(error);
+  throw new Problem(503, message, fields);
 }
 
 function nonMemberProblem(reason: string): Problem {

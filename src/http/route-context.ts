@@ -29,6 +29,8 @@ export interface RouteDependencies {
   readonly tls?: TlsTerminator | null;
   /** The counts that `GET /metrics` reports. `openGateway` provides and updates them. */
   readonly requests?: RequestCounter;
+  /** Called for each request that fails because only another cluster of this name responds. */
+  readonly onClusterReplaced?: () => void;
 }
 
 /** The objects that the routes of the key-value store and of its locks share. */

@@ -97,7 +97,11 @@ export function createRouter(
       headers,
     );
   });
-  app.onError((error) => toProblem(error).response());
+  app.onError((error) => {
+    const problem = toProblem(error);
+    if (problem.fields["clusterReplaced"] === true) deps.onClusterReplaced?.();
+    return problem.response();
+  });
   return app;
 }
 

@@ -47,7 +47,7 @@ describe("the HTTP gateway during a cluster outage", () => {
 describe("the HTTP gateway after a cluster is restored from a backup", () => {
   it("rejects requests that carry the old cluster's ID", async () => {
     const fixture = await startCluster(1);
-    const { api: old } = await startGateway(fixture);
+    const { api: old, gateway } = await startGateway(fixture, "--http-kv");
     const { index } = await old.post("old entry");
     const oldId = (await old.fetch("/log")).headers.get("raft-cluster-id") ?? "";
     await fixture.mustRun(["backup", "backup"]);
@@ -74,9 +74,13 @@ describe("the HTTP gateway after a cluster is restored from a backup", () => {
     expect(rejected).toMatchObject({ status: 409, clusterId: newId });
     expect(await api.status("/log", { "raft-cluster-id": newId })).toBe(200);
 
-    await until("the old gateway has noticed", async () => (await old.status("/log")) === 409);
+    await until("the old gateway has noticed", async () => (await old.status("/kv/a")) === 409);
+    await gateway.waitForLine(/then restart 'raft http'/);
+    expect(await old.status("/log")).toBe(409);
     expect(await old.post("misdirected")).toMatchObject({ status: 409, clusterReplaced: true });
-    expect(await old.status("/readyz")).toBe(409);
+    expect([await old.status("/readyz"), await old.status("/livez")]).toEqual([503, 200]);
+    expect(await gateway.stop()).toBe(0);
+    expect(gateway.lines.filter((line) => line.includes("refuses requests"))).toHaveLength(1);
     expect(await fixture.mustRun(["log", "--raw"])).toBe("old entry\nnew entry\n");
   });
 });

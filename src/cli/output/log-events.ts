@@ -133,6 +133,7 @@ export const EVENT_LEVELS = {
   "http.listening": "info",
   "http.insecure": "warn",
   "http.cluster_unavailable": "warn",
+  "http.cluster_replaced": "error",
   "http.failed": "error",
   "http.restarting": "warn",
 

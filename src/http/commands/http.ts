@@ -17,6 +17,7 @@ import { KeyRequirement } from "../key-requirement.ts";
 import type { ParentStatus } from "../../node/parent-status.ts";
 import type { ParentNode } from "../parent-node.ts";
 import { Problem } from "../problem.ts";
+import type { Clock } from "../../base/os/clock.ts";
 import { localHosts } from "../../base/os/host.ts";
 import { tellsSocketOwners } from "../../base/os/posix/socket-owner.ts";
 import { DEFAULT_DEMO_CLUSTER } from "../../client/lookup/cluster-choice.ts";
@@ -31,10 +32,14 @@ import { defineRaftCommand } from "../../cli/command.ts";
 import { CommandError, type ExitCode } from "../../cli/exit-codes.ts";
 import { readOwnNodes } from "../../cli/host/local-nodes.ts";
 import { readTokenFile, type TokenFile } from "../../cli/host/token-file.ts";
+import type { Logger } from "../../cli/output/logger.ts";
 import { readPorts, TLS_FILE_FLAGS } from "../../cli/service/port-options.ts";
 import { prepareService } from "../../cli/service/service-command.ts";
 import { startTls } from "../../cli/service/service-tls.ts";
 import { createLocalUsers } from "../../cli/service/service-users.ts";
+
+/** The time without refused requests after which a replaced cluster is logged again. */
+const REPLACEMENT_QUIET_MS = 600_000;
 
 /** The declaration of `raft http`. */
 export const httpCommand = defineRaftCommand({
@@ -98,6 +103,7 @@ export const httpCommand = defineRaftCommand({
         tls,
         version,
         clock,
+        onClusterReplaced: createReplacementLogger(cluster, log, clock),
       });
       const subject = parent === null ? `the log of cluster "${cluster}"` : "the log";
       const tlsUrls = () => endpointUrls(address, true, localHosts("both"));
@@ -210,6 +216,18 @@ export function formatAddresses(
     ...lines,
     `serving metrics at ${urls(remote, "/metrics")} (other machines cannot access the log unless you add --http-token-file)`,
   ];
+}
+
+/** Returns a function to call for each refused request, which logs one error for all of them. */
+function createReplacementLogger(cluster: string, log: Logger, clock: Clock): () => void {
+  const message = `the HTTP gateway refuses requests, because cluster "${cluster}" has been replaced by a new cluster with the same name\nAfter a restore or recovery, check what the new cluster contains, and then restart 'raft http'.\nIf a node has started without its data by mistake, start it with its own data directory. The gateway then continues by itself.`;
+  let lastRefusalMs = -Infinity;
+  return () => {
+    const nowMs = clock.monotonicMs();
+    if (nowMs - lastRefusalMs > REPLACEMENT_QUIET_MS)
+      log({ event: "http.cluster_replaced", message });
+    lastRefusalMs = nowMs;
+  };
 }
 
 function formatBypassWarning(credential: "certificate" | "token"): string {
