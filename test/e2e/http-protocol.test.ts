@@ -1,6 +1,5 @@
 /** Tests the HTTP gateway with unusual requests and with bearer tokens. */
 
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,13 +7,10 @@ import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { noProcReason } from "../bench/process-use.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
-import {
-  RunningProcess,
-  until,
-  ProcessFixture,
-  createFixture,
-} from "../support/e2e/cluster-fixture.ts";
-import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
+import type { RunningProcess } from "../support/e2e/cluster-fixture.ts";
+import { until, ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
+import type { GatewayClient } from "../support/e2e/http-fixture.ts";
+import { startWithGateway } from "../support/e2e/http-fixture.ts";
 import { createLan, noLanReason } from "../support/e2e/lan-fixture.ts";
 
 const NDJSON = { "content-type": "application/x-ndjson" };
