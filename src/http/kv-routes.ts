@@ -72,9 +72,9 @@ async function handleGet(
   { req, env }: RouteContext,
 ): Promise<Response> {
   const key = parseKey(req.path);
-  const options = parseQuery(req, { revision: parseRevision });
+  const options = parseQuery(req, { revision: parseRevision, stale: parseFlag });
   checkKeys(env, "KV/Range", toKeyRange(key));
-  const entry = await pointReads.run(() => kv.getRaw(key, options));
+  const entry = await pointReads.run(options.stale === true, () => kv.getRaw(key, options));
   if (entry === null) throw keyNotFoundProblem();
   const status = evaluateReadConditions(req.raw.headers, entry.revision);
   if (status === 412) throw conditionFailedError(decodeValue(entry));

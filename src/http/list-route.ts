@@ -27,6 +27,7 @@ const PARSERS = {
   limit: (text: string) => parseInteger(text, "a number of keys", 1, Number.MAX_SAFE_INTEGER),
   revision: parseRevision,
   "keys-only": parseFlag,
+  stale: parseFlag,
   follow: parseFlag,
   from: parseRevision,
   wait: parseWait,
@@ -58,8 +59,11 @@ export async function handleList(
   const { "keys-only": keysOnly, ...options } = pageQuery;
   const mistake = findBoundMistake(prefix, options);
   if (mistake !== null) throw new Problem(400, `The query parameter ${mistake}.`);
-  const page = await deps.rangeReads.run(() => readPage(kv, prefix, { ...options, keysOnly }));
-  const isWhole = Object.keys(pageQuery).length === 0 && page.nextBytes === undefined;
+  const page = await deps.rangeReads.run(options.stale === true, () =>
+    readPage(kv, prefix, { ...options, keysOnly }),
+  );
+  const isWhole =
+    Object.keys(pageQuery).every((name) => name === "stale") && page.nextBytes === undefined;
   const etag = isWhole ? listTag(page) : null;
   if (etag !== null && readKnownListTags(req.raw.headers).includes(etag)) return notModified(etag);
   const isPartial = (options.start ?? NO_BYTES).length > 0 || options.end !== undefined;

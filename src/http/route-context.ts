@@ -5,7 +5,7 @@ import type { RaftClient } from "../client/client.ts";
 import type { KvClient } from "../client/kv/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { TlsTerminator } from "../service/tls/terminator.ts";
-import type { Semaphore } from "../client/semaphore.ts";
+import type { KeyReads } from "./key-reads.ts";
 import type { KvFeed } from "./kv-feed.ts";
 import type { ListWaits } from "./list-waits.ts";
 import type { ParentNode } from "./parent-node.ts";
@@ -48,9 +48,9 @@ export interface KvDependencies {
   readonly feed: KvFeed;
   readonly listWaits: ListWaits;
   /** The limit on concurrent reads of a page of keys. */
-  readonly rangeReads: Semaphore;
+  readonly rangeReads: KeyReads;
   /** The limit on concurrent reads of a single key. */
-  readonly pointReads: Semaphore;
+  readonly pointReads: KeyReads;
   readonly budget: TransferBudget;
   readonly clock: Clock;
 }

@@ -5,6 +5,7 @@ import { formatList } from "../base/lists.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
 import { handleAppend } from "./append-route.ts";
 import { Semaphore } from "../client/semaphore.ts";
+import { KeyReads } from "./key-reads.ts";
 import { KvFeed } from "./kv-feed.ts";
 import { addKvRoutes } from "./kv-routes.ts";
 import { ListWaits } from "./list-waits.ts";
@@ -52,16 +53,16 @@ export function createRouter(
   app.get("/log", (context) => handleReadLog(readDeps, context));
   app.get("/log/:index", (context) => handleReadEntry(readDeps, context));
   // The store has its own limits, so that its outage does not delay the reads of the log.
-  const listReads = new Semaphore(MAX_RANGE_READS);
+  const listReads = new KeyReads(MAX_RANGE_READS);
   addKvRoutes(app, deps.kv, {
     client,
     fencedKv: client.separateKv(),
     largeKv: client.separateKv(),
     renewalKv: client.separateKv(),
     feed: kvFeed,
-    listWaits: new ListWaits(clock, listReads),
+    listWaits: new ListWaits(clock, listReads.current),
     rangeReads: listReads,
-    pointReads: new Semaphore(MAX_POINT_READS),
+    pointReads: new KeyReads(MAX_POINT_READS),
     budget,
     clock,
   });

@@ -44,6 +44,55 @@ describe("the HTTP gateway during a cluster outage", () => {
   });
 });
 
+describe("stale=1", () => {
+  it("reads a key and a list without a quorum, beside a crowd of normal reads", async () => {
+    const fixture = await startCluster(3);
+    const { api } = await startGateway(fixture, "--http-kv");
+    const client = await fixture.client({ timeoutMs: 30_000 });
+    await client.kv.put("app/color", "blue");
+    await client.kv.put("app/size", "10");
+    const list = await api.fetch("/kv?prefix=app/");
+    const [leader, follower = 0, survivor = 0] = await fixture.roles();
+    await fixture.node(survivor).waitForLine(/kv\.serving/);
+    await until("every node knows that the puts are committed", async () => {
+      const { reports } = await client.status();
+      const newest = Math.max(...reports.map(({ lastIndex }) => lastIndex));
+      return reports.filter(({ commitIndex }) => commitIndex === newest).length === 3;
+    });
+    const read = async (path: string) => {
+      const response = await api.fetch(path);
+      const { status, headers } = response;
+      return { status, etag: headers.get("etag"), text: await response.text() };
+    };
+    for (const mode of ["wait=1s", "follow=1"])
+      expect(await read(`/kv?stale=1&${mode}`)).toMatchObject({
+        status: 400,
+        text: expect.stringContaining("'stale' cannot be used with"),
+      });
+    for (const id of [leader, follower]) await fixture.node(id).kill();
+
+    // Each crowd exceeds the gateway's slots for its kind of read.
+    const keys = Array.from({ length: 80 }, () => read("/kv/app/color"));
+    const lists = Array.from({ length: 8 }, () => read("/kv?prefix=app/"));
+    const waits = Array.from({ length: 8 }, (_, prefix) => read(`/kv?prefix=${prefix}&wait=1s`));
+    await read("/livez");
+    const [key, whole, page, absent] = await Promise.all([
+      read("/kv/app/color?stale=1"),
+      read("/kv?prefix=app/&stale=1"),
+      read("/kv?prefix=app/&stale=1&limit=1"),
+      read("/kv/absent?stale=1"),
+    ]);
+    expect(key).toMatchObject({ status: 200, text: "blue" });
+    expect(whole).toEqual({ status: 200, etag: list.headers.get("etag"), text: await list.text() });
+    expect(JSON.parse(page.text)).toMatchObject({ keys: [{ value: "blue" }], next: "app/size" });
+    expect(absent.status).toBe(404);
+    for (const failed of await Promise.all([...keys, ...lists]))
+      expect(failed).toMatchObject({ status: 503, text: expect.stringContaining("use stale=1") });
+    for (const failed of await Promise.all(waits))
+      expect(failed).toMatchObject({ status: 503, text: expect.not.stringContaining("stale") });
+  });
+});
+
 describe("the HTTP gateway after a cluster is restored from a backup", () => {
   it("rejects requests that carry the old cluster's ID", async () => {
     const fixture = await startCluster(1);
