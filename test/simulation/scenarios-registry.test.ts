@@ -1,4 +1,4 @@
-/** Tests a registry of services: `kv.renewOrPut`, and the waiters of an HTTP gateway for its list. */
+/** Tests a registry of services as an HTTP gateway serves it: `renew=1`, and `wait`. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { type Clock, sleep } from "../../src/base/os/clock.ts";

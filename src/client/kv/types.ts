@@ -303,7 +303,7 @@ export interface KvRegistration extends AsyncDisposable {
    * Stops the renewals and removes the key, unless another program has written it since. It never
    * rejects, and resolves with an error if the key may stay until it expires, or else with null.
    */
-  close(): Promise<RaftError | null>;
+  readonly close: () => Promise<RaftError | null>;
 }
 
 /**
