@@ -1,5 +1,6 @@
 /** The exit codes of the executable, and the errors that end a command with one of them. */
 
+import type { ExecutableLookupError } from "../base/os/posix/launch.ts";
 import type { RaftErrorCode } from "../client/errors.ts";
 import type { StartErrorCode } from "../node/start-error.ts";
 
@@ -46,8 +47,8 @@ export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   13: "The program has failed, or does not follow the protocol (test)",
   124: "Another client holds the lock (lock --no-wait)",
   125: "The lock was lost, or raft itself failed (lock)",
-  126: "COMMAND cannot be executed (lock, test)",
-  127: "COMMAND was not found (lock, test)",
+  126: "COMMAND cannot be executed (lock, test, kv watch)",
+  127: "COMMAND was not found (lock, test, kv watch)",
   130: "Interrupted by Ctrl-C",
 };
 
@@ -165,4 +166,17 @@ export class UsageError extends CommandError {
     this.problems = [problems].flat();
     this.suggestsHelp = suggestsHelp;
   }
+}
+
+/** Returns the error for a program that is missing (exit code 127) or not executable (126). */
+export function lookupFailure({
+  file,
+  code,
+}: Pick<ExecutableLookupError, "file" | "code">): CommandError {
+  if (code === "NOT_FOUND")
+    return new CommandError(`cannot run ${file}: command not found`, EXIT.commandNotFound);
+  return new CommandError(
+    `cannot run ${file}: it is a directory or is not executable\nIf it is a script, make it executable with chmod +x.`,
+    EXIT.cannotExecute,
+  );
 }

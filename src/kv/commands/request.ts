@@ -53,7 +53,8 @@ export function checkPositionals(
 ): void {
   const { hints, allKeysCommand } = subcommand;
   const names = subcommand.usage.split(" ").slice(1);
-  const given = args.positionals.slice(1);
+  const commandLength = subcommand.readCommand?.(args, argv).length ?? 0;
+  const given = args.positionals.slice(1, args.positionals.length - commandLength);
   const [key, value] = given;
   const usage = advice("Usage:", `${executable} kv ${subcommand.usage}`);
   const report = (problem: string, hint: string | undefined): void =>

@@ -18,6 +18,8 @@ export interface KvSubcommand<Request = unknown> extends Subcommand<KvOption> {
   readonly hints?: { readonly extraArgument?: string; readonly revision?: string };
   /** The command that selects all keys, which is suggested if the key is missing. */
   readonly allKeysCommand?: string;
+  /** Returns the last arguments if they are a command to run, and otherwise none. */
+  readCommand?(args: KvArguments, argv: readonly string[]): readonly string[];
   /** Reads the command line, and adds any mistakes to the problems of `args`. Performs no I/O. */
   parse(args: KvArguments, argv: readonly string[]): Request;
   /** Runs the subcommand, and returns its exit code. */

@@ -1,18 +1,15 @@
 /** Implements `raft kv watch --list`. */
 
-import { sleep } from "../../base/os/clock.ts";
-import { isRaftError } from "../../client/errors.ts";
-import { isOutage } from "../../client/kv/errors.ts";
-import { hashList, MIN_LIST_INTERVAL_MS, waitForListChange } from "../../client/kv/list-changes.ts";
-import type { KvClient } from "../../client/kv/types.ts";
+import type { KvClient, KvList } from "../../client/kv/types.ts";
 import type { CommandContext } from "../../cli/command.ts";
-import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
+import { EXIT } from "../../cli/exit-codes.ts";
 import { printKeys } from "./list.ts";
 import type { WatchRequest } from "./watch.ts";
 
 /**
- * Prints the keys with a prefix now and whenever their keys or values differ, until the user
- * interrupts it or `request.count` is reached. Reports each outage on standard error.
+ * Prints the keys with a prefix, or runs the request's command with them, now and whenever their
+ * keys or values differ. Ends at a signal or at `request.count`. Reports each outage on standard
+ * error.
  *
  * @throws {RaftError} If the first list cannot be read, or if the cluster has been replaced.
  */
@@ -20,37 +17,45 @@ export async function watchList(
   request: WatchRequest,
   kv: KvClient,
   context: CommandContext,
-): Promise<ExitCode> {
-  const { key: prefix, format } = request;
-  const { clock, signal, terminal } = context;
+): Promise<number> {
+  const { key: prefix, format, command } = request;
+  const { terminal } = context;
+  const openLists = (signal: AbortSignal): AsyncIterable<KvList> =>
+    kv.watchList(
+      { prefix },
+      {
+        signal,
+        onUnavailable(reason, revision) {
+          if (reason === null) terminal.printMessage(`Resumed at revision ${revision}.`);
+          else terminal.printMessage(`The watch is waiting: ${reason.summary}`);
+        },
+      },
+    );
+  if (command.length > 0) {
+    const { ListCommand } = await import("./watch-command.ts");
+    return new ListCommand(command, context).run(async function* (signal) {
+      for await (const list of openLists(signal)) yield await formatList(request, list, context);
+    }, request.count);
+  }
   let remaining = request.count;
-  let printedHash: string | null = null;
-  let isWaiting = false;
-  while (!signal.aborted) {
-    const nextMs = clock.monotonicMs() + MIN_LIST_INTERVAL_MS;
-    try {
-      const pages = await Array.fromAsync(kv.listPages({ prefix }, { signal }));
-      const { revision } = pages[0]!;
-      if (isWaiting) terminal.printMessage(`Resumed at revision ${revision}.`);
-      isWaiting = false;
-      const hash = hashList(pages.flatMap(({ entries }) => entries));
-      if (hash !== printedHash) {
-        printedHash = hash;
-        await printKeys(request, pages, context);
-        if (format === "text") await terminal.writeOutput("\n");
-        if (--remaining === 0) return EXIT.success;
-      }
-      await waitForListChange(kv, prefix, revision, signal);
-    } catch (error) {
-      if (signal.aborted) break;
-      // After a compaction between two pages, the next read simply starts at a later revision.
-      if (!isRaftError(error, "COMPACTED")) {
-        if (printedHash === null || !isOutage(error)) throw error;
-        if (!isWaiting) terminal.printMessage(`The watch is waiting: ${error.summary}`);
-        isWaiting = true;
-      }
-    }
-    await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()), signal);
+  for await (const list of openLists(context.signal)) {
+    await printKeys(request, [list], context);
+    if (format === "text") await terminal.writeOutput("\n");
+    if (--remaining === 0) return EXIT.success;
   }
   return EXIT.interrupted;
+}
+
+/** Returns what `kv list` writes to a pipe, even if raft's own output is a terminal. */
+async function formatList(
+  request: WatchRequest,
+  list: KvList,
+  context: CommandContext,
+): Promise<string> {
+  let text = "";
+  const writeOutput = async (part: string | Uint8Array): Promise<void> =>
+    void (text += String(part));
+  const terminal = { ...context.terminal, stdoutIsTerminal: false, writeOutput };
+  await printKeys(request, [list], { ...context, terminal });
+  return text;
 }

@@ -14,6 +14,8 @@ import { formatListedValue } from "./keys.ts";
 import {
   checkExclusive,
   formatPrefixHint,
+  type KvArguments,
+  literalsOf,
   type OutputFormat,
   readFormat,
   type Selection,
@@ -28,6 +30,8 @@ export interface WatchRequest extends Selection {
   readonly fromRevision: number | null;
   /** The number of changes or lists after which the watch ends. Infinity for no limit. */
   readonly count: number;
+  /** The command to run for each list, with its arguments. Empty to print the lists. */
+  readonly command: readonly string[];
   readonly format: OutputFormat;
 }
 
@@ -38,11 +42,17 @@ export const watchSubcommand: KvSubcommand<WatchRequest> = {
   notes: [
     "`kv watch KEY` prints one line per change: the revision, put or delete, the key and the new value, escaped and separated by tabs. It waits through outages, and exits with code 8 if it would miss a change.",
     "With --list, watch instead prints what list prints, at the start and whenever the keys or values differ, but at most ten times a second. Each list ends with an empty line, or with --json is one line.",
+    "`kv watch --prefix PREFIX --list -- COMMAND...` runs COMMAND for each list, which it gets on standard input as list prints it. One runs at a time, and the next gets only the newest list.",
+    "If COMMAND fails, watch runs it again after 1 to 32 s, or at once for a newer list. --count counts the successful runs. raft forwards Ctrl-C, SIGTERM and SIGHUP to COMMAND, and always waits for it before it exits.",
   ],
   options: ["prefix", "list", "from", "count"],
-  hints: { revision: "To watch from a revision, use --from." },
+  hints: {
+    extraArgument: "To run a command for each list, use --prefix PREFIX --list -- COMMAND...",
+    revision: "To watch from a revision, use --from.",
+  },
   allKeysCommand: 'watch --prefix ""',
-  parse(args) {
+  readCommand,
+  parse(args, argv) {
     const isPrefix = args.isEnabled("prefix");
     checkExclusive(args, "list", "from");
     if (args.isEnabled("list") && !isPrefix) args.problems.push("--list needs --prefix");
@@ -52,6 +62,7 @@ export const watchSubcommand: KvSubcommand<WatchRequest> = {
       fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
       count:
         args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER) ?? Infinity,
+      command: readCommand(args, argv),
       format: readFormat(args),
     };
   },
@@ -61,6 +72,13 @@ export const watchSubcommand: KvSubcommand<WatchRequest> = {
     return withStore(args, context, options, ({ client }) => watch(request, client.kv, context));
   },
 };
+
+/** Returns the arguments after "--" if the prefix precedes them. Otherwise they are the prefix. */
+function readCommand(args: KvArguments, argv: readonly string[]): readonly string[] {
+  const literals = literalsOf(argv);
+  const followsPrefix = args.positionals.length - literals.length >= 2;
+  return args.isEnabled("list") && followsPrefix ? literals : [];
+}
 
 function watchRemedies(keys: Selection, suggestions: CommandSuggestions): Remedies {
   const read = formatReadCommand(keys, suggestions);

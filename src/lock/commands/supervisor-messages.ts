@@ -6,7 +6,6 @@
 import { formatHolder, type HeldLock } from "../../client/lock/keys.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { labeled } from "../../diagnostics/format.ts";
-import type { ExecutableLookupError } from "../../base/os/posix/launch.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import type { LeaseEvent, ProcessEvent, SupervisorOutcome } from "../types.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
@@ -105,16 +104,6 @@ export function reportOutcome(outcome: SupervisorOutcome, file: string): number 
       // The message has already been printed for the event "lock lost" or "kill failed".
       throw new CommandError("", EXIT.lockFailed);
   }
-}
-
-/** Returns the error for a program that is missing (exit code 127) or not executable (126). */
-export function lookupFailure({ file, code }: ExecutableLookupError): CommandError {
-  if (code === "NOT_FOUND")
-    return new CommandError(`cannot run ${file}: command not found`, EXIT.commandNotFound);
-  return new CommandError(
-    `cannot run ${file}: it is a directory or is not executable\nIf it is a script, make it executable with chmod +x.`,
-    EXIT.cannotExecute,
-  );
 }
 
 function formatLock({ name }: HeldLock): string {

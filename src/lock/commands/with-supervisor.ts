@@ -13,15 +13,10 @@ import { Supervisor } from "../supervisor.ts";
 import type { RunOptions, SupervisorOutcome } from "../types.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import type { CommandContext } from "../../cli/command.ts";
-import { CommandError, EXIT, UsageError } from "../../cli/exit-codes.ts";
+import { CommandError, EXIT, UsageError, lookupFailure } from "../../cli/exit-codes.ts";
 import { explainSystemLimit } from "../../cli/host/system-limits.ts";
 import { createAvailabilityReporter } from "../../cli/output/availability.ts";
-import {
-  formatLeaseEvent,
-  formatProcessEvent,
-  lookupFailure,
-  reportOutcome,
-} from "./supervisor-messages.ts";
+import { formatLeaseEvent, formatProcessEvent, reportOutcome } from "./supervisor-messages.ts";
 import { clusterVariables, inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
 import { earlySuggestions } from "../../cli/cluster/target.ts";
 import { checkNoUserSwitch, type RerunOption } from "./user-switch.ts";
