@@ -44,6 +44,20 @@ describe("raft kv put --keep", () => {
     expect(await fixture.mustRun(["kv", "get", "web/a"])).toBe("new\n");
   });
 
+  it("leaves the key to a newer instance with the same value", async () => {
+    const fixture = await startCluster(1);
+    // With this TTL, the newer instance would not write a deleted key again during the test.
+    const args = ["kv", "put", "web/a", "up", "--ttl", "1h", "--keep"];
+    const older = fixture.start(args, PATIENT);
+    await older.waitForLine(/^Stored/);
+    const newer = fixture.start(args, PATIENT);
+    await newer.waitForLine(/^Stored/);
+    expect(await older.stop()).toBe(0);
+    expect(await fixture.mustRun(["kv", "get", "web/a"], PATIENT)).toBe("up\n");
+    expect(await newer.stop()).toBe(0);
+    expect((await fixture.run(["kv", "get", "web/a"], PATIENT)).code).toBe(9);
+  });
+
   it("waits for the cluster, through an outage, and for one that replaces it", async () => {
     const fixture = createFixture();
     const keeper = fixture.start([...KEEP, "--timeout", "1s"]);

@@ -1,12 +1,8 @@
 /** Implements `raft kv put --keep`, which keeps a key for as long as the command runs. */
 
-import { sleep } from "../../base/os/clock.ts";
 import { quoted } from "../../base/text.ts";
-import { isClusterReplaced, isRaftError } from "../../client/errors.ts";
-import { isOutage } from "../../client/kv/errors.ts";
-import { RENEWALS_PER_TTL } from "../../client/kv/keeper.ts";
-import { RETRY_DELAY_MS } from "../../client/kv/pause.ts";
-import type { KvClient, KvData } from "../../client/kv/types.ts";
+import { isClusterReplaced } from "../../client/errors.ts";
+import type { KvClient, KvData, KvKeepOptions } from "../../client/kv/types.ts";
 import { inheritedClusterId } from "../../client/lookup/variables.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import { inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
@@ -65,37 +61,27 @@ async function keepInCluster(
   context: CommandContext,
 ): Promise<void> {
   const { key, ttlSeconds } = request;
-  const { clock, signal, terminal } = context;
-  const ttlMs = ttlSeconds! * 1_000;
-  let lastRevision: number | null = null;
-  let isWaiting = false;
-  while (!signal.aborted) {
-    let nextMs = clock.monotonicMs() + ttlMs / RENEWALS_PER_TTL;
-    try {
-      const { revision, lease } = await kv.renewOrPut(key, value, ttlMs);
-      if (isWaiting) terminal.printMessage("Resumed the renewals.");
-      isWaiting = false;
-      const isWritten = revision !== lastRevision;
-      lastRevision = revision;
+  const { signal, terminal } = context;
+  const options: KvKeepOptions = {
+    ttlMs: ttlSeconds! * 1_000,
+    signal,
+    onWrite({ revision, lease }) {
       const text = `Stored ${quoted(key)} at revision ${revision}. It stays until this command ends.`;
-      if (isWritten) await print(request.format, text, { key, revision, lease }, context);
-    } catch (error) {
-      if (signal.aborted) break;
-      if (!isOutage(error)) throw error;
-      if (!isWaiting) terminal.printMessage(`The renewal is waiting: ${error.summary}`);
-      isWaiting = true;
-      nextMs = clock.monotonicMs() + RETRY_DELAY_MS;
-    }
-    await sleep(clock, Math.max(0, nextMs - clock.monotonicMs()), signal);
-  }
-  if (lastRevision === null) return;
+      void print(request.format, text, { key, revision, lease }, context);
+    },
+    onUnavailable(reason) {
+      if (reason === null) terminal.printMessage("Resumed the renewals.");
+      else terminal.printMessage(`The renewal is waiting: ${reason.summary}`);
+    },
+  };
   try {
-    await kv.delete({ key }, { ifRevision: lastRevision });
-  } catch (error) {
-    if (!isRaftError(error)) throw error;
-    // If the condition has failed, the key is gone or belongs to another program.
-    if (error.code === "CONDITION_FAILED") return;
+    const registration = await kv.keep(key, value, options);
+    await registration.ended;
+    const error = await registration.close();
+    if (error === null) return;
     const reason = `${quoted(key)} may stay until it expires: ${error.summary}`;
     terminal.printMessage(labeled("warning", reason));
+  } catch (error) {
+    if (!signal.aborted) throw error;
   }
 }
