@@ -36,7 +36,7 @@ describe("raft kv watch --list -- COMMAND", () => {
         await fixture.mustRun(["kv", "list", "web/", ...format], PATIENT),
       );
     const words = ["--help", "--json", "--no-list", "--", "", "-x"];
-    expect(await run("--", "printf", "%s,", ...words)).toBe(`${words.join(",")},`);
+    expect(await run("--", "printf", "%s\\n", ...words)).toBe(`${words.join("\n")}\n`);
   });
 
   it('takes the word after "--" as the prefix if none precedes it', async () => {
@@ -86,7 +86,14 @@ describe("raft kv watch --list -- COMMAND", () => {
     const running = watch("grep good", "--count=1");
     await running.waitForLine(/"sh" exited with code 1\. Retrying in 1 s\./);
     await running.waitForLine(/Retrying in 2 s\./);
+    // Only newer lists can lead to the longest pause within the deadline, and only they can end it.
+    for (let value = 2; !running.stderrLines.at(-1)!.includes("in 32 s"); value++) {
+      const seen = running.lines.length;
+      await kv.put("web/a", `${value}`);
+      await running.waitForLine(/Retrying/, 15_000, seen);
+    }
     await kv.put("web/a", "good");
+    await running.waitForLine(/good/, 30_000);
     expect((await running.exited).code).toBe(0);
     expect(running.stdoutLines).toEqual(["web/a\tgood"]);
   });
