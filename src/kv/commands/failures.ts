@@ -3,6 +3,7 @@
 import { quoted, shellQuote } from "../../base/text.ts";
 import { RaftError, type RaftErrorCode, SAFE_TO_RETRY, isRaftError } from "../../client/errors.ts";
 import { keyValueJson } from "../../client/json.ts";
+import { formatStaleAdvice } from "../../client/kv/errors.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { advice, lines } from "../../diagnostics/format.ts";
 import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
@@ -23,11 +24,16 @@ const MAX_ECHO_COLUMNS = 60;
 /** The advice that replaces the library's, by the code of the error. */
 export type Remedies = Readonly<Partial<Record<RaftErrorCode, string>>>;
 
-/** Converts a `RaftError` to a `CommandError` with its code. Returns other errors unchanged. */
+/**
+ * Converts a `RaftError` to a `CommandError` with its code. Returns other errors unchanged.
+ *
+ * @param stale - The value of --stale, if the subcommand accepts it.
+ */
 export function explainKvError(
   error: unknown,
   { explain, suggestions }: Pick<CommandClient, "explain" | "suggestions">,
   ownRemedies: Remedies = {},
+  stale?: boolean,
 ): unknown {
   if (!(error instanceof RaftError)) return error;
   const remedies: Remedies = {
@@ -41,7 +47,9 @@ export function explainKvError(
     ABORTED: SAFE_TO_RETRY,
     ...ownRemedies,
   };
-  const remedy = remedies[error.code] ?? null;
+  const staleAdvice = stale === undefined ? null : formatStaleAdvice(error, "--stale", stale);
+  const remedy =
+    staleAdvice === null ? (remedies[error.code] ?? null) : `${SAFE_TO_RETRY} ${staleAdvice}`;
   const { message, exitCode, details } = explain(error, remedy === null) as CommandError;
   return new CommandError(lines(message, remedy ?? false), exitCode, {
     ...details,

@@ -18,7 +18,7 @@ export const getSubcommand: KvSubcommand<ReadRequest> = {
   notes: [
     "`kv get KEY` prints the value and a newline. Control characters and binary data are escaped only on a terminal.",
   ],
-  options: ["prefix", "revision", "offline", "raw"],
+  options: ["prefix", "revision", "stale", "offline", "raw"],
   hints: { extraArgument: OFFLINE_HINT },
   allKeysCommand: "list",
   parse(args) {
@@ -30,9 +30,10 @@ export const getSubcommand: KvSubcommand<ReadRequest> = {
     if (request.isPrefix) return listSubcommand.run(request, args, context);
     if (args.isSpecified("offline"))
       return (await import("./offline.ts")).getKeysOffline(request, args, context);
+    const { key, revision, stale } = request;
     const remedies = readRemedies.bind(null, request);
-    return withStore(args, context, { remedies }, async ({ client }) => {
-      const entry = await client.kv.get(request.key, { revision: request.revision });
+    return withStore(args, context, { remedies, stale }, async ({ client }) => {
+      const entry = await client.kv.get(key, { revision, stale });
       if (entry === null) throw keyNotFoundError(request);
       return printValue(request, entry, context);
     });

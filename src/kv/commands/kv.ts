@@ -114,6 +114,7 @@ export const kvCommand = defineRaftCommand({
     ["kv watch --prefix web/ --list", "Print all registered services after each change"],
     ["kv watch --prefix web/ --list -- ./reload", "Run a script with each list as its input"],
     ["kv put app/logo - < logo.png", "Store the contents of a file"],
+    ["kv list app/ --stale", "Read settings even if the cluster has no quorum"],
     ["kv get color --offline /mnt/nas/raft", "Read the value from a backup"],
     ["kv delete --prefix app/", 'Delete all keys that start with "app/"'],
     ["kv quota 1GB", "Let the store hold up to 1 GB"],

@@ -31,7 +31,7 @@ export const listSubcommand: KvSubcommand<ReadRequest> = {
     "--start and --end take whole keys, with the prefix. If --limit cuts the list, a note on standard error gives the options that continue it at the same revision.",
     "With --offline, get and list read a backup or a stopped node, whose log may end with uncommitted writes. They load the whole store into memory. --revision then also reaches compacted revisions, as far back as the files go. If the key has been deleted, the error names the revision and the time of the deletion.",
   ],
-  options: ["keys-only", "start", "start-base64", "end", "limit", "revision", "offline"],
+  options: ["keys-only", "start", "start-base64", "end", "limit", "revision", "stale", "offline"],
   impliedOptions: ["prefix"],
   hints: { extraArgument: OFFLINE_HINT },
   parse(args) {
@@ -51,10 +51,10 @@ export const listSubcommand: KvSubcommand<ReadRequest> = {
   async run(request, args, context) {
     if (args.isSpecified("offline"))
       return (await import("./offline.ts")).getKeysOffline(request, args, context);
-    const { key: prefix, start, end, limit, revision, keysOnly } = request;
-    const options = { start, end, limit, revision, keysOnly };
+    const { key: prefix, start, end, limit, revision, keysOnly, stale } = request;
+    const options = { start, end, limit, revision, keysOnly, stale };
     const remedies = readRemedies.bind(null, request);
-    return withStore(args, context, { remedies }, ({ client }) =>
+    return withStore(args, context, { remedies, stale }, ({ client }) =>
       printKeys(request, readAhead(client.kv.listPages({ prefix }, options)), context),
     );
   },

@@ -17,6 +17,9 @@ export const KV_FLAGS = {
     "For get and list: read the store as it was at this revision",
     "the current revision",
   ),
+  stale: booleanFlag(
+    "For get, list and the first list of watch --list: accept data that may be out of date if no quorum responds within 1s",
+  ),
   "keys-only": booleanFlag("For list: print the keys without their values"),
   start: valueFlag("KEY", "For list: print only this key and those after it", "none"),
   "start-base64": valueFlag("BASE64", "For list: like --start, with the key in base64", "none"),

@@ -34,7 +34,7 @@ export interface Selection {
 
 /** The validated command line of `get` or `list`. */
 export interface ReadRequest
-  extends Selection, Pick<KvListOptions, "limit" | "revision" | "keysOnly"> {
+  extends Selection, Pick<KvListOptions, "limit" | "revision" | "keysOnly" | "stale"> {
   readonly start?: Uint8Array | undefined;
   readonly end?: string | undefined;
   readonly format: OutputFormat;
@@ -103,7 +103,9 @@ export function readFormat(args: KvArguments): OutputFormat {
 export function readRead(args: KvArguments, isPrefix: boolean): ReadRequest {
   const revision =
     args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER) ?? undefined;
-  return { key: args.positionals[1] ?? "", isPrefix, revision, format: readFormat(args) };
+  checkExclusive(args, "stale", "offline");
+  const stale = args.isEnabled("stale");
+  return { key: args.positionals[1] ?? "", isPrefix, revision, stale, format: readFormat(args) };
 }
 
 /** Reads the options in {@link CONDITION_FLAGS}. */

@@ -29,6 +29,8 @@ export interface KvSubcommand<Request = unknown> extends Subcommand<KvOption> {
 /** The ways in which a subcommand can adjust {@link withStore}. */
 interface StoreOptions {
   readonly remedies?: (suggestions: CommandSuggestions) => Remedies;
+  /** The value of --stale, if the subcommand accepts it. */
+  readonly stale?: boolean | undefined;
   readonly defaultTimeoutMs?: number;
   /** False if the subcommand reports its own interruptions, or may wait for its input. */
   readonly reportsLongWait?: boolean;
@@ -38,12 +40,12 @@ interface StoreOptions {
 export function withStore(
   args: KvArguments,
   context: CommandContext,
-  { remedies, ...options }: StoreOptions,
+  { remedies, stale, ...options }: StoreOptions,
   task: (opened: CommandClient) => Promise<number>,
 ): Promise<number> {
   const run = (opened: CommandClient): Promise<number> =>
     task(opened).catch((error: unknown) => {
-      throw explainKvError(error, opened, remedies?.(opened.suggestions));
+      throw explainKvError(error, opened, remedies?.(opened.suggestions), stale);
     });
   return withClient(args, context, run, { defaultTimeoutMs: DEFAULT_SEND_TIMEOUT_MS, ...options });
 }

@@ -18,13 +18,14 @@ export async function watchList(
   kv: KvClient,
   context: CommandContext,
 ): Promise<number> {
-  const { key: prefix, format, command } = request;
+  const { key: prefix, format, stale, command } = request;
   const { terminal } = context;
   const openLists = (signal: AbortSignal): AsyncIterable<KvList> =>
     kv.watchList(
       { prefix },
       {
         signal,
+        stale,
         onUnavailable(reason, revision) {
           if (reason === null) terminal.printMessage(`Resumed at revision ${revision}.`);
           else terminal.printMessage(`The watch is waiting: ${reason.summary}`);

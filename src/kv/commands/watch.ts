@@ -30,6 +30,8 @@ export interface WatchRequest extends Selection {
   readonly fromRevision: number | null;
   /** The number of changes or lists after which the watch ends. Infinity for no limit. */
   readonly count: number;
+  /** True if the first list may be out of date. Undefined without --list. */
+  readonly stale: boolean | undefined;
   /** The command to run for each list, with its arguments. Empty to print the lists. */
   readonly command: readonly string[];
   readonly format: OutputFormat;
@@ -45,7 +47,7 @@ export const watchSubcommand: KvSubcommand<WatchRequest> = {
     "`kv watch --prefix PREFIX --list -- COMMAND...` runs COMMAND for each list, which it gets on standard input as list prints it. One runs at a time, and the next gets only the newest list.",
     "If COMMAND fails, watch runs it again after 1 to 32 s, or at once for a newer list. --count counts the successful runs. raft forwards Ctrl-C, SIGTERM and SIGHUP to COMMAND, and always waits for it before it exits.",
   ],
-  options: ["prefix", "list", "from", "count"],
+  options: ["prefix", "list", "from", "count", "stale"],
   hints: {
     extraArgument: "To run a command for each list, use --prefix PREFIX --list -- COMMAND...",
     revision: "To watch from a revision, use --from.",
@@ -56,19 +58,26 @@ export const watchSubcommand: KvSubcommand<WatchRequest> = {
     const isPrefix = args.isEnabled("prefix");
     checkExclusive(args, "list", "from");
     if (args.isEnabled("list") && !isPrefix) args.problems.push("--list needs --prefix");
+    const stale = args.isEnabled("stale");
+    if (stale && !args.isEnabled("list")) args.problems.push("--stale needs --list");
     return {
       key: args.positionals[1] ?? "",
       isPrefix,
       fromRevision: args.readInteger("from", "a revision", 1, Number.MAX_SAFE_INTEGER),
       count:
         args.readInteger("count", "a number of changes", 1, Number.MAX_SAFE_INTEGER) ?? Infinity,
+      stale: args.isEnabled("list") ? stale : undefined,
       command: readCommand(args, argv),
       format: readFormat(args),
     };
   },
   run(request, args, context) {
     const watch = args.isEnabled("list") ? watchList : watchKeys;
-    const options = { remedies: watchRemedies.bind(null, request), reportsLongWait: false };
+    const options = {
+      remedies: watchRemedies.bind(null, request),
+      stale: request.stale,
+      reportsLongWait: false,
+    };
     return withStore(args, context, options, ({ client }) => watch(request, client.kv, context));
   },
 };
