@@ -66,11 +66,17 @@ describe("raft help", () => {
     expect(text).toContain(await fixture.mustRun(["help", "operations", "Add", "a", "machine"]));
   });
 
-  it("prints the example programs of the guide to locks, so that they can be copied", async () => {
-    const text = await createFixture().mustRun(["help", "locks", "example-files"]);
-    for (const name of ["service.ts", "main.ts", "election.py", "each-entry.sh"])
-      expect(text.replace(/^ {4}/gm, "")).toContain(readDocument(`src/docs/examples/${name}`));
-  });
+  it.each([
+    ["locks", ["service.ts", "main.ts", "election.py", "each-entry.sh"]],
+    ["kv", ["update-nginx.sh"]],
+  ])(
+    "prints the example programs of the guide %s, so that they can be copied",
+    async (guide, names) => {
+      const text = await createFixture().mustRun(["help", guide, "example-files"]);
+      for (const name of names)
+        expect(text.replace(/^ {4}/gm, "")).toContain(readDocument(`src/docs/examples/${name}`));
+    },
+  );
 
   it("has the details that --help leaves out", async () => {
     const fixture = createFixture();

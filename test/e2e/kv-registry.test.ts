@@ -1,24 +1,14 @@
 /** Tests `raft kv put --keep` and `raft kv watch --list`, and runs the guides' registries. */
 
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { createServer } from "node:http";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { createFixture, executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
-import { nginxArguments, nginxConfiguration } from "../support/e2e/nginx.ts";
-import { commandsOf, partsOf, readDocument, sectionOf } from "../support/guides.ts";
-import { writeExecutable } from "../support/programs.ts";
+import { bootSystemd, noSystemdReason } from "../support/e2e/systemd-fixture.ts";
+import { listingOf } from "../support/guides.ts";
 
 const PATIENT = { env: { RAFT_TIMEOUT: "20s" } };
 const KEEP = ["kv", "put", "web/a", "up", "--ttl", "2s", "--keep"];
-
-const hasNginx = Bun.which("nginx") !== null && Bun.which("jq") !== null;
-if (!hasNginx) console.warn("skipped: the guide's nginx upstream (needs nginx and jq)");
-
-function listingOf(guide: string, title: string, position = 0): string {
-  const { codeBlocks } = partsOf(sectionOf(readDocument(`src/docs/${guide}`), title));
-  return codeBlocks[position]!.lines.join("\n");
-}
 
 describe("raft kv put --keep", () => {
   it("renews its key without a write, restores it, and deletes it at SIGTERM", async () => {
@@ -150,46 +140,46 @@ describe("the guides' registry", () => {
     expect(balancer.stdoutLines).toEqual(["[]", "['10.0.0.5:80']", "[]"]);
   });
 
-  it.skipIf(!hasNginx)("keeps an upstream of nginx up to date", async () => {
+  it("renews a key only while its service passes the health check", async () => {
     const fixture = createFixture(PATIENT);
-    const { directory, env } = fixture;
-    const { api: backend } = await startWithGateway(fixture);
-    const proxy = await GatewayClient.onFreePort();
-    const [configuration, upstream] = [join(directory, "nginx.conf"), join(directory, "web.conf")];
-    const text = nginxConfiguration(proxy.port, "location / { proxy_pass http://web; }")
-      .replace("master_process off;", "")
-      .replace("access_log off;", `access_log off; include ${upstream};`);
-    writeFileSync(configuration, text);
-    writeFileSync(upstream, "upstream web { server 127.0.0.1:1 down; }");
-    const args = nginxArguments(directory, configuration);
-    const nginx = fixture.start(args, { program: "nginx" });
-    onTestFinished(async () => void (await nginx.stop()));
-    writeExecutable(
-      join(directory, "nginx"),
-      `#!/bin/sh\nexec ${Bun.which("nginx")} ${args.join(" ")} "$@"\n`,
-    );
-    symlinkSync(executable, join(directory, "raft"));
-    env["PATH"] = `${directory}:${env["PATH"]}`;
-    const responds = (status: number) =>
-      until(
-        `status ${status}`,
-        async () => (await proxy.fetch("/livez").catch(() => null))?.status === status,
-      );
-    await responds(502);
+    const { api } = await startWithGateway(fixture, "--http-kv");
+    const { kv } = await fixture.client({ timeoutMs: 30_000 });
+    const service = await GatewayClient.onFreePort();
+    let status = 200;
+    const server = createServer((_request, response) => response.writeHead(status).end());
+    server.listen(service.port, "127.0.0.1");
+    onTestFinished(() => void server.close());
+    const loop = listingOf("kv.md", "Register only a healthy service", 1)
+      .replace("127.0.0.1:8080", `127.0.0.1:${api.port}`)
+      .replaceAll("10.0.0.5:80", `127.0.0.1:${service.port}`);
+    fixture.start(["-c", loop], { program: "sh" });
+    await until("the key is written", () => kv.get("web/lab-5"));
+    status = 500;
+    await until("the key expires", async () => (await kv.get("web/lab-5")) === null, 60_000);
+  });
 
-    // The count ends the pipeline.
-    const script = listingOf("kv.md", "Find services", 1)
-      .replace("/etc/nginx/conf.d", directory)
-      .replace("--json", "--json --count 3");
-    const loop = fixture.start(["-c", script], { program: "sh" });
-    await until("the first list", () => readFileSync(upstream, "utf8").includes("\n"));
-    const [register = []] = commandsOf(sectionOf(readDocument("src/docs/kv.md"), "Find services"));
-    const keeper = fixture.start(
-      register.map((it) => it.replace("10.0.0.5:80", `127.0.0.1:${backend.port}`)),
-    );
-    await responds(200);
-    await keeper.stop();
-    await responds(502);
-    expect((await loop.exited).code).toBe(0);
+  it.skipIf(noSystemdReason !== null)("follows a service of systemd, and drains it", async () => {
+    const { mustRun } = await bootSystemd();
+    const unit = listingOf("kv.md", "Register only a healthy service");
+    // The service records the registry as it is when the service stops.
+    const web = `[Service]
+ExecStart=sleep infinity
+ExecStop=sh -c 'raft kv list web/ --timeout 30s >/run/at-stop'`;
+    await mustRun(`sudo install raft /usr/local/bin/raft
+      sudo tee /etc/systemd/system/web.service <<'END'\n${web}\nEND
+      sudo tee /etc/systemd/system/web-key.service <<'END'\n${unit}\nEND
+      sudo systemd-run --setenv=HOME=/root raft up --id 1 --size 1
+      sudo raft kv put ready 1 --timeout 30s
+      sudo systemctl enable web-key`);
+    const list = () => mustRun("sudo raft kv list web/ --timeout 30s");
+    const untilList = (text: string) =>
+      until(`the list is "${text}"`, async () => (await list()) === text, 60_000, 250);
+    for (const command of ["kill --signal KILL web", "stop web"]) {
+      await mustRun("sudo rm -f /run/at-stop; sudo systemctl start web");
+      await untilList("web/lab-5\t10.0.0.5:80\n");
+      await mustRun(`sudo systemctl ${command}`);
+      await untilList("");
+    }
+    expect(await mustRun("cat /run/at-stop")).toBe("");
   });
 });

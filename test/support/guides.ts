@@ -65,6 +65,12 @@ export function sectionOf(markdown: string, title: string): string {
   return section;
 }
 
+/** Returns the code block at `position` in the section `title` of a guide such as "kv.md". */
+export function listingOf(guide: string, title: string, position = 0): string {
+  const { codeBlocks } = partsOf(sectionOf(readDocument(`src/docs/${guide}`), title));
+  return codeBlocks[position]!.lines.join("\n");
+}
+
 /** Returns the arguments of every raft command in the shell code blocks of a Markdown text. */
 export function commandsOf(markdown: string): string[][] {
   return partsOf(markdown).codeBlocks.flatMap(({ language, lines }) => {

@@ -54,7 +54,11 @@ export const GUIDES: readonly Guide[] = [
   {
     name: "kv",
     description: "The key-value store, from the shell and from a program",
-    load: () => import("../../docs/kv.md", { with: { type: "text" } }),
+    async load() {
+      const page = await import("../../docs/kv.md", { with: { type: "text" } });
+      const { KV_EXAMPLES } = await import("./example-files.ts");
+      return { default: `${page.default}\n${KV_EXAMPLES}` };
+    },
   },
   {
     name: "etcd",
@@ -86,7 +90,7 @@ export const GUIDES: readonly Guide[] = [
     description: "Locks, fencing tokens and leader election",
     async load() {
       const page = await import("../../docs/locks.md", { with: { type: "text" } });
-      const { LOCK_EXAMPLES } = await import("./lock-examples.ts");
+      const { LOCK_EXAMPLES } = await import("./example-files.ts");
       return { default: `${page.default}\n${LOCK_EXAMPLES}` };
     },
   },
