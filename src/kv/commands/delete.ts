@@ -25,7 +25,7 @@ import {
 import { type KvSubcommand, withStore } from "./subcommand.ts";
 
 /** The validated command line of `raft kv delete`. */
-interface DeleteRequest extends Selection {
+interface DeleteArguments extends Selection {
   readonly condition: Condition;
   /** True if the user has confirmed in advance with --yes. */
   readonly isConfirmed: boolean;
@@ -33,7 +33,7 @@ interface DeleteRequest extends Selection {
 }
 
 /** The declaration of `raft kv delete`. */
-export const deleteSubcommand: KvSubcommand<DeleteRequest> = {
+export const deleteSubcommand: KvSubcommand<DeleteArguments> = {
   usage: "delete KEY",
   summary: "Delete a key",
   notes: [
@@ -60,7 +60,7 @@ export const deleteSubcommand: KvSubcommand<DeleteRequest> = {
 
 /** Deletes a key if the request's condition holds, or all keys with a prefix. */
 async function deleteKeys(
-  request: DeleteRequest,
+  request: DeleteArguments,
   { client: { kv }, cluster }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {

@@ -14,7 +14,7 @@ import {
   type Condition,
   formatPrefixHint,
   formatRangeOptions,
-  type ReadRequest,
+  type ReadArguments,
   type Selection,
 } from "./request.ts";
 
@@ -75,7 +75,7 @@ export function explainConditionError(error: unknown, key: string): unknown {
 
 /** Returns the error for a key that does not exist. */
 export function keyNotFoundError(
-  request: Selection & Partial<ReadRequest> & { readonly condition?: Condition },
+  request: Selection & Partial<ReadArguments> & { readonly condition?: Condition },
 ): CommandError {
   const { key, revision, format, condition } = request;
   const state = revision === undefined ? "does not exist" : `did not exist at revision ${revision}`;
@@ -86,7 +86,7 @@ export function keyNotFoundError(
 
 /** Returns the remedies for a failed read. */
 export function readRemedies(
-  request: Selection & Partial<ReadRequest>,
+  request: Selection & Partial<ReadArguments>,
   suggestions: CommandSuggestions,
 ): Remedies {
   const read = advice("To read at the current revision:", formatReadCommand(request, suggestions));

@@ -1,18 +1,13 @@
 /** Implements `raft kv get`. */
 
-import { printableJson } from "../../base/text.ts";
-import { keyValueJson } from "../../client/json.ts";
-import type { KvEntry } from "../../client/kv/types.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { formatBytes } from "../../cli/output/entries.ts";
 import { keyNotFoundError, readRemedies } from "./failures.ts";
-import { checkExclusive, OFFLINE_HINT, readRead, type ReadRequest } from "./request.ts";
-import { type KvSubcommand, withStore } from "./subcommand.ts";
+import { printValue } from "./io.ts";
 import { listSubcommand } from "./list.ts";
+import { checkExclusive, OFFLINE_HINT, readRead, type ReadArguments } from "./request.ts";
+import { type KvSubcommand, withStore } from "./subcommand.ts";
 
 /** The declaration of `raft kv get`. */
-export const getSubcommand: KvSubcommand<ReadRequest> = {
+export const getSubcommand: KvSubcommand<ReadArguments> = {
   usage: "get KEY",
   summary: "Print a value",
   notes: [
@@ -39,17 +34,3 @@ export const getSubcommand: KvSubcommand<ReadRequest> = {
     });
   },
 };
-
-/** Prints the result of `get`. */
-export async function printValue(
-  { format }: ReadRequest,
-  entry: KvEntry,
-  { terminal }: CommandContext,
-): Promise<ExitCode> {
-  if (format === "json") await terminal.writeOutput(`${printableJson(keyValueJson(entry))}\n`);
-  else if (format === "raw") await terminal.writeOutput(entry.valueBytes);
-  else if (terminal.stdoutIsTerminal)
-    await terminal.writeOutput(`${formatBytes(entry.valueBytes)}\n`);
-  else await terminal.writeOutput(Buffer.concat([entry.valueBytes, Buffer.from("\n")]));
-  return EXIT.success;
-}

@@ -14,7 +14,7 @@ import { formatInputAdvice, formatRestoreAdvice, importSnapshot } from "./import
 import { MAX_LIST_BYTES } from "./key-list.ts";
 import { KeyListError } from "./list-errors.ts";
 import { readInput } from "./io.ts";
-import type { ImportRequest } from "./import.ts";
+import type { ImportArguments } from "./request.ts";
 import { syncPrefix } from "./sync.ts";
 
 /** The number of bytes at the start of the input in which a list must begin. */
@@ -24,7 +24,7 @@ const NOT_A_FILE = "a snapshot must be a regular file, because it is read more t
 
 /** Imports the file that `request.path` names, or standard input if that is "-". */
 export async function importFile(
-  request: ImportRequest,
+  request: ImportArguments,
   commandClient: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {
@@ -54,7 +54,7 @@ export async function importFile(
 
 /** Imports a list. `bytes` is null if the list is too large. */
 async function importBytes(
-  request: ImportRequest,
+  request: ImportArguments,
   bytes: Uint8Array | null,
   commandClient: CommandClient,
   context: CommandContext,
@@ -67,7 +67,10 @@ async function importBytes(
   }
 }
 
-function listError({ path }: ImportRequest, { message, remedy, code }: KeyListError): CommandError {
+function listError(
+  { path }: ImportArguments,
+  { message, remedy, code }: KeyListError,
+): CommandError {
   const source = path === "-" ? "standard input" : path;
   const text = `cannot import ${source}: ${message}\nNothing was imported. ${remedy}`;
   return new CommandError(text, EXIT.rejected, { code });

@@ -13,7 +13,7 @@ import { runTransactions } from "./import-writes.ts";
 import { type CheckedList, MAX_LIST_BYTES, parseKeyList } from "./key-list.ts";
 import { KeyListError } from "./list-errors.ts";
 import { toTransactions } from "./list-transactions.ts";
-import type { ImportRequest } from "./import.ts";
+import type { ImportArguments } from "./request.ts";
 
 /** The number of transactions in flight. Together they have at most 12 MiB. */
 const MAX_IN_FLIGHT = 8;
@@ -24,7 +24,7 @@ const MAX_IN_FLIGHT = 8;
  * @throws {KeyListError} Before the first write, if a key and its value are too large.
  */
 export async function importList(
-  request: ImportRequest,
+  request: ImportArguments,
   list: CheckedList,
   commandClient: CommandClient,
   context: CommandContext,
@@ -60,7 +60,7 @@ export async function importList(
  * @param bytes - The list, or null if it exceeds {@link MAX_LIST_BYTES}.
  * @throws {KeyListError} At the first mistake.
  */
-export function readList({ syncPrefix }: ImportRequest, bytes: Uint8Array | null): CheckedList {
+export function readList({ syncPrefix }: ImportArguments, bytes: Uint8Array | null): CheckedList {
   if (bytes === null)
     throw new KeyListError(
       `the list is larger than ${formatSize(MAX_LIST_BYTES)}`,

@@ -20,7 +20,7 @@ import type { CommandContext } from "../../cli/command.ts";
 import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { tryInspect } from "../../cli/host/node-data.ts";
 import { ImportProgress } from "./import-progress.ts";
-import type { ImportRequest } from "./import.ts";
+import type { ImportArguments } from "./request.ts";
 
 /** The factor by which a suggested quota exceeds the need, so that the store can still grow. */
 const QUOTA_MARGIN = 1.25;
@@ -35,7 +35,7 @@ const PHASE_LABELS: Readonly<Record<ImportPhase, string>> = {
 
 /** Imports `file`, which `request.path` names, into the empty store. */
 export async function importSnapshot(
-  request: ImportRequest,
+  request: ImportArguments,
   file: DiskFile,
   commandClient: CommandClient,
   context: CommandContext,
@@ -199,7 +199,7 @@ function explainInterruption(
 }
 
 async function printResult(
-  { format }: ImportRequest,
+  { format }: ImportArguments,
   summary: SnapshotSummary,
   { revision, compactRevision }: RevisionRange,
   { terminal }: CommandContext,

@@ -5,30 +5,15 @@ import { withClient } from "../../cli/cluster/with-client.ts";
 import { IMPORT_TIMEOUT_MS } from "./options.ts";
 import {
   DANGEROUS_PREFIXES,
+  type ImportArguments,
   type KvArguments,
-  type OutputFormat,
   parseBound,
   readFormat,
 } from "./request.ts";
 import type { KvSubcommand } from "./subcommand.ts";
 
-/** The validated command line of `raft kv import`. */
-export interface ImportRequest {
-  /** The file to import, or "-" for standard input. */
-  readonly path: string;
-  /** The prefix that `import` makes equal to its list. Null if it leaves all other keys. */
-  readonly syncPrefix: string | null;
-  /** True if `import` only prints the difference. */
-  readonly isDryRun: boolean;
-  /** True if `import` prints the values of the difference in full, wherever the output goes. */
-  readonly showsValues: boolean;
-  readonly format: OutputFormat;
-  /** True if the user has confirmed in advance with --yes. */
-  readonly isConfirmed: boolean;
-}
-
 /** The declaration of `raft kv import`. */
-export const importSubcommand: KvSubcommand<ImportRequest> = {
+export const importSubcommand: KvSubcommand<ImportArguments> = {
   usage: "import FILE",
   summary: "Load a list of keys, or a snapshot of etcd",
   notes: [

@@ -9,16 +9,24 @@ import { inheritedLock } from "../../cli/cluster/inherited-cluster.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { EXIT, type ExitCode, UsageError } from "../../cli/exit-codes.ts";
 import { print, readValue } from "./io.ts";
-import type { PutRequest } from "./put.ts";
-import type { KvArguments } from "./request.ts";
+import type { KvArguments, OutputFormat } from "./request.ts";
 import { withStore } from "./subcommand.ts";
+
+/** The arguments that `put --keep` shares with a plain put. */
+export interface KeepArguments {
+  readonly key: string;
+  /** The value, or null if it comes from standard input. */
+  readonly value: string | null;
+  readonly ttlSeconds: number | null;
+  readonly format: OutputFormat;
+}
 
 /**
  * Keeps the request's key until the command is interrupted, and then deletes it. If the cluster is
  * restored or set up again, continues in the new one.
  */
 export async function keepKey(
-  request: PutRequest,
+  request: KeepArguments,
   args: KvArguments,
   context: CommandContext,
 ): Promise<ExitCode> {
@@ -55,7 +63,7 @@ export async function keepKey(
 
 /** Prints each write, and reports the start and the end of each outage on standard error. */
 async function keepInCluster(
-  request: PutRequest,
+  request: KeepArguments,
   value: KvData,
   kv: KvClient,
   context: CommandContext,

@@ -1,29 +1,22 @@
 /** Implements `raft kv list`. */
 
 import { type Parsed, parseFailure } from "../../base/parse.ts";
-import { fieldJson, keyValueJson } from "../../client/json.ts";
 import { findBoundMistake } from "../../client/kv/conversions.ts";
-import type { KvPage, KvRawEntry } from "../../client/kv/types.ts";
-import { advice, formatCount, labeled } from "../../diagnostics/format.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { formatBytes } from "../../cli/output/entries.ts";
 import { readRemedies } from "./failures.ts";
-import { formatListedValue, formatListJson } from "./keys.ts";
+import { printKeys } from "./io.ts";
 import { readAhead } from "./read-ahead.ts";
 import {
   checkExclusive,
-  formatRangeOptions,
   type KvArguments,
   OFFLINE_HINT,
   parseBound,
   readRead,
-  type ReadRequest,
+  type ReadArguments,
 } from "./request.ts";
 import { type KvSubcommand, withStore } from "./subcommand.ts";
 
 /** The declaration of `raft kv list`. */
-export const listSubcommand: KvSubcommand<ReadRequest> = {
+export const listSubcommand: KvSubcommand<ReadArguments> = {
   usage: "list [PREFIX]",
   summary: "Print keys and their values",
   notes: [
@@ -70,70 +63,4 @@ function parseBase64(text: string): Parsed<Uint8Array> {
   // The decoder skips invalid characters, which would start the list at another key.
   if (value.toString("base64") === text) return { ok: true, value };
   return parseFailure("expected base64, such as the field nextBase64 of --json");
-}
-
-/**
- * Prints the result of `list`, or of `get` with --prefix, page by page. If a
- * later page fails, the JSON stays unclosed, so that no program mistakes it for the whole list.
- */
-export async function printKeys(
-  request: ReadRequest,
-  pages: AsyncIterable<KvPage> | readonly KvPage[],
-  context: CommandContext,
-): Promise<ExitCode> {
-  const { keysOnly, format, end, limit } = request;
-  const { terminal } = context;
-  const toJson = (entry: KvRawEntry): object => ({
-    ...keyValueJson(entry),
-    ...(keysOnly && { value: undefined }),
-  });
-  const toLine = ({ keyBytes, valueBytes }: KvRawEntry): string =>
-    `${formatBytes(keyBytes)}${keysOnly ? "" : `\t${formatListedValue(valueBytes, terminal)}`}\n`;
-  const isJson = format === "json";
-  let printedCount = 0;
-  let last: KvPage | undefined;
-  try {
-    for await (last of pages) {
-      const { revision, entries } = last;
-      if (printedCount > 0 && entries.length === 0) continue;
-      const opening = printedCount === 0 ? `{"revision":${revision},"keys":[` : ",";
-      await terminal.writeOutput(
-        isJson
-          ? opening + entries.map((entry) => formatListJson(toJson(entry), context)).join(",")
-          : entries.map(toLine).join(""),
-      );
-      printedCount += entries.length;
-    }
-  } catch (error) {
-    if (printedCount === 0) throw error;
-    // The JSON of the error follows, and needs a line of its own.
-    if (isJson) await terminal.writeOutput("\n");
-    const printed = formatCount(printedCount, "key");
-    terminal.printMessage(labeled("warning", `the list is incomplete, and ends after ${printed}`));
-    throw error;
-  }
-  const { revision, count, nextBytes: start } = last!;
-  if (isJson) await terminal.writeOutput(`]${formatLastFields(request, start, context)}\n`);
-  else if (start !== undefined) {
-    const omitted = `--limit has left out ${formatCount(count - printedCount, "key")}`;
-    const options = `--revision ${revision}${formatRangeOptions({ start, end, limit })}${keysOnly ? " --keys-only" : ""}`;
-    terminal.printMessage(
-      labeled("note", advice(`${omitted}\nTo continue, list with these options:`, options)),
-    );
-  }
-  return EXIT.success;
-}
-
-/** Returns the end of a list's JSON object, with the fields that show that keys are left out. */
-function formatLastFields(
-  { start, end }: ReadRequest,
-  next: Uint8Array | undefined,
-  context: CommandContext,
-): string {
-  // An empty start leaves out no key. A loop over pages begins with it.
-  const partial = (start?.length ?? 0) > 0 || end !== undefined ? ',"partial":true' : "";
-  if (next === undefined) return `${partial}}`;
-  // Unlike `next`, `nextBase64` is always present, so that one loop can page through any keys.
-  const fields = { ...fieldJson("next", next), nextBase64: Buffer.from(next).toString("base64") };
-  return `${partial},${formatListJson(fields, context).slice(1)}`;
 }

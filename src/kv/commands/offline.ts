@@ -30,9 +30,8 @@ import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
 import { type OfflineSource, openOfflineLog, runLogSteps } from "../../cli/host/offline-log.ts";
 import { formatUnfinishedRun } from "./log-defects.ts";
 import { keyNotFoundError } from "./failures.ts";
-import { printValue } from "./get.ts";
-import { printKeys } from "./list.ts";
-import { formatRangeOptions, type KvArguments, type ReadRequest } from "./request.ts";
+import { printKeys, printValue } from "./io.ts";
+import { formatRangeOptions, type KvArguments, type ReadArguments } from "./request.ts";
 
 /**
  * The latest evidence of a key that no longer exists: its deletion, or the end of an earlier
@@ -42,7 +41,7 @@ type LastTrace = { readonly deleted: Deletion } | { readonly lastSeenRevision: R
 
 /** Prints a key, or the keys with a prefix, from the backup or the stopped node of --offline. */
 export async function getKeysOffline(
-  request: ReadRequest,
+  request: ReadArguments,
   args: KvArguments,
   context: CommandContext,
 ): Promise<ExitCode> {
@@ -218,7 +217,7 @@ function unusableError(
 }
 
 function deletedKeyError(
-  request: ReadRequest,
+  request: ReadArguments,
   trace: LastTrace | null,
   command: (revision: Revision) => string,
 ): CommandError {
@@ -248,7 +247,7 @@ function formatTrace(
 
 /** Returns the command that makes the same request at another revision. */
 function formatCommand(
-  request: ReadRequest,
+  request: ReadArguments,
   path: string,
   revision: Revision,
   executable: string,

@@ -8,30 +8,24 @@ import type { CommandContext } from "../../cli/command.ts";
 import type { ExitCode } from "../../cli/exit-codes.ts";
 import { explainConditionError, writeRemedies } from "./failures.ts";
 import { print, readValue } from "./io.ts";
-import { keepKey } from "./keep.ts";
+import { type KeepArguments, keepKey } from "./keep.ts";
 import {
   checkExclusive,
   type Condition,
   CONDITION_FLAGS,
   literalsOf,
-  type OutputFormat,
   readCondition,
   readFormat,
 } from "./request.ts";
 import { type KvSubcommand, withStore } from "./subcommand.ts";
 
 /** The validated command line of `raft kv put`. */
-export interface PutRequest {
-  readonly key: string;
-  /** The value, or null if it comes from standard input. */
-  readonly value: string | null;
+interface PutArguments extends KeepArguments {
   readonly condition: Condition;
-  readonly ttlSeconds: number | null;
-  readonly format: OutputFormat;
 }
 
 /** The declaration of `raft kv put`. */
-export const putSubcommand: KvSubcommand<PutRequest> = {
+export const putSubcommand: KvSubcommand<PutArguments> = {
   usage: "put KEY VALUE",
   summary: "Store a value",
   notes: [
@@ -69,7 +63,7 @@ export const putSubcommand: KvSubcommand<PutRequest> = {
 
 /** Stores a value, if the request's condition holds and any enclosing lock is held. */
 async function putKey(
-  request: PutRequest,
+  request: PutArguments,
   { client, cluster }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {

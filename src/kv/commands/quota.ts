@@ -31,14 +31,14 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
 };
 
 /** The validated command line of `raft kv quota`. */
-interface QuotaRequest {
+interface QuotaArguments {
   /** The new quota, or null to show the current one. */
   readonly wantedBytes: number | null;
   readonly format: OutputFormat;
 }
 
 /** The declaration of `raft kv quota`. */
-export const quotaSubcommand: KvSubcommand<QuotaRequest> = {
+export const quotaSubcommand: KvSubcommand<QuotaArguments> = {
   usage: "quota [SIZE]",
   summary: "Show or change the limit on the store's size",
   notes: [
@@ -77,7 +77,7 @@ function remedies(suggestions: CommandSuggestions): Remedies {
  * the nodes that have too little memory for the quota.
  */
 async function showOrSetQuota(
-  { wantedBytes, format }: QuotaRequest,
+  { wantedBytes, format }: QuotaArguments,
   { client, cluster, suggestions }: CommandClient,
   context: CommandContext,
 ): Promise<ExitCode> {

@@ -6,9 +6,8 @@ import type { KvListOptions, KvPutOptions, KvSelector } from "../../client/kv/ty
 import { advice, lines } from "../../diagnostics/format.ts";
 import type { ArgumentReader } from "../../cli/args/argument-reader.ts";
 import { formatCommaHint } from "../../cli/args/parser.ts";
-import type { CommandContext } from "../../cli/command.ts";
+import type { CommandContext, Subcommand } from "../../cli/command.ts";
 import { KV_FLAGS, type KvOption } from "./options.ts";
-import type { KvSubcommand } from "./subcommand.ts";
 
 /** The advice for an argument that is probably a directory. */
 export const OFFLINE_HINT = "To read a backup or a stopped node, use --offline DIR.";
@@ -33,11 +32,36 @@ export interface Selection {
 }
 
 /** The validated command line of `get` or `list`. */
-export interface ReadRequest
+export interface ReadArguments
   extends Selection, Pick<KvListOptions, "limit" | "revision" | "keysOnly" | "stale"> {
   readonly start?: Uint8Array | undefined;
   readonly end?: string | undefined;
   readonly format: OutputFormat;
+}
+
+/** The validated command line of `raft kv import`. */
+export interface ImportArguments {
+  /** The file to import, or "-" for standard input. */
+  readonly path: string;
+  /** The prefix that `import` makes equal to its list. Null if it leaves all other keys. */
+  readonly syncPrefix: string | null;
+  /** True if `import` only prints the difference. */
+  readonly isDryRun: boolean;
+  /** True if `import` prints the values of the difference in full, wherever the output goes. */
+  readonly showsValues: boolean;
+  readonly format: OutputFormat;
+  /** True if the user has confirmed in advance with --yes. */
+  readonly isConfirmed: boolean;
+}
+
+/** The part of a subcommand's declaration that describes its positional arguments. */
+export interface KvSyntax extends Subcommand<KvOption> {
+  /** The advice for one argument too many, and for --revision if the subcommand lacks it. */
+  readonly hints?: { readonly extraArgument?: string; readonly revision?: string };
+  /** The command that selects all keys, which is suggested if the key is missing. */
+  readonly allKeysCommand?: string;
+  /** Returns the last arguments if they are a command to run, and otherwise none. */
+  readCommand?(args: KvArguments, argv: readonly string[]): readonly string[];
 }
 
 /** Returns the arguments after "--". */
@@ -48,7 +72,7 @@ export function literalsOf(argv: readonly string[]): readonly string[] {
 /** Checks the arguments after the subcommand's name against its usage. */
 export function checkPositionals(
   args: KvArguments,
-  subcommand: KvSubcommand,
+  subcommand: KvSyntax,
   { argv, executable }: Pick<CommandContext, "argv" | "executable">,
 ): void {
   const { hints, allKeysCommand } = subcommand;
@@ -100,7 +124,7 @@ export function readFormat(args: KvArguments): OutputFormat {
 }
 
 /** Reads the arguments that `get` and `list` share. */
-export function readRead(args: KvArguments, isPrefix: boolean): ReadRequest {
+export function readRead(args: KvArguments, isPrefix: boolean): ReadArguments {
   const revision =
     args.readInteger("revision", "a revision", 1, Number.MAX_SAFE_INTEGER) ?? undefined;
   checkExclusive(args, "stale", "offline");
@@ -139,7 +163,7 @@ export function selectorOf({ key, isPrefix }: Selection): KvSelector {
 }
 
 /** Returns the options that select the range and the limit of a list, each after a space. */
-export function formatRangeOptions({ start, end, limit }: Partial<ReadRequest>): string {
+export function formatRangeOptions({ start, end, limit }: Partial<ReadArguments>): string {
   return [
     start === undefined ? "" : ` ${formatStartOption(start)}`,
     end === undefined ? "" : ` --end=${shellQuote(end)}`,

@@ -3,23 +3,17 @@
 import { DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { type CommandClient, withClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext, Subcommand } from "../../cli/command.ts";
+import type { CommandContext } from "../../cli/command.ts";
 import { explainKvError, type Remedies } from "./failures.ts";
 import type { KvOption } from "./options.ts";
-import type { KvArguments } from "./request.ts";
+import type { KvArguments, KvSyntax } from "./request.ts";
 
 /** The help, the parser and the implementation of one subcommand. */
-export interface KvSubcommand<Request = unknown> extends Subcommand<KvOption> {
+export interface KvSubcommand<Request = unknown> extends KvSyntax {
   /** The subcommand's paragraphs of `raft help kv`. */
   readonly notes: readonly string[];
   /** The options that the subcommand implies. It accepts them, but its help omits them. */
   readonly impliedOptions?: readonly KvOption[];
-  /** The advice for one argument too many, and for --revision if the subcommand lacks it. */
-  readonly hints?: { readonly extraArgument?: string; readonly revision?: string };
-  /** The command that selects all keys, which is suggested if the key is missing. */
-  readonly allKeysCommand?: string;
-  /** Returns the last arguments if they are a command to run, and otherwise none. */
-  readCommand?(args: KvArguments, argv: readonly string[]): readonly string[];
   /** Reads the command line, and adds any mistakes to the problems of `args`. Performs no I/O. */
   parse(args: KvArguments, argv: readonly string[]): Request;
   /** Runs the subcommand, and returns its exit code. */

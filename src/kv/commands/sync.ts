@@ -20,7 +20,7 @@ import type { CheckedList } from "./key-list.ts";
 import { formatListedValue } from "./keys.ts";
 import { KeyListError } from "./list-errors.ts";
 import { toTransactions } from "./list-transactions.ts";
-import type { ImportRequest } from "./import.ts";
+import type { ImportArguments } from "./request.ts";
 
 /** The number of characters of output that are collected before they are written. */
 const OUTPUT_BATCH_LENGTH = 65_536;
@@ -43,7 +43,7 @@ interface Counts {
  * @throws {KeyListError} Before the first write, if the list does not suit the prefix.
  */
 export async function syncPrefix(
-  request: ImportRequest,
+  request: ImportArguments,
   list: CheckedList,
   commandClient: CommandClient,
   context: CommandContext,
@@ -109,7 +109,7 @@ export async function syncPrefix(
 
 /** Reads the prefix at one revision, and returns the changes that make it equal to the list. */
 async function readChanges(
-  request: ImportRequest,
+  request: ImportArguments,
   { values }: CheckedList,
   commandClient: CommandClient,
 ): Promise<Change[]> {
@@ -177,7 +177,7 @@ function formatCounts({ created, updated, deleted }: Counts, revision: number | 
  */
 function formatChange(
   { type, key, previous, value }: Change,
-  { showsValues }: ImportRequest,
+  { showsValues }: ImportArguments,
   terminal: Terminal,
 ): string {
   // Double each backslash, so that a line feed does not look like a backslash and an "n".

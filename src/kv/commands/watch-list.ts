@@ -3,8 +3,19 @@
 import type { KvClient, KvList } from "../../client/kv/types.ts";
 import type { CommandContext } from "../../cli/command.ts";
 import { EXIT } from "../../cli/exit-codes.ts";
-import { printKeys } from "./list.ts";
-import type { WatchRequest } from "./watch.ts";
+import { printKeys } from "./io.ts";
+import type { OutputFormat, Selection } from "./request.ts";
+
+/** The validated command line of `raft kv watch --list`. */
+export interface WatchListArguments extends Selection {
+  /** The number of changes or lists after which the watch ends. Infinity for no limit. */
+  readonly count: number;
+  /** True if the first list may be out of date. Undefined without --list. */
+  readonly stale: boolean | undefined;
+  /** The command to run for each list, with its arguments. Empty to print the lists. */
+  readonly command: readonly string[];
+  readonly format: OutputFormat;
+}
 
 /**
  * Prints the keys with a prefix, or runs the request's command with them, now and whenever their
@@ -14,7 +25,7 @@ import type { WatchRequest } from "./watch.ts";
  * @throws {RaftError} If the first list cannot be read, or if the cluster has been replaced.
  */
 export async function watchList(
-  request: WatchRequest,
+  request: WatchListArguments,
   kv: KvClient,
   context: CommandContext,
 ): Promise<number> {
@@ -49,7 +60,7 @@ export async function watchList(
 
 /** Returns what `kv list` writes to a pipe, even if raft's own output is a terminal. */
 async function formatList(
-  request: WatchRequest,
+  request: WatchListArguments,
   list: KvList,
   context: CommandContext,
 ): Promise<string> {

@@ -16,29 +16,21 @@ import {
   formatPrefixHint,
   type KvArguments,
   literalsOf,
-  type OutputFormat,
   readFormat,
   type Selection,
   selectorOf,
 } from "./request.ts";
 import { type KvSubcommand, withStore } from "./subcommand.ts";
-import { watchList } from "./watch-list.ts";
+import { watchList, type WatchListArguments } from "./watch-list.ts";
 
 /** The validated command line of `raft kv watch`. */
-export interface WatchRequest extends Selection {
+interface WatchArguments extends WatchListArguments {
   /** The first revision to print. Null to start with the next change. */
   readonly fromRevision: number | null;
-  /** The number of changes or lists after which the watch ends. Infinity for no limit. */
-  readonly count: number;
-  /** True if the first list may be out of date. Undefined without --list. */
-  readonly stale: boolean | undefined;
-  /** The command to run for each list, with its arguments. Empty to print the lists. */
-  readonly command: readonly string[];
-  readonly format: OutputFormat;
 }
 
 /** The declaration of `raft kv watch`. */
-export const watchSubcommand: KvSubcommand<WatchRequest> = {
+export const watchSubcommand: KvSubcommand<WatchArguments> = {
   usage: "watch KEY",
   summary: "Print each change to a key",
   notes: [
@@ -102,7 +94,7 @@ function watchRemedies(keys: Selection, suggestions: CommandSuggestions): Remedi
  * @throws {RaftError} If the watch cannot start, or if changes would be missed.
  */
 async function watchKeys(
-  request: WatchRequest,
+  request: WatchArguments,
   kv: KvClient,
   { terminal, signal }: CommandContext,
 ): Promise<ExitCode> {
@@ -129,7 +121,7 @@ async function watchKeys(
   return EXIT.interrupted;
 }
 
-function formatEvent(event: KvEvent, { format }: WatchRequest, terminal: Terminal): string {
+function formatEvent(event: KvEvent, { format }: WatchArguments, terminal: Terminal): string {
   const { type, keyBytes, revision } = event;
   if (format === "json") return printableJson(eventJson(event));
   if (type === "delete") return `${revision}\tdelete\t${formatBytes(keyBytes)}`;

@@ -5,8 +5,8 @@ import type { CommandContext } from "../../../../src/cli/command.ts";
 import type { KvEntry, KvPage } from "../../../../src/client/kv/types.ts";
 import { exportKeys } from "../../../../src/kv/commands/export-keys.ts";
 import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
-import { printKeys } from "../../../../src/kv/commands/list.ts";
-import type { ReadRequest } from "../../../../src/kv/commands/request.ts";
+import { printKeys } from "../../../../src/kv/commands/io.ts";
+import type { ReadArguments } from "../../../../src/kv/commands/request.ts";
 
 function entryOf(key: string): KvEntry {
   const bytes = Buffer.from(key);
@@ -51,7 +51,7 @@ describe.each([
   it(`has ${isAscii ? "only ASCII" : "plain UTF-8"} from printKeys`, async () => {
     const { result, context } = createContext(platform, stdoutIsTerminal);
     const page = { revision: 1, count: 2, entries: [entryOf(key)], nextBytes: Buffer.from("é") };
-    await printKeys({ format: "json" } as ReadRequest, [page], context);
+    await printKeys({ format: "json" } as ReadArguments, [page], context);
     expect(JSON.parse(result.output)).toMatchObject({ keys: [{ key, value: key }], next: "é" });
     expect(/^[ -~\n]+$/.test(result.output)).toBe(isAscii);
   });

@@ -6,7 +6,7 @@ import type { CommandContext } from "../../../../src/cli/command.ts";
 import { RaftError } from "../../../../src/client/errors.ts";
 import type { KvListOptions, KvPage } from "../../../../src/client/kv/types.ts";
 import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
-import type { ImportRequest } from "../../../../src/kv/commands/import.ts";
+import type { ImportArguments } from "../../../../src/kv/commands/request.ts";
 import { syncPrefix } from "../../../../src/kv/commands/sync.ts";
 
 describe("syncPrefix", () => {
@@ -27,7 +27,7 @@ describe("syncPrefix", () => {
       clock: { monotonicMs: () => 0 },
     };
     const result = syncPrefix(
-      { syncPrefix: "app/", format: "text" } as ImportRequest,
+      { syncPrefix: "app/", format: "text" } as ImportArguments,
       parseKeyList('{"keys": [{"key": "app/a", "value": "1"}]}'),
       { cluster: "raft", client: { kv } } as unknown as CommandClient,
       context as unknown as CommandContext,
