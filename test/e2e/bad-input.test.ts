@@ -38,7 +38,7 @@ describe("an invalid command line", () => {
     ],
     ["up 1", /unexpected argument "1"\n {2}Did you mean '--id 1'\?/],
     ["log -n -3", /^error: invalid value "-3" for --tail: .*\nRun '\S+ log --help' for usage\.\n$/],
-    ["send --timeout -1 x", /invalid value "-1" for --timeout: expected a duration in seconds or/],
+    ["send --timeout -1 x", /invalid value "-1" for --timeout: expected a duration with the unit/],
     ["send --file=", /--file requires a file name/],
     ["send ", /the entry is empty/],
     ["send a ", /entry 2 is empty/],

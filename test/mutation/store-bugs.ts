@@ -8,6 +8,8 @@ const FEED_TEST = "test/simulation/scenarios-kv-feed.test.ts";
 const BACKLOG_TEST = "test/simulation/scenarios-kv-backlog.test.ts";
 
 const REGISTRY_SCENARIOS = "test/simulation/scenarios-registry.test.ts";
+const KEEP_SCENARIOS = "test/simulation/scenarios-kv-keep.test.ts";
+const STALE_SCENARIOS = "test/simulation/scenarios-kv-stale.test.ts";
 const ORPHAN_SCENARIOS = "test/simulation/scenarios-put-leases.test.ts";
 
 /** The part of `BUGS` that concerns the store. */
@@ -258,9 +260,25 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "busy-list-read-without-pause",
     description: "The waiters for a busy list keep their gateway and the store busy with reads.",
     file: "src/http/list-waits.ts",
-    find: "await pause;",
-    replace: "await sleep(this.#clock, 1);",
+    find: "MIN_LIST_INTERVAL_MS * Math.max(1, group.readBytes / BATCH_BYTES);",
+    replace: "1;",
     detectedBy: [REGISTRY_SCENARIOS],
+  },
+  {
+    name: "keeper-adopts-older-lease",
+    description: "A new instance only renews the key, so the old one deletes it as it stops.",
+    file: "src/client/kv/keeper.ts",
+    find: "await this.#retryThroughOutages(() => this.#write());",
+    replace: "if (!(await this.#key.renew(this.#stopping.signal))) await this.#write();",
+    detectedBy: [KEEP_SCENARIOS],
+  },
+  {
+    name: "stale-read-without-head-start",
+    description: "A node that is cut off answers a stale read although the cluster is healthy.",
+    file: "src/client/kv/stale-reads.ts",
+    find: "if (startedMs < this.#outageUntilMs)",
+    replace: "if (startedMs < Infinity)",
+    detectedBy: [STALE_SCENARIOS],
   },
   {
     name: "waiter-gets-earlier-read",
