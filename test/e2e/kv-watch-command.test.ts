@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createFixture, startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { runInTerminal } from "../support/e2e/terminal.ts";
 import { writeExecutable } from "../support/programs.ts";
 
 const PATIENT = { env: { RAFT_TIMEOUT: "20s" } };
@@ -128,6 +129,28 @@ describe("raft kv watch --list -- COMMAND", () => {
     release();
     expect(await running.exited).toMatchObject({ signal: "SIGTERM" });
     expect(running.stdoutLines).toEqual(["started", "signaled", "done"]);
+  });
+
+  it("does not repeat a Ctrl-C that the terminal has sent to the command", async () => {
+    const { fixture } = await setUp();
+    // The command leaves the terminal's process group, so that it gets only raft's signals.
+    const script = `
+import os, signal
+signals = {signal.SIGINT, signal.SIGTERM}
+signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+os.setpgid(0, 0)
+print("started", flush=True)
+print("first:", signal.Signals(signal.sigwait(signals)).name, flush=True)`;
+    const { child, text, type } = runInTerminal(fixture, [...WATCH, "--", "python3", "-c", script]);
+    await until(
+      () => `the command runs: ${text()}`,
+      () => text().includes("started"),
+    );
+    type("\u0003");
+    await until("the terminal has sent the signal", () => text().includes("^C"));
+    child.kill("SIGTERM");
+    await until("the command has a signal", () => /first: \w+\s/.test(text()));
+    expect(text()).toContain("first: SIGTERM");
   });
 
   it("ends by a signal that arrives between two runs", async () => {

@@ -8,7 +8,7 @@
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { orNull } from "./disk.ts";
-import { signalLibc } from "./posix/libc.ts";
+import { libc, signalLibc } from "./posix/libc.ts";
 
 /** A signal that asks a command to shut down. */
 export type TerminationSignal = "SIGINT" | "SIGTERM" | "SIGHUP";
@@ -40,6 +40,19 @@ export function hasControllingTerminal(): boolean {
     process.platform === "win32" ||
     orNull(() => (closeSync(openSync("/dev/tty", "r")), true)) === true
   );
+}
+
+/**
+ * Reports whether Ctrl-C at a terminal reaches this process, and therefore also the children in its
+ * process group. Always true on Windows, where it reaches every process of the console.
+ */
+export function isInForeground(): boolean {
+  if (process.platform === "win32") return true;
+  const terminal = orNull(() => openSync("/dev/tty", "r"));
+  if (terminal === null) return false;
+  const isForeground = orNull(() => libc().tcgetpgrp(terminal) === libc().getpgid(0));
+  closeSync(terminal);
+  return isForeground === true;
 }
 
 /**

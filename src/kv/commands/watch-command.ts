@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { constants } from "node:os";
 import { sleep } from "../../base/os/clock.ts";
 import { isRegularFile } from "../../base/os/file-system.ts";
-import type { TerminationSignal } from "../../base/os/signals.ts";
+import { isInForeground, type TerminationSignal } from "../../base/os/signals.ts";
 import { quoted } from "../../base/text.ts";
 import { labeled } from "../../diagnostics/format.ts";
 import type { CommandContext } from "../../cli/command.ts";
@@ -15,10 +15,12 @@ import { CommandError, EXIT, lookupFailure } from "../../cli/exit-codes.ts";
 const MIN_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 32_000;
 
+type RunnerContext = Pick<CommandContext, "clock" | "terminal" | "interceptSignals">;
+
 /** Runs a command with the newest of a series of inputs, one run at a time. */
 export class ListCommand {
   readonly #command: readonly string[];
-  readonly #context: Pick<CommandContext, "clock" | "terminal" | "interceptSignals">;
+  readonly #context: RunnerContext;
   readonly #stopping = new AbortController();
   /** Ends the current pause, at a new input or at the stop. */
   #wake = new AbortController();
@@ -27,10 +29,7 @@ export class ListCommand {
   #child: ChildProcess | null = null;
   #receivedSignal: TerminationSignal | null = null;
 
-  constructor(
-    command: readonly string[],
-    context: Pick<CommandContext, "clock" | "terminal" | "interceptSignals">,
-  ) {
+  constructor(command: readonly string[], context: RunnerContext) {
     this.#command = command;
     this.#context = context;
   }
@@ -48,7 +47,9 @@ export class ListCommand {
   ): Promise<number> {
     this.#context.interceptSignals((signal) => {
       this.#receivedSignal = signal;
-      this.#child?.kill(signal);
+      // The terminal has already sent Ctrl-C to the command. Many programs take a second one as an
+      // order to skip their cleanup.
+      if (signal !== "SIGINT" || !isInForeground()) this.#child?.kill(signal);
       this.#stop();
     });
     const [running, reading] = await Promise.allSettled([

@@ -59,6 +59,7 @@ export const libc = bindOnFirstUse({
   socket: { args: [int, int, int], returns: int },
   strerror: { args: [int], returns: "cstring" },
   tcflush: { args: [int, int], returns: int },
+  tcgetpgrp: { args: [int], returns: int },
   waitpid: { args: [int, pointer, int], returns: int },
 });
 
