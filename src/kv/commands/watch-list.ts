@@ -45,6 +45,8 @@ export async function watchList(
     );
   if (command.length > 0) {
     const { ListCommand } = await import("./watch-command.ts");
+    // `ListCommand` intercepts only the signals that arrive from now on.
+    if (context.signal.aborted) return EXIT.interrupted;
     return new ListCommand(command, context).run(async function* (signal) {
       for await (const list of openLists(signal)) yield await formatList(request, list, context);
     }, request.count);
