@@ -1,6 +1,6 @@
 /** Tests `kv.keep` and `kv.watchList`, with which programs keep and follow a registry. */
 
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import type { RaftError } from "../../src/client/errors.ts";
 import type { KvClient, KvKeepOptions, KvList } from "../../src/client/kv/types.ts";
 import { SimulatedKvFixture } from "../support/etcd/simulated-kv-fixture.ts";
@@ -119,6 +119,22 @@ describe("kv.keep", () => {
     await fixture.etcd.startServer(await fixture.etcd.recoverFrom(1));
     expect(await wait(failure)).toMatchObject({ code: "CLUSTER_REPLACED" });
     await wait(registration.close());
+  });
+
+  it("leaves the rejection of `ended` unhandled if the program ignores it", async () => {
+    // The test runner's own listeners would fail the run.
+    const listeners = process.listeners("unhandledRejection");
+    const unhandled: unknown[] = [];
+    process.removeAllListeners("unhandledRejection");
+    process.on("unhandledRejection", (error) => unhandled.push(error));
+    onTestFinished(() => {
+      process.removeAllListeners("unhandledRejection");
+      for (const listener of listeners) process.on("unhandledRejection", listener);
+    });
+    await wait(keep());
+    await fixture.etcd.startServer(await fixture.etcd.recoverFrom(1));
+    await fixture.sim.runFor(3 * TTL_MS);
+    await expect.poll(() => unhandled).toMatchObject([{ code: "CLUSTER_REPLACED" }]);
   });
 
   it("resolves `ended` when its client is closed", async () => {
