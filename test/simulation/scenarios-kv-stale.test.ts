@@ -50,6 +50,21 @@ describe("a stale read", () => {
       expect((await fixture.sim.failure(read())).message).toMatch(/stale: true/);
   });
 
+  it("is not named in the error of a call that lacks the option, or has declined it", async () => {
+    loseQuorum();
+    const { client } = fixture.program;
+    const calls: (() => Promise<unknown>)[] = [
+      () => kv.get("app/password", { stale: false }),
+      () => kv.listPage("app/", {}),
+      () => client.locks(),
+      () => client.withLock("job", () => {}, { waitMs: 0 }),
+    ];
+    for (const call of calls) {
+      const { code, message } = await fixture.sim.failure(call());
+      expect([code, message]).toEqual(["NO_LEADER", expect.not.stringMatching(/stale/)]);
+    }
+  });
+
   it.each(["leader", "follower"] as const)(
     "is current while only a %s is cut off from the quorum",
     async (role) => {

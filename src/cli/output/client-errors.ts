@@ -3,7 +3,7 @@
  * fit each error's code and details.
  */
 
-import { RaftError, type RaftErrorCode, SAFE_TO_RETRY } from "../../client/errors.ts";
+import { RaftError, type RaftErrorCode } from "../../client/errors.ts";
 import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
 import { lines } from "../../diagnostics/format.ts";
 import {
@@ -27,9 +27,7 @@ export function formatClientError(error: RaftError, suggestions: CommandSuggesti
   // Keep the library's advice if the error wraps another `RaftError`, because that advice describes
   // a partly completed operation.
   const replacement = error.cause instanceof RaftError ? null : COMMAND_LINE_ADVICE[error.code];
-  // The commands that have --stale name it themselves. The others have no such option.
-  const advice = error.advice?.includes("stale: true") === true ? SAFE_TO_RETRY : error.advice;
-  return lines(formatErrorSummary(error, suggestions), replacement ?? advice ?? false);
+  return lines(formatErrorSummary(error, suggestions), replacement ?? error.advice ?? false);
 }
 
 /** Formats what failed and the commands that can fix the cause, without advice about a retry. */

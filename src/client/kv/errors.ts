@@ -3,7 +3,7 @@
 import { printableJson } from "../../base/text.ts";
 import type { LogIndex } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
-import { asParagraph, formatSize } from "../../diagnostics/format.ts";
+import { asParagraph, formatSize, lines } from "../../diagnostics/format.ts";
 import { SEE_QUOTA_ADVICE } from "../../diagnostics/store-size.ts";
 import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.ts";
 import type { StoreReply } from "../../formats/kv/queries.ts";
@@ -234,11 +234,18 @@ export function formatStaleAdvice(
     : `To accept data that may be out of date, use ${option}.`;
 }
 
-/** Adds {@link formatStaleAdvice} to the error of a read, if it applies. */
-export function withStaleAdvice(error: unknown, wasStale: boolean): unknown {
-  const advice = formatStaleAdvice(error, "the option stale: true", wasStale);
-  if (advice === null || !isRaftError(error)) return error;
-  return reworded(error, error.summary, { advice: `${SAFE_TO_RETRY} ${advice}` });
+/**
+ * Adds {@link formatStaleAdvice} to the hint of a read's error, which the commands omit.
+ *
+ * @param stale - The read's option. False adds nothing, because the caller needs current data.
+ * Locks
+ *   and state machines pass it, so that their errors name no option that they lack.
+ */
+export function withStaleHint(error: unknown, stale: boolean | undefined): unknown {
+  const text = formatStaleAdvice(error, "the option stale: true", stale === true);
+  if (stale === false || text === null || !isRaftError(error)) return error;
+  const hint = lines(error.hint ?? false, text);
+  return reworded(error, error.summary, { hint, advice: error.advice });
 }
 
 /** Returns the error for a failed append, without the advice about request IDs. */

@@ -181,7 +181,8 @@ export class LockContender {
     const { kv, clock, electionMaxMs } = this.#deps;
     // This read is needed even if the caller waits, because only a response tells the client the
     // cluster's election timeout.
-    const { count } = await kv.list({ prefix: lockPrefix(this.#name) }, { limit: 0, signal });
+    const countOnly = { limit: 0, stale: false, signal };
+    const { count } = await kv.list({ prefix: lockPrefix(this.#name) }, countOnly);
     if (count > 0 && clock.monotonicMs() >= deadlineMs) {
       const { lock } = await this.#readQueue(null, signal);
       if (lock !== null) return lock;
@@ -199,7 +200,7 @@ export class LockContender {
     const { deadlineMs, signal } = options;
     const key = contenderKey(this.#name, lease.id);
     // After a failed call, the key may exist, and a full store would refuse to write it again.
-    let own = await kv.get(key, { signal });
+    let own = await kv.get(key, { stale: false, signal });
     let place: QueuePlace | undefined;
     for (;;) {
       const token =
