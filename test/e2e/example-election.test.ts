@@ -11,6 +11,7 @@ import {
   saveElectionRecipe,
 } from "../support/e2e/election-recipe.ts";
 import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
+import { listingOf } from "../support/guides.ts";
 
 const PYTHON = { program: "python3" };
 const WRITTEN = /^lock=greeter&token=\d+ 200$/;
@@ -34,11 +35,21 @@ describe.skipIf(!hasPython)("election.py", () => {
     const fixture = createFixture();
     await setUp(fixture);
     const code = String.raw`from election import call
-for key, value in ("Grüße an", "5 €"), ("a%2Fb", b"\xe4"), ("json", '{"size": 3}'):
+for key, value in ("Grüße an", "5 €"), ("a%2Fb", b"\xe4"), ("json", '{"size": 3, "body": 4}'):
     call("PUT", f"/kv/{key}", {}, value, 30)
-print(call("GET", "/kv/a%2Fb", timeout=30)["body"], call("GET", "/kv/json", timeout=30)["size"])`;
-    expect(await fixture.mustRun(["-c", code], PYTHON)).toBe("b'\\xe4' 3\n");
+json = call("GET", "/kv/json", timeout=30)
+print(call("GET", "/kv/a%2Fb", timeout=30)["body"], json["size"], len(json["body"]))`;
+    expect(await fixture.mustRun(["-c", code], PYTHON)).toBe("b'\\xe4' 3 22\n");
     expect(await fixture.mustRun(["kv", "get", "Grüße an"])).toBe("5 €\n");
+  });
+
+  it("loads settings with the guide's lines, although the first gateway is down", async () => {
+    const fixture = createFixture();
+    const { api } = await startWithGateway(fixture, "--http-kv");
+    await fixture.mustRun(["kv", "put", "app/color", "blue"]);
+    saveElectionRecipe(workOf(fixture), [await GatewayClient.onFreePort(), api], LONG_TTL);
+    const code = `${listingOf("kv.md", "Read during an outage", 1)}\nprint(settings)`;
+    expect(await fixture.mustRun(["-c", code], PYTHON)).toBe("{'app/color': 'blue'}\n");
   });
 
   it("fences writes under a lock whose name needs escapes, or already has them", async () => {

@@ -115,7 +115,7 @@ def call(
         fields = _parse_fields(data)
         if response.status < 500:
             cluster_id = response.getheader("Raft-Cluster-Id")
-            return {"body": data, **fields, "status": response.status, "id": cluster_id}
+            return {**fields, "status": response.status, "body": data, "id": cluster_id}
         reason = f"{response.status} {fields.get('detail', response.reason)}"
     except (OSError, http.client.HTTPException) as error:
         reason = str(error)
