@@ -31,7 +31,7 @@ export function formatLeases(size: StoreSize): string {
 
 /** Returns the remedies that work for a store that is full or nearly full. */
 export function formatRoomAdvice(size: StoreSize, suggestions: CommandSuggestions): string {
-  const details = guide(suggestions, "the-quota", "etcd");
+  const details = guide(suggestions, "the-quota", "store");
   return lines(
     leaseShare(size) > 0.5
       ? `Most of it is taken by ${formatLeases(size)}. Stop the program that grants them, and revoke them or let them expire. See ${details}.`

@@ -41,7 +41,7 @@ const MIN_RETRY_DELAY_MS = 100;
 const MAX_RETRY_DELAY_MS = 5_000;
 
 const INCOMPLETE_ADVICE =
-  "This happens if a cluster is restored or recovered from a log that lacks a part of the store. Restore the cluster from a complete backup. To give up the keys instead, which also destroys your state machines, see 'raft help etcd empty-the-store'.";
+  "This happens if a cluster is restored or recovered from a log that lacks a part of the store. Restore the cluster from a complete backup. To give up the keys instead, which also destroys your state machines, see 'raft help store empty-the-store'.";
 
 /** What a {@link StoreRunner} reports. Its `status` already reflects the event. */
 export type RunnerEvent =

@@ -234,7 +234,7 @@ describe("raft recover --discard-corrupt", () => {
     await add(client, 1);
     await client.send("precious");
     const { stderr } = await corruptAndRecover(fixture, client);
-    expect(stderr).toMatch(/incomplete for the key-value store.*help etcd empty-the-store/);
+    expect(stderr).toMatch(/incomplete for the key-value store.*help store empty-the-store/);
   });
 
   it("says that an intact store needs a snapshot before the trim", async () => {

@@ -286,8 +286,8 @@ describe.skipIf(skipReason !== null)("etcdctl", () => {
   });
 
   it.each([
-    ["auth enable", "raft help etcd limited-certificates"],
-    ["role add reader", "raft help etcd limited-certificates"],
+    ["auth enable", "raft help security limited-certificates"],
+    ["role add reader", "raft help security limited-certificates"],
     ["member add other --peer-urls http://127.0.0.1:1", "raft help members"],
     ["member remove 1", "raft help members"],
   ])("rejects '%s', and names '%s'", async (line, advice) => {

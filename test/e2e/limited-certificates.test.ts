@@ -97,7 +97,7 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
   it("shows its limits with the command from the guide's key rotation", async () => {
     const node = await SecureCluster.startOneNode();
     const { cert } = await node.issue("app", "--prefix", "/app/", "--read-only");
-    const guide = sectionOf(readDocument("src/docs/operations.md"), "Rotate the cluster key");
+    const guide = sectionOf(readDocument("src/docs/security.md"), "Rotate the cluster key");
     const args = /^ *openssl (.*)$/m.exec(guide)![1]!.split(" ");
     const output = await node.fixture.mustRun(args, { program: "openssl", cwd: dirname(cert) });
     expect(output).toMatch(/^notAfter=/m);

@@ -134,7 +134,7 @@ describe("raft restore on a machine without the cluster's key file", () => {
       const trial = ["--id", "1", "--cluster", "trial"];
       await fresh.mustRun(["restore", source, ...trial]);
       const refusal = await expectFailure(fresh, ["up", ...trial], 8, KEY_MISSING);
-      expect(refusal).toMatch(/Copy the key file .*raft\.key, [^]* help operations cluster-keys$/m);
+      expect(refusal).toMatch(/Copy the key file .*raft\.key, [^]* help security cluster-keys$/m);
       const open = ["up", ...trial, "--key-file", "off"];
       expect(await fresh.mustRun([...open, "--print-systemd-unit"])).toMatch(
         /^ExecStart=.* --key-file off$/m,

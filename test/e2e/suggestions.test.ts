@@ -58,7 +58,7 @@ const CASES: readonly (readonly [commandLine: string, ...suggestions: string[]])
 
 describe("the command line", () => {
   it.each([
-    ["tls", /Did you mean '\S+ help key' or '\S+ help etcd'\?/],
+    ["tls", /Did you mean '\S+ help key' or '\S+ help security'\?/],
     ["kubernetes", /Did you mean '\S+ help etcd'\?/],
     ["put", /Did you mean '\S+ help send' or '\S+ help kv'\?/],
   ])("suggests a topic beside the results of a search for %s", async (word, question) => {

@@ -308,6 +308,6 @@ function formatMissingKey(cluster: string, executable: string): string {
   return [
     `no cluster key was found, so the node of cluster "${cluster}" will refuse to start`,
     `A backup does not contain the cluster key. Copy the original cluster's raft.key to this machine. ${formatKeyLocation(cluster)} You do not need to restore again.`,
-    advice("If that key is lost, see:", `${executable} help operations cluster-keys`),
+    advice("If that key is lost, see:", `${executable} help security cluster-keys`),
   ].join("\n");
 }

@@ -67,7 +67,8 @@ export const COMMAND_GUESSES: Guesses = {
   "help state-machines":
     "state-machine, state-machines, statemachine, statemachines, fsm, replicate",
   "help metrics": "prometheus",
-  "help etcd": "etcd, etcdctl, kubernetes, k8s, patroni, tls, certificates",
+  "help etcd": "etcd, etcdctl, kubernetes, k8s, patroni",
+  "help security": "tls, certificates",
   help: "man, manual, docs, usage",
 };
 

@@ -36,7 +36,7 @@ export function formatIncompleteSummary({ store, firstIndex }: StoreInLog, place
 
 /** Returns `sentence`, followed by a pointer to the steps that empty the store. */
 export function withClearAdvice(sentence: string, { executable }: CommandSuggestions): string {
-  return `${sentence} To give up the keys and leases, see '${executable} help etcd empty-the-store'. ${STATE_MACHINES_WARNING}`;
+  return `${sentence} To give up the keys and leases, see '${executable} help store empty-the-store'. ${STATE_MACHINES_WARNING}`;
 }
 
 /** Explains what to do if the running cluster lacks the same parts as a backup or a node's log. */

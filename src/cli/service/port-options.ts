@@ -124,7 +124,7 @@ function explainKeylessTls(suggestions: ClusterTarget["suggestions"]): string {
     "If the other nodes have a key, copy their raft.key to this machine, or add --key-file FILE.",
     advice("If the cluster is new, create a key:", suggestions.command("key new")),
     advice(
-      `If it already runs without one, follow 'raft help operations rotate-the-cluster-key', which needs no downtime and starts with:`,
+      `If it already runs without one, follow 'raft help security rotate-the-cluster-key', which needs no downtime and starts with:`,
       suggestions.command("key rotate"),
     ),
   ].join("\n");

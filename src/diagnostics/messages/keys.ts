@@ -172,7 +172,7 @@ function formatNextStep(
       suggestions.command("key rotate --finish"),
     );
   if (step === "wait")
-    return `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If you cannot, see ${guide(suggestions, "rotate-the-cluster-key", "operations")}.`;
+    return `Next, start ${formatNodes(unknown)} with a copy of the key file of node ${source.id}. If you cannot, see ${guide(suggestions, "rotate-the-cluster-key", "security")}.`;
   const targets = [...Map.groupBy(nodesBehind(nodes, source), ({ file }) => file)].map(
     ([file, group]) => {
       const names = formatNodes(group.map(({ id }) => id));

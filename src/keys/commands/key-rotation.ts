@@ -97,7 +97,7 @@ export function formatRotationSteps(
         command(`key cert NAME ${isFirstKey ? "--all-keys" : "--like OLD.crt"} --out DIR`),
       ),
       isFirstKey &&
-        "If programs of other users, such as Patroni, use a loopback etcd port or an HTTP port without a token, step 3 cuts them off. To keep them, give them a certificate or a token, or let their group read the key file and enter the directories above it. Their raft commands and libraries need a client key. See 'raft help operations local-users'.",
+        "If programs of other users, such as Patroni, use a loopback etcd port or an HTTP port without a token, step 3 cuts them off. To keep them, give them a certificate or a token, or let their group read the key file and enter the directories above it. Their raft commands and libraries need a client key. See 'raft help security local-users'.",
     ),
     advice(
       isFirstKey

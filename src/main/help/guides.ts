@@ -81,6 +81,16 @@ export const GUIDES: readonly Guide[] = [
     load: () => import("../../docs/operations.md", { with: { type: "text" } }),
   },
   {
+    name: "security",
+    description: "Cluster keys, certificates and local users",
+    load: () => import("../../docs/security.md", { with: { type: "text" } }),
+  },
+  {
+    name: "store",
+    description: "Operate the key-value store: quota, history, limits, leases",
+    load: () => import("../../docs/store.md", { with: { type: "text" } }),
+  },
+  {
     name: "troubleshooting",
     description: "Common symptoms and messages, and what to do",
     load: () => import("../../docs/troubleshooting.md", { with: { type: "text" } }),

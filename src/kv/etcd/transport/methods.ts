@@ -166,7 +166,7 @@ const REJECTIONS: readonly (readonly [RegExp, EtcdError])[] = [
     /^\/etcdserverpb\.Auth\/|^auth\//,
     unsupportedError(
       "users and roles",
-      "To limit a client to some keys, give it a limited certificate. See 'raft help etcd limited-certificates'.",
+      "To limit a client to some keys, give it a limited certificate. See 'raft help security limited-certificates'.",
     ),
   ],
   [
