@@ -598,7 +598,7 @@ export interface KvClient {
 
   /**
    * Changes the quota on all nodes. Every node holds the whole
-   * store in memory; `raft help etcd the-quota` says how much memory a quota needs.
+   * store in memory; `raft help store the-quota` says how much memory a quota needs.
    *
    * @param quotaBytes - From 8 MB to 2 GiB.
    * @throws {RaftError} `PERMISSION_DENIED` without the cluster key, or `STORE_FULL` if the store
