@@ -22,7 +22,6 @@ import {
 import { gatewayPid, startWithGateway } from "../support/e2e/http-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 
-const GO_RUN_SCRIPT = 'echo "$0" >a.go && go build -o a a.go && exec ./a';
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 let fixture: ProcessFixture;
@@ -93,32 +92,19 @@ describe("the examples in `raft help http`", () => {
     expect(expectShownOutput(fresh, 2379, server(1).port)).toBe(1);
   });
 
-  const languages = [
-    // Use `exec` for the last command of each script, so that killing the shell also ends that
-    // command.
-    ["Shell", "curl", (program: string) => ["sh", "-c", program.replace("curl -N", "exec $&")]],
-    ["Python", "python3", (program: string) => ["python3", "-u", "-c", program]],
-    ["Go", "go", (program: string) => ["sh", "-c", GO_RUN_SCRIPT, program]],
-    ["JavaScript", "node", (program: string) => ["node", "--input-type=module", "-e", program]],
-  ] as const;
-
-  for (const [heading, command, run] of languages) {
-    const isMissing = spawnSync("which", [command]).status !== 0;
-    if (isMissing) console.warn(`skipped: the program in ${heading} (there is no ${command} here)`);
-    it.skipIf(isMissing)(
-      `include a working program that appends an entry and receives the next one (language: ${heading})`,
-      async () => {
-        const [first = "", ...rest] = run(programOf(heading));
-        const running = new RunningProcess(
-          spawn(first, rest, { cwd: fixture.directory, stdio: "pipe" }),
-        );
-        onTestFinished(() => running.kill());
-        await running.waitForLine(/entry['"]: ?['"]hello from/, 60_000);
-        await post(`for ${heading}`);
-        await running.waitForLine(new RegExp(`for ${heading}`));
-      },
-    );
-  }
+  it.skipIf(Bun.which("python3") === null)(
+    "include a working program that appends an entry and receives the next one",
+    async () => {
+      const args = ["-u", "-c", programOf("An example program")];
+      const running = new RunningProcess(
+        spawn("python3", args, { cwd: fixture.directory, stdio: "pipe" }),
+      );
+      onTestFinished(() => running.kill());
+      await running.waitForLine(/'entry': 'hello from Python'/, 60_000);
+      await post("the next entry");
+      await running.waitForLine(/the next entry/);
+    },
+  );
 });
 
 describe("the HTTP API", () => {

@@ -116,7 +116,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "http",
-    description: "The HTTP API, with examples in several languages",
+    description: "The HTTP API for the log, the store and locks",
     load: () => import("../../docs/http.md", { with: { type: "text" } }),
   },
   {
