@@ -135,7 +135,7 @@ export const GUIDES: readonly Guide[] = [
   },
   {
     name: "changelog",
-    description: "The contents of each release",
+    description: "What is new, and what to do before each upgrade",
     load: () => import("../../docs/changelog.md", { with: { type: "text" } }),
   },
 ];
