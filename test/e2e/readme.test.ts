@@ -1,6 +1,6 @@
 /** Compares the terminal sessions in the README and in "Getting started" with the real output. */
 
-import { existsSync } from "node:fs";
+import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createFixture, withoutLogPrefix } from "../support/e2e/cluster-fixture.ts";
@@ -73,6 +73,28 @@ describe("the README", () => {
       // `raft stop` reports on standard error.
       expect(normalize(stdout || stderr)).toBe(normalize(documented.join("\n")));
     }
+  });
+
+  it("registers a service, runs a job under a lock and syncs settings on the demo", async () => {
+    const fixture = createFixture({ env: { RAFT_CLUSTER: "", RAFT_TIMEOUT: "30s" } });
+    await fixture.start(["up", "--local", "3", "--cluster", fixture.cluster]).ready();
+    symlinkSync(fixture.executable, join(fixture.directory, "raft"));
+    const shell = { program: "sh", cwd: fixture.directory };
+    const run = (line: string) => fixture.mustRun(["-c", line], shell);
+    const [register = "", find = "", job = "", ...settings] = codeBlocks[2]!.lines;
+
+    const registration = fixture.start(["-c", `exec ${register}`], shell);
+    const findServices = () => run(find);
+    await expect.poll(findServices, { timeout: 60_000 }).toBe("web/lab-5\t10.0.0.5:80\n");
+    await registration.stop("SIGINT");
+    expect(await findServices()).toBe("");
+
+    // The job itself lists the locks, and so shows that it holds one.
+    expect(await run(job.replace(/ -- .*/, " -- ./raft lock"))).toContain("report");
+    await run(job);
+
+    for (const line of settings) await run(line);
+    expect(await fixture.mustRun(["kv", "list", "app/"])).toBe("app/color\tblue\n");
   });
 
   it("shows only pictures that exist", () => {
