@@ -64,6 +64,55 @@ describe("a key space with many keys", () => {
     );
   });
 
+  it.for([4, 16])(
+    "finds every version of long keys with common prefixes, in leaves of %i entries",
+    async (leafEntries) => {
+      // The longest stem exceeds the prefix of a leaf, and some keys differ only after their heads.
+      const stem = fc.constantFrom("", "/registry/pods/production/checkout-", "\xff/".repeat(150));
+      const part = fc.constantFrom("\0", "a", "\xff", "aaaa\0", "aaaab");
+      const name = fc.tuple(stem, fc.array(part, { minLength: 1, maxLength: 3 }));
+      const names = fc.uniqueArray(
+        name.map(([first, rest]) => first + rest.join("")),
+        { minLength: 2, maxLength: 40 },
+      );
+      const action = fc.constantFrom("put", "put", "put", "put", "delete", "delete", "compact");
+      const step = fc.tuple(action, fc.noBias(fc.nat()), fc.noBias(fc.nat(20)));
+      await fc.assert(
+        fc.property(names, fc.array(step, { minLength: 80, maxLength: 80 }), (all, steps) => {
+          const keys = new KeySpace({ ...TINY_LAYOUT, leafEntries });
+          /** For each retained revision, the version of each key that exists. */
+          const states = new Map([[keys.revision, new Map<string, number>()]]);
+          for (const [type, choice, repeats] of steps) {
+            const key = all[choice % all.length]!;
+            // A run of puts gives a key a history that spans several leaves.
+            for (let count = type === "put" && repeats > 15 ? repeats : 1; count > 0; count--) {
+              const state = new Map(states.get(keys.revision));
+              if (type === "put") {
+                keys.put(keys.revision + 1, bytes(key), NO_BYTES, 0n);
+                state.set(key, (state.get(key) ?? 0) + 1);
+              } else if (type === "delete" && state.delete(key))
+                keys.delete(keys.revision + 1, deleteRequest(key));
+              else if (type === "compact" && repeats > 15) {
+                keys.compact(keys.revision);
+                states.clear();
+              }
+              states.set(keys.revision, state);
+            }
+            const earlier = [...states.keys()][choice % states.size]!;
+            for (const revision of [keys.revision, earlier]) {
+              const versions = all.map((each) => keys.get(bytes(each), revision)?.version);
+              const state = states.get(revision)!;
+              expect(versions.join()).toBe(all.map((each) => state.get(each)).join());
+              const listed = namesOf(keys.scan(deleteRequest("\0", "\0"), revision));
+              expect(listed.join()).toBe([...state.keys()].sort().join());
+            }
+          }
+        }),
+        { numRuns: 30 },
+      );
+    },
+  );
+
   describe("and a lease that has few of them", () => {
     const LEASED = [5, 700, 20, 2_999, 1_500];
 
