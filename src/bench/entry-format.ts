@@ -78,7 +78,7 @@ export class EntryFormat {
    */
   readSequence(bytes: Uint8Array): number | null {
     if (bytes.length < MIN_BENCH_ENTRY_BYTES) return null;
-    for (let i = 0; i < SEQUENCE_OFFSET; i++) if (bytes[i] !== this.#template[i]) return null;
+    if (this.#template.compare(bytes, 0, SEQUENCE_OFFSET, 0, SEQUENCE_OFFSET) !== 0) return null;
     let sequence = 0;
     for (let i = SEQUENCE_OFFSET; i < SEQUENCE_OFFSET + SEQUENCE_DIGITS; i++) {
       const digit = (bytes[i] ?? 0) - ASCII_ZERO;
