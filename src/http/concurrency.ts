@@ -20,3 +20,26 @@ export function coalesce<T>(clock: Clock, call: () => Promise<T>): () => Promise
   };
   return () => (pending ??= invoke().finally(() => (pending = null)));
 }
+
+/**
+ * Lets the equal requests of one event-loop iteration share a call. Unlike with {@link coalesce},
+ * the call begins after all of them have arrived, so none gets an outdated result.
+ */
+export class SharedCalls<T> {
+  readonly #clock: Clock;
+  /** The results of the calls that have not begun, by the name of the call. */
+  readonly #next = new Map<string, Promise<T>>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Returns the result of `call`, or of an equal call that has the same `name`. */
+  run(name: string, call: () => Promise<T>): Promise<T> {
+    return this.#next.getOrInsertComputed(name, async () => {
+      await new Promise<void>((resolve) => this.#clock.defer(resolve));
+      this.#next.delete(name);
+      return call();
+    });
+  }
+}

@@ -5,6 +5,7 @@ import { fieldJson } from "../client/json.ts";
 import { decodeValue, toKeyRange } from "../client/kv/conversions.ts";
 import { conditionFailedError } from "../client/kv/errors.ts";
 import type { KvClient } from "../client/kv/types.ts";
+import { toKeyString } from "../formats/kv/keys.ts";
 import { parseTtlSeconds } from "../formats/kv/ttl.ts";
 import { checkKeys } from "./access.ts";
 import { readValue } from "./body.ts";
@@ -87,7 +88,7 @@ async function handleGet(
 /** Handles `PUT /kv/KEY`. Stores the request body as the value, or with `renew=1` keeps it. */
 async function handlePut(
   kv: KvClient,
-  { budget, fencedKv, largeKv, renewalKv }: KvDependencies,
+  { budget, renewals, fencedKv, largeKv, renewalKv }: KvDependencies,
   context: RouteContext,
 ): Promise<Response> {
   const { req, env } = context;
@@ -113,7 +114,9 @@ async function handlePut(
   if (value.length > SMALL_BODY_BYTES) writer = largeKv;
   if (lock !== undefined) writer = fencedKv;
   const { revision, lease = null } = await (renew === true
-    ? writer.renewOrPut(key, value, ttlMs!)
+    ? renewals.run(`${ttl} ${key.length} ${toKeyString(key)}${toKeyString(value)}`, () =>
+        writer.renewOrPut(key, value, ttlMs!),
+      )
     : writer.put(key, value, { ...condition, ttlMs, lock }));
   const headers = { etag: formatEntityTag(revision) };
   return jsonResponse({ ...fieldJson("key", key), revision, lease }, headers);

@@ -2,10 +2,11 @@
 
 import type { Context, Hono } from "hono";
 import type { RaftClient } from "../client/client.ts";
-import type { KvClient } from "../client/kv/types.ts";
+import type { KvClient, KvPutResult } from "../client/kv/types.ts";
 import type { Clock } from "../base/os/clock.ts";
 import type { TlsTerminator } from "../service/tls/terminator.ts";
 import type { KeyReads } from "./key-reads.ts";
+import type { SharedCalls } from "./concurrency.ts";
 import type { KvFeed } from "./kv-feed.ts";
 import type { ListWaits } from "./list-waits.ts";
 import type { ParentNode } from "./parent-node.ts";
@@ -51,6 +52,8 @@ export interface KvDependencies {
   readonly rangeReads: KeyReads;
   /** The limit on concurrent reads of a single key. */
   readonly pointReads: KeyReads;
+  /** The requests with `renew=1` that have just arrived. */
+  readonly renewals: SharedCalls<KvPutResult>;
   readonly budget: TransferBudget;
   readonly clock: Clock;
 }

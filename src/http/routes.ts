@@ -3,9 +3,11 @@
 import { Hono } from "hono";
 import { formatList } from "../base/lists.ts";
 import { leaderJson, statusJson } from "../client/json.ts";
+import type { LeaderInfo } from "../client/types.ts";
 import { handleAppend } from "./append-route.ts";
 import { Semaphore } from "../client/semaphore.ts";
 import { KeyReads } from "./key-reads.ts";
+import { SharedCalls } from "./concurrency.ts";
 import { KvFeed } from "./kv-feed.ts";
 import { addKvRoutes } from "./kv-routes.ts";
 import { ListWaits } from "./list-waits.ts";
@@ -63,12 +65,13 @@ export function createRouter(
     listWaits: new ListWaits(clock, listReads.current),
     rangeReads: listReads,
     pointReads: new KeyReads(MAX_POINT_READS),
+    renewals: new SharedCalls(clock),
     budget,
     clock,
   });
-  app.get("/leader", async () =>
-    jsonResponse(leaderJson(await pointReads.run(() => client.leader()))),
-  );
+  const leaderReads = new SharedCalls<LeaderInfo>(clock);
+  const readLeader = (): Promise<LeaderInfo> => pointReads.run(() => client.leader());
+  app.get("/leader", async () => jsonResponse(leaderJson(await leaderReads.run("", readLeader))));
   app.get("/cluster", async () =>
     jsonResponse(statusJson(await pointReads.run(() => client.status()))),
   );

@@ -40,6 +40,20 @@ describe("PUT with renew=1", () => {
     expect((await register("a", "busy", "ttl=2h")).revision).toBe(first.revision + 5);
   });
 
+  it("lets only equal requests share a renewal", async () => {
+    const requests = [
+      ["ab", "c", "1h"],
+      ["a", "bc", "1h"],
+      ["a", "d", "1h"],
+      ["a", "d", "2h"],
+    ].map(([key, value, ttl]) => {
+      const head = `PUT /kv/shared/${key}?ttl=${ttl}&renew=1 HTTP/1.0\r\nHost: localhost`;
+      return api.exchange(`${head}\r\nContent-Length: ${value!.length}\r\n\r\n${value}`);
+    });
+    const leases = (await Promise.all(requests)).map((text) => /"lease":"\d+"/.exec(text)![0]);
+    expect(new Set(leases).size).toBe(requests.length);
+  });
+
   it("gets 400 without a TTL or with a condition, and changes nothing", async () => {
     for (const [query, headers] of [
       ["renew=1", {}],
