@@ -276,8 +276,8 @@ export const STORE_BUGS: readonly Bug[] = [
     name: "stale-read-without-head-start",
     description: "A node that is cut off answers a stale read although the cluster is healthy.",
     file: "src/client/kv/stale-reads.ts",
-    find: "if (startedMs < this.#outageUntilMs)",
-    replace: "if (startedMs < Infinity)",
+    find: "hasHeadStart = startedMs >= this.#outageUntilMs;",
+    replace: "hasHeadStart = startedMs < 0;",
     detectedBy: [STALE_SCENARIOS],
   },
   {

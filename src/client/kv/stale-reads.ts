@@ -9,7 +9,6 @@
 import { onAbort } from "../../base/abort.ts";
 import type { StoreQuery, StoreReply } from "../../formats/kv/queries.ts";
 import type { RpcClient } from "../rpc.ts";
-import { pause } from "./pause.ts";
 import type { QueryLimit } from "./pending-calls.ts";
 import { QueryBatcher } from "./query-batcher.ts";
 
@@ -37,18 +36,27 @@ export class StaleReads {
 
   /** Returns the first reply to a linearizable read and to a stale one that starts later. */
   async read(query: StoreQuery<"range">, limits: QueryLimit): Promise<RangeReply> {
+    const { startedMs, deadlineMs, signal } = limits;
+    const { clock } = this.#rpc;
     const ended = new AbortController();
-    if (limits.signal?.aborted === true) ended.abort();
-    const removeAbortHandler = onAbort(limits.signal, () => ended.abort());
+    if (signal?.aborted === true) ended.abort();
+    const removeAbortHandler = onAbort(signal, () => ended.abort());
     const ownLimits = { ...limits, signal: ended.signal };
+    const hasHeadStart = startedMs >= this.#outageUntilMs;
+    const fallback = Promise.withResolvers<RangeReply>();
+    let isFallingBack = false;
+    const delayMs = hasHeadStart ? Math.min(HEAD_START_MS, (deadlineMs - startedMs) / 2) : 0;
+    const cancelFallback = clock.after(delayMs, () => {
+      isFallingBack = true;
+      fallback.resolve(this.#readStale(query, ownLimits, hasHeadStart));
+    });
     try {
-      return await Promise.race([
-        this.#readCurrent(query, ownLimits),
-        this.#readStale(query, ownLimits),
-      ]);
+      return await Promise.race([this.#readCurrent(query, ownLimits), fallback.promise]);
     } finally {
+      cancelFallback();
       removeAbortHandler();
-      ended.abort();
+      // End the slower read, if there is one. An abort takes longer than a whole read.
+      if (isFallingBack) ended.abort();
     }
   }
 
@@ -58,13 +66,14 @@ export class StaleReads {
     return reply;
   }
 
-  async #readStale(query: StoreQuery<"range">, limits: QueryLimit): Promise<RangeReply> {
-    const { startedMs, deadlineMs, signal } = limits;
-    // A read without a head start shows no outage, so it must not extend the assumed one.
-    if (startedMs < this.#outageUntilMs) return this.#stale.send(query, "range", limits);
-    await pause(this.#rpc, Math.min(HEAD_START_MS, (deadlineMs - startedMs) / 2), signal);
+  async #readStale(
+    query: StoreQuery<"range">,
+    limits: QueryLimit,
+    hadHeadStart: boolean,
+  ): Promise<RangeReply> {
     const reply = await this.#stale.send(query, "range", limits);
-    this.#outageUntilMs = this.#rpc.clock.monotonicMs() + ASSUMED_OUTAGE_MS;
+    // A read without a head start shows no outage, so it must not extend the assumed one.
+    if (hadHeadStart) this.#outageUntilMs = this.#rpc.clock.monotonicMs() + ASSUMED_OUTAGE_MS;
     return reply;
   }
 }
