@@ -34,9 +34,10 @@ export type LongCall = "list" | "pages" | "resume" | "snapshot";
 export interface DriverRequest extends Omit<Load, "call"> {
   /**
    * The step. "prepare" precedes each load of puts or gets, and "verify" follows it, so that
-   * neither is measured. "fill" creates the keys and the watchers, and only driver.go supports it.
+   * neither is measured. "fill" creates the keys and the watchers, and only driver.go supports it
+   * and "update".
    */
-  readonly call: Load["call"] | LongCall | "prepare" | "verify" | "fill";
+  readonly call: Load["call"] | LongCall | "update" | "prepare" | "verify" | "fill";
   /** The time after which a load starts no further operation. */
   readonly seconds: number;
 }

@@ -63,6 +63,8 @@ var (
 	watcherCounts = map[string]int{}
 	// For each worker, the events of its current put that have not arrived yet.
 	pendingEvents []sync.WaitGroup
+	// The revision of each key that "update" has last seen, which stands for Kubernetes' cache.
+	knownRevisions []int64
 )
 
 func main() {
@@ -74,7 +76,7 @@ func main() {
 		connect(next.Connections)
 		handle := map[string]func(request) result{
 			"fill": fill, "prepare": prepare, "verify": verify,
-			"put": runLoad, "get": runLoad, "range": runLoad,
+			"put": runLoad, "get": runLoad, "range": runLoad, "update": runUpdates,
 			"list": repeat(list), "pages": repeat(readOldPages),
 			"resume": repeat(resumeWatches), "snapshot": repeat(saveSnapshot),
 		}
@@ -153,8 +155,8 @@ func putAllKeys(load request) {
 	})
 }
 
-func watch(key string) {
-	responses := clients[0].Watch(ctx, key, clientv3.WithCreatedNotify())
+func watch(key string, watchOptions ...clientv3.OpOption) {
+	responses := clients[0].Watch(ctx, key, append(watchOptions, clientv3.WithCreatedNotify())...)
 	created := <-responses
 	check(created.Err())
 	watcherCounts[key]++
@@ -225,6 +227,45 @@ func runLoad(load request) result {
 		if len(response.Kvs) != 1 || len(response.Kvs[0].Value) != options.Size {
 			panic(key + " is missing or has the wrong size")
 		}
+		return true
+	})
+}
+
+// Updates keys as Kubernetes does, with a transaction that puts the key if it still has the known
+// revision, and otherwise gets it. An update lasts until the one watch on the prefix has its event.
+func runUpdates(load request) result {
+	if knownRevisions == nil {
+		knownRevisions = make([]int64, options.Keys)
+		watch(options.Prefix, clientv3.WithPrefix(), clientv3.WithPrevKV())
+	}
+	pendingEvents = make([]sync.WaitGroup, load.Outstanding)
+	values := make([]string, load.Outstanding)
+	for worker := range values {
+		values[worker] = valueOf(worker)
+	}
+	end := time.Now().Add(time.Duration(load.Seconds * float64(time.Second)))
+	return runWorkers(load.Outstanding, func(worker, step int) bool {
+		if step > 0 && time.Now().After(end) {
+			return false
+		}
+		number := rand.Intn(options.Keys)
+		key, known := keyOf(number), &knownRevisions[number]
+		pendingEvents[worker].Add(1)
+		for {
+			response, err := clients[0].Txn(ctx).
+				If(clientv3.Compare(clientv3.ModRevision(key), "=", atomic.LoadInt64(known))).
+				Then(clientv3.OpPut(key, values[worker])).
+				Else(clientv3.OpGet(key)).
+				Commit()
+			check(err)
+			if response.Succeeded {
+				atomic.StoreInt64(known, response.Header.Revision)
+				break
+			}
+			atomic.StoreInt64(known, response.Responses[0].GetResponseRange().Kvs[0].ModRevision)
+		}
+		atomic.AddInt64(&expectedRevision, 1)
+		pendingEvents[worker].Wait()
 		return true
 	})
 }

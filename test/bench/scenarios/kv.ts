@@ -5,7 +5,7 @@ import { checkInstalled } from "../../support/programs.ts";
 import { FRESH_SETTINGS, measureFreshPuts } from "../kv/fresh.ts";
 import { HTTP_JOBS, measureHttp } from "../kv/http.ts";
 import { IDLE_STORE_SETTINGS, measureIdleStore } from "../kv/idle-store.ts";
-import { measureReads, READ_STAGES } from "../kv/reads.ts";
+import { measureJobs, READ_STAGES, UPDATE_STAGES } from "../kv/jobs.ts";
 import { KEYS, measureKvSize } from "../kv/size.ts";
 import { measureSlowLink, SLOW_LINK_SETTINGS } from "../kv/slow-link.ts";
 import { KV_SOAK_SETTINGS, runKvSoak } from "../kv/soak.ts";
@@ -30,7 +30,15 @@ export const kvScenarios: readonly Scenario[] = [
     isDefault: false,
     skipReason: () => noEtcdReason() ?? noGoClientReason(),
     settings: { stages: READ_STAGES },
-    run: measureReads,
+    run: (context, round) => measureJobs(context, READ_STAGES, round),
+  },
+  {
+    name: "kv-update",
+    description: "Kubernetes' update of 2 kB, 64 in flight with one watch, beside a real etcd",
+    isDefault: false,
+    skipReason: () => noEtcdReason() ?? noGoClientReason(),
+    settings: { stages: UPDATE_STAGES },
+    run: (context, round) => measureJobs(context, UPDATE_STAGES, round),
   },
   {
     name: "kv-http",

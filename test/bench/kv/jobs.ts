@@ -1,6 +1,7 @@
 /**
- * Measures the store's large reads and its watches beside a real etcd. Both clusters run at the
- * same time and take turns, so that a change in the machine's speed affects both.
+ * Measures the store's large reads, its watches and Kubernetes' update beside a real etcd. Both
+ * clusters run at the same time and take turns, so that a change in the machine's speed affects
+ * both.
  */
 import type { Address } from "../../../src/base/hosts.ts";
 import { realEtcdVersion } from "../../support/etcd/real-etcd.ts";
@@ -76,15 +77,27 @@ export const READ_STAGES: readonly Stage[] = [
   },
 ];
 
+/** Kubernetes' update of an object. Its keys have 50 bytes. */
+export const UPDATE_STAGES: readonly Stage[] = [
+  {
+    setup: { ...DEFAULT_SETUP, prefix: "/registry/pods/production/checkout-service-", size: 2_000 },
+    jobs: [{ name: "update", call: "update", outstanding: 64, figure: "rate" }],
+  },
+];
+
 /** Runs every job on both clusters. Returns the ratios first, and then the figures of each side. */
-export async function measureReads(context: ScenarioContext, round: number): Promise<RunResult> {
+export async function measureJobs(
+  context: ScenarioContext,
+  stages: readonly Stage[],
+  round: number,
+): Promise<RunResult> {
   context.reportProgress(`comparing with etcd ${realEtcdVersion()}`);
   await buildGoDriver();
   const sides = await startSides(context);
   const ratios: Measurement[] = [];
   const details: Measurement[] = [];
   let verified = 0;
-  for (const { setup, jobs } of READ_STAGES) {
+  for (const { setup, jobs } of stages) {
     const filled: FilledSide[] = [];
     for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
       const options = { ...setup, client: "go", endpoints: [toEndpoint(side.address)] } as const;
