@@ -45,17 +45,19 @@ export class StaleReads {
     const hasHeadStart = startedMs >= this.#outageUntilMs;
     const fallback = Promise.withResolvers<RangeReply>();
     let isFallingBack = false;
-    const delayMs = hasHeadStart ? Math.min(HEAD_START_MS, (deadlineMs - startedMs) / 2) : 0;
-    const cancelFallback = clock.after(delayMs, () => {
+    const fallBack = (): void => {
       isFallingBack = true;
       fallback.resolve(this.#readStale(query, ownLimits, hasHeadStart));
-    });
+    };
+    const headStartMs = Math.min(HEAD_START_MS, (deadlineMs - startedMs) / 2);
+    const cancelFallback = hasHeadStart ? clock.after(headStartMs, fallBack) : null;
+    if (!hasHeadStart) fallBack();
     try {
       return await Promise.race([this.#readCurrent(query, ownLimits), fallback.promise]);
     } finally {
-      cancelFallback();
+      cancelFallback?.();
       removeAbortHandler();
-      // End the slower read, if there is one. An abort takes longer than a whole read.
+      // Abort only if two reads run, because an abort costs more CPU time than a read.
       if (isFallingBack) ended.abort();
     }
   }
