@@ -4,7 +4,7 @@ import { isClusterReplaced } from "../client/errors.ts";
 import { fieldJson } from "../client/json.ts";
 import { decodeValue, toKeyRange } from "../client/kv/conversions.ts";
 import { conditionFailedError } from "../client/kv/errors.ts";
-import type { KvClient } from "../client/kv/types.ts";
+import type { KvClient, KvPutResult } from "../client/kv/types.ts";
 import { toKeyString } from "../formats/kv/keys.ts";
 import { parseTtlSeconds } from "../formats/kv/ttl.ts";
 import { checkKeys } from "./access.ts";
@@ -113,11 +113,14 @@ async function handlePut(
   let writer = renew === true ? renewalKv : kv;
   if (value.length > SMALL_BODY_BYTES) writer = largeKv;
   if (lock !== undefined) writer = fencedKv;
-  const { revision, lease = null } = await (renew === true
-    ? renewals.run(`${ttl} ${key.length} ${toKeyString(key)}${toKeyString(value)}`, () =>
-        writer.renewOrPut(key, value, ttlMs!),
-      )
-    : writer.put(key, value, { ...condition, ttlMs, lock }));
+  const write = (): Promise<KvPutResult> =>
+    renew === true
+      ? writer.renewOrPut(key, value, ttlMs!)
+      : writer.put(key, value, { ...condition, ttlMs, lock });
+  // Comparing large values would cost more than their sharing saves.
+  const { revision, lease = null } = await (renew === true && value.length <= SMALL_BODY_BYTES
+    ? renewals.run(`${ttl} ${key.length} ${toKeyString(key)}${toKeyString(value)}`, write)
+    : write());
   const headers = { etag: formatEntityTag(revision) };
   return jsonResponse({ ...fieldJson("key", key), revision, lease }, headers);
 }

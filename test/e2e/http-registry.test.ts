@@ -41,6 +41,9 @@ describe("PUT with renew=1", () => {
   });
 
   it("lets only equal requests share a renewal", async () => {
+    const { api: own, gateway } = await startGateway(fixture, "--http-kv");
+    // The gateway then finds all requests in the same iteration of its event loop.
+    await gateway.pause();
     const requests = [
       ["ab", "c", "1h"],
       ["a", "bc", "1h"],
@@ -48,8 +51,10 @@ describe("PUT with renew=1", () => {
       ["a", "d", "2h"],
     ].map(([key, value, ttl]) => {
       const head = `PUT /kv/shared/${key}?ttl=${ttl}&renew=1 HTTP/1.0\r\nHost: localhost`;
-      return api.exchange(`${head}\r\nContent-Length: ${value!.length}\r\n\r\n${value}`);
+      return own.exchange(`${head}\r\nContent-Length: ${value!.length}\r\n\r\n${value}`);
     });
+    await kv.get("started");
+    gateway.resume();
     const leases = (await Promise.all(requests)).map((text) => /"lease":"\d+"/.exec(text)![0]);
     expect(new Set(leases).size).toBe(requests.length);
   });
