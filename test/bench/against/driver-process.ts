@@ -34,8 +34,8 @@ export type LongCall = "list" | "pages" | "resume" | "snapshot";
 export interface DriverRequest extends Omit<Load, "call"> {
   /**
    * The step. "prepare" precedes each load of puts or gets, and "verify" follows it, so that
-   * neither is measured. "fill" creates the keys and the watchers, and only driver.go supports it
-   * and "update".
+   * neither is measured. Only driver.go supports "update", and "fill", which creates the keys and
+   * the watchers.
    */
   readonly call: Load["call"] | LongCall | "update" | "prepare" | "verify" | "fill";
   /** The time after which a load starts no further operation. */

@@ -51,6 +51,8 @@ interface Side {
 type FilledSide = Side & { readonly driver: DriverProcess };
 
 const KEYS = Number(process.env["RAFT_BENCH_KEYS"] ?? 100_000);
+/** etcd does not compact by default, so a long run of updates would exceed its default quota. */
+const ETCD_ARGS = ["--quota-backend-bytes", String(2 ** 33)];
 const LIST_TIMEOUT_MS = 120_000;
 
 /** The stages in their order. The snapshot comes first, because it includes all earlier writes. */
@@ -120,7 +122,11 @@ export async function measureJobs(
 
 async function startSides(context: ScenarioContext): Promise<readonly Side[]> {
   const { cluster, servers } = await startStore(context);
-  const { addresses, leader, pids } = await startEtcdMembers(context, DEFAULT_SETUP.nodes);
+  const { addresses, leader, pids } = await startEtcdMembers(
+    context,
+    DEFAULT_SETUP.nodes,
+    ETCD_ARGS,
+  );
   const address = servers[(await cluster.leader()).id - 1]!;
   return [
     {
