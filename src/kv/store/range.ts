@@ -10,7 +10,7 @@ import {
   SORT_TARGET,
 } from "../../formats/kv/messages.ts";
 import type { KeySpace } from "./key-space.ts";
-import { compareLongBytes } from "../../formats/bytes.ts";
+import { compareBytesNatively } from "../../formats/bytes.ts";
 import {
   COMPARED_BYTES_PER_KEY,
   MAX_REQUEST_BYTES,
@@ -37,7 +37,7 @@ const COMPARATORS: Readonly<Record<number, (a: KeyValue, b: KeyValue) => number>
   [SORT_TARGET.version]: (a, b) => a.version - b.version,
   [SORT_TARGET.create]: (a, b) => a.createRevision - b.createRevision,
   [SORT_TARGET.mod]: (a, b) => a.modRevision - b.modRevision,
-  [SORT_TARGET.value]: (a, b) => compareLongBytes(a.value, b.value),
+  [SORT_TARGET.value]: (a, b) => compareBytesNatively(a.value, b.value),
 };
 
 /**

@@ -3,7 +3,7 @@
  * store. All conditions, including nested ones, see the store as it was before the transaction.
  */
 
-import { compareLongBytes } from "../../formats/bytes.ts";
+import { compareBytesNatively } from "../../formats/bytes.ts";
 import type { EtcdErrorName } from "../../formats/kv/errors.ts";
 import {
   type Compare,
@@ -157,7 +157,7 @@ function compareTarget(compare: Compare, kv: KeyValue): number {
     case COMPARE_TARGET.mod:
       return kv.modRevision - compare.modRevision;
     case COMPARE_TARGET.value:
-      return compareLongBytes(kv.value, compare.value);
+      return compareBytesNatively(kv.value, compare.value);
     case COMPARE_TARGET.lease:
       return Number(kv.lease - compare.lease);
     default:
