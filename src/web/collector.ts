@@ -332,7 +332,8 @@ export class Collector {
       }
       const locks = await this.#client.locks().catch(ignoreRaftError);
       const rows = locks?.slice(0, MAX_LOCK_ROWS);
-      this.#locks = rows?.map(({ name, holder, token }) => ({ name, holder, token })) ?? null;
+      this.#locks =
+        rows?.map(({ name, holder, token, waiting }) => ({ name, holder, token, waiting })) ?? null;
       // If the leader was lost during the call, read the locks as soon as there is a new one.
       if (!this.#hasLeader) continue;
       const pauseMs = LOCKS_INTERVAL_MS + (locks?.length ?? 0) * PAUSE_PER_LOCK_MS;

@@ -6,6 +6,7 @@
 
 import { isRaftError, SAFE_TO_RETRY } from "../client/errors.ts";
 import type { KvClient, KvRawEntry } from "../client/kv/types.ts";
+import { lockPrefix, LOCKS_PREFIX } from "../client/lock/keys.ts";
 import type { ActionFormatter } from "./actions.ts";
 import {
   type Base64,
@@ -20,6 +21,7 @@ import {
   PAGE_ROWS,
   PREVIEW_BYTES,
   type VersionList,
+  whyReserved,
 } from "./portable/keys-api.ts";
 
 /** The size of the keys and values after which a request starts no further read. */
@@ -30,6 +32,8 @@ const MAX_INLINE_KEYS = 20;
 const MAX_PAGE_FOLDERS = 16;
 /** The most versions in a response. Each takes one read. */
 const MAX_VERSIONS = 10;
+/** The most keys of a lock that are read to find its holder. */
+const MAX_LOCK_KEYS = 1_000;
 const SLASH = 0x2f;
 
 type RequestOf<Type> = Extract<KeysRequest, { type: Type }>;
@@ -56,6 +60,9 @@ export async function serveKeys(
   kv: KvClient,
   formatError: ActionFormatter["formatError"],
 ): Promise<KeysResponse> {
+  const isPut = request.type === "write" && request.value !== null;
+  const refusal = isPut ? whyReserved(request.key) : null;
+  if (refusal !== null) return { outcome: "failed", message: refusal };
   try {
     return { outcome: "done", result: await dispatch(request, kv) };
   } catch (error) {
@@ -92,10 +99,11 @@ async function list(request: RequestOf<"list">, kv: KvClient): Promise<KeyList> 
     request.selected === "" ? null : lookUp(decode(request.selected), kv),
   ]);
   const { items, remaining, next } = await scan(prefix, decode(request.from), revision, kv);
+  const roleOf = createLockRoleReader(revision, kv);
   // The client sends the concurrent queries for the leases as one request.
   const [rows, selected] = await Promise.all([
-    Promise.all(items.map(async (item) => ("count" in item ? item : toRow(item, kv)))),
-    found === null ? null : toRow(found, kv),
+    Promise.all(items.map(async (item) => ("count" in item ? item : toRow(item, roleOf, kv)))),
+    found === null ? null : toRow(found, roleOf, kv),
   ]);
   return { revision, total, offset: total - remaining, rows, next, selected };
 }
@@ -196,16 +204,35 @@ async function lookUp(key: Buffer, kv: KvClient) {
   return entries.find(({ keyBytes }) => key.equals(keyBytes)) ?? null;
 }
 
-async function toRow({ keyBytes, revision, lease: id }: KvRawEntry, kv: KvClient): Promise<KeyRow> {
+type LockRoleReader = (entry: KvRawEntry) => Promise<KeyRow["lockRole"]>;
+
+/** Returns a function that finds the role of a key at `revision`. It reads each lock only once. */
+function createLockRoleReader(revision: number, kv: KvClient): LockRoleReader {
+  const queues = new Map<string, ReturnType<KvClient["listPage"]>>();
+  return async ({ keyBytes, createRevision }) => {
+    const key = Buffer.from(keyBytes).toString();
+    if (!key.startsWith(LOCKS_PREFIX) || !key.includes("/", LOCKS_PREFIX.length)) return null;
+    const prefix = lockPrefix(key.split("/")[1]!);
+    if (!queues.has(prefix))
+      queues.set(prefix, kv.listPage(prefix, { revision, limit: MAX_LOCK_KEYS, keysOnly: true }));
+    const { entries, count } = await queues.get(prefix)!;
+    if (entries.some((other) => other.createRevision < createRevision)) return "waiting";
+    return entries.length === count ? "holder" : null;
+  };
+}
+
+async function toRow(entry: KvRawEntry, roleOf: LockRoleReader, kv: KvClient): Promise<KeyRow> {
+  const { keyBytes, revision, lease: id } = entry;
   // The lease may have expired since the key was read.
   const lease = id === null ? null : { id, remainingMs: (await kv.getLease(id))?.remainingMs ?? 0 };
-  return { key: encode(keyBytes), revision, lease };
+  return { key: encode(keyBytes), revision, lease, lockRole: await roleOf(entry) };
 }
 
 function toVersion(entry: KvRawEntry, maxBytes: number): KeyVersion {
   const { valueBytes, revision, createRevision, version } = entry;
   const value = encode(valueBytes.subarray(0, maxBytes));
-  return { value, sizeBytes: valueBytes.length, revision, createRevision, version };
+  const hasLease = entry.lease !== null;
+  return { value, sizeBytes: valueBytes.length, revision, createRevision, version, hasLease };
 }
 
 function sizeOf(entries: readonly KvRawEntry[]): number {

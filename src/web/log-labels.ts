@@ -8,9 +8,15 @@ import type { LogIndex, MonotonicMs } from "../base/types.ts";
 import type { RaftClient } from "../client/client.ts";
 import { ignoreRaftError, isRaftError } from "../client/errors.ts";
 import { labelOfEntry } from "../formats/command-text/label.ts";
-import type { EntryLabel, NodeState, TraceReport } from "../formats/trace/events.ts";
+import {
+  type EntryLabel,
+  MAX_CHARACTER_BYTES,
+  mayBeCut,
+  type NodeState,
+  type TraceReport,
+} from "../formats/trace/events.ts";
 import { termAt } from "../teaching/trace/node-state.ts";
-import { NO_ENTRY_KIND } from "./portable/api.ts";
+import { MAX_ENTRY_LENGTH, NO_ENTRY_KIND, type ReadLabel } from "./portable/api.ts";
 
 /** The number of indexes that get a label, counted back from the commit index. */
 export const WINDOW_ENTRIES = 128;
@@ -34,6 +40,8 @@ export interface LogReport extends Pick<TraceReport, "node" | "tail"> {
 interface LabelPage {
   readonly labels: readonly EntryLabel[];
   readonly sizeBytes: number;
+  /** The payload of the first entry, if there is one. It is valid until the next page. */
+  readonly firstPayload: Uint8Array | undefined;
 }
 
 /** Collects the labels of committed entries. Those never change, so each is needed only once. */
@@ -99,14 +107,17 @@ export class LogLabels {
    *
    * @throws {RaftError} If the node does not respond.
    */
-  async readRange(report: LogReport, from: LogIndex, to: LogIndex): Promise<EntryLabel[]> {
-    const labels: EntryLabel[] = [];
+  async readRange(report: LogReport, from: LogIndex, to: LogIndex): Promise<ReadLabel[]> {
+    const labels: ReadLabel[] = [];
     let readBytes = 0;
     for await (const page of this.#readPages(
       report,
       from,
       Math.min(to, report.state.commitIndex),
     )) {
+      const [first] = page.labels;
+      if (from === to && first !== undefined && mayBeCut(first))
+        return [{ ...first, fullText: decodeUnlessLarge(page.firstPayload!) }];
       labels.push(...page.labels);
       readBytes += page.sizeBytes;
       if (readBytes >= READ_BUDGET_BYTES) break;
@@ -178,7 +189,7 @@ export class LogLabels {
               : labelOfEntry(next, entry.term, entry.kind, entry.bytes),
           );
         }
-        yield { labels, sizeBytes };
+        yield { labels, sizeBytes, firstPayload: entries.get(from)?.bytes };
       }
     } catch (error) {
       if (!isRaftError(error, "TRIMMED") || error.details.firstIndex <= from) throw error;
@@ -186,4 +197,9 @@ export class LogLabels {
       yield* this.#readPages(report, this.#firstIndex, to);
     }
   }
+}
+
+function decodeUnlessLarge(payload: Uint8Array): string | null {
+  const isLarge = payload.length > MAX_ENTRY_LENGTH * MAX_CHARACTER_BYTES;
+  return isLarge ? null : new TextDecoder().decode(payload);
 }

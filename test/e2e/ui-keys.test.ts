@@ -10,7 +10,7 @@ import {
   measureOverflow,
   VIEWPORTS,
 } from "../support/browser/browser-fixture.ts";
-import { pressKeyOf, region, waitForRegion } from "../support/browser/live-page.ts";
+import { pressKeyOf, pressShortcut, region, waitForRegion } from "../support/browser/live-page.ts";
 import {
   createFixture,
   type ProcessFixture,
@@ -78,7 +78,7 @@ describe.skipIf(lacksBrowser("the Keys view"))("the Keys view", () => {
     // The draft survives a visit to the live view, and a reload that the user cancels there.
     for (const key of ["Escape", "v"]) await keyboard.press(key);
     await Promise.all([page.waitForEvent("dialog"), page.evaluate("location.reload()")]);
-    for (const key of ["k", "Escape"]) await keyboard.press(key);
+    for (const key of ["k", "Escape"]) await pressShortcut(page, key);
     await pressKeyOf(page, "Save");
     await waitForKey(page, "Saved at revision 3.");
     expect(await get()).toBe("blue-green");

@@ -80,13 +80,13 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     fixture.up(1, "--size", "1", "--etcd", String(port));
     const { page } = await openPage(fixture);
     await waitForVerdict(page, "Degraded");
-    await waitForRegion(page, "Services", /store 0% full 0 keys.*store down node 1/);
+    await waitForRegion(page, "Node processes", /store 0% full 0 keys.*store down node 1/);
     await waitForRegion(page, "Problems and remedies", "The store service of node 1 is down");
     await expectPresentable(page);
     await expectPresentableOnPhone(page);
     release();
     await waitForVerdict(page, "Healthy");
-    await waitForRegion(page, "Services", "store serving node 1");
+    await waitForRegion(page, "Node processes", "store serving node 1");
   });
 
   it("shows the nodes, logs and panels of a cluster, and appends an entry", async () => {
@@ -308,8 +308,8 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await waitForVerdict(page, "Healthy");
     expect(await fixture.mustRun(["kv", "get", "color"])).toContain("blue");
     await page.keyboard.press("Escape");
-    await waitForRegion(page, "Services", /store serving nodes 1, 2/);
-    await waitForRegion(page, "Services", "ui serving node 3");
+    await waitForRegion(page, "Node processes", /store serving nodes 1, 2/);
+    await waitForRegion(page, "Node processes", "ui serving node 3");
     await page.close();
     expect(await demo.stop("SIGINT")).toBe(130);
   });
@@ -527,7 +527,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
     await expectPresentableOnPhone(page);
     expect(await page.locator("img").count()).toBe(0);
     await page.locator("td", { hasText: "u202eab" }).click();
-    await waitForRegion(page, "Inspector", String.raw`begins with\u202eab\x1b[2J\nWWW`);
+    await waitForRegion(page, "Inspector", String.raw`command\u202eab\x1b[2J\nWWW`);
     expect(await page.locator("img").count()).toBe(0);
     expect(await page.locator("#app").innerHTML()).not.toContain("\u202E");
     await expectPresentable(page);

@@ -142,7 +142,7 @@ describe.skipIf(lacksBrowser("the pictures"))("the pictures of a cluster", () =>
     await fixture.mustRun(["send", "hello"]);
     await fixture.mustRun(["kv", "put", "owner", "ana", "--ttl", "5m"]);
     await waitForRegion(page, "Logs", /hello.*put owner/);
-    await waitForRegion(page, "Services", /1 key.*store serving/);
+    await waitForRegion(page, "Node processes", /1 key.*store serving/);
     await expectLegible();
 
     await fixture.mustRun(["lock", "job", "--", "true"]);

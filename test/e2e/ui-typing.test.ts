@@ -371,8 +371,9 @@ describe.skipIf(lacksBrowser("typing in the web UI"))("typing", () => {
       await page.getByRole("button", { name: "Dismiss" }).click();
       await region(page, PROBLEMS).waitFor({ state: "detached" });
       await field.press("Enter");
+      await page.keyboard.type("next\n");
       await waitForRegion(page, "Actions", "Done");
-      expect(await readLog(fixture)).toEqual(["once"]);
+      expect(await readLog(fixture)).toEqual(["once", "next"]);
     });
 
     it("does not advise raft ui after Ctrl-C has stopped a local cluster", async () => {

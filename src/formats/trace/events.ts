@@ -21,6 +21,15 @@ export const MAX_LABELS = 32;
 /** The number of bytes at the beginning of a log entry from which a trace builds its preview. */
 export const MAX_LABEL_BYTES = 64;
 
+/** The most bytes of one character in UTF-8. A label never ends within a character. */
+export const MAX_CHARACTER_BYTES = 4;
+
+/** Reports whether a label may lack the end of a client's entry. A node does not mark the cut. */
+export function mayBeCut({ kind, text }: EntryLabel): boolean {
+  const freeBytes = MAX_LABEL_BYTES - new TextEncoder().encode(text).length;
+  return kind === "entry" && freeBytes < MAX_CHARACTER_BYTES;
+}
+
 /**
  * The maximum number of term runs (consecutive entries with the same term) that a trace lists to
  * describe a node's log.

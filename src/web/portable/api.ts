@@ -121,10 +121,25 @@ export interface EntriesRequest {
 }
 
 /**
+ * The length limit of an entry that the page appends, in characters. The server accepts any such
+ * text.
+ */
+export const MAX_ENTRY_LENGTH = 10_000;
+
+/** The label of an entry that the server has read from the log. */
+export interface ReadLabel extends EntryLabel {
+  /**
+   * The whole text of a client's entry, if the request names only that entry and `text` may be cut.
+   * Null if the entry is larger than any that the page can append.
+   */
+  readonly fullText?: string | null;
+}
+
+/**
  * The labels of the requested range, without any trimmed ones. They end early if the entries are
  * large. An `ActionResult` says why the log could not be read.
  */
-export type EntriesResponse = { readonly labels: readonly EntryLabel[] } | ActionResult;
+export type EntriesResponse = { readonly labels: readonly ReadLabel[] } | ActionResult;
 
 /** One node in the live view. */
 export interface LiveNode {
@@ -175,6 +190,8 @@ export interface LockRow {
   readonly holder: string;
   /** The fencing token of the holder. */
   readonly token: number;
+  /** The number of clients that wait for the lock. */
+  readonly waiting: number;
 }
 
 /** One service of one node, as in the second table of `raft status`. */

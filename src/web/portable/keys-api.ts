@@ -18,6 +18,17 @@ export const MAX_VALUE_BYTES = 64 << 10;
 /** The number of bytes of a key or a value that fill one line of a list. */
 export const PREVIEW_BYTES = 120;
 
+/** The prefixes of the keys that running programs maintain, and the owners of those keys. */
+const RESERVED_PREFIXES = { "locks/": "locks", "snapshots/": "state machines" };
+
+/** Returns the reason why the page must not put `key`, or null if it may. */
+export function whyReserved(key: Base64): string | null {
+  for (const [prefix, owners] of Object.entries(RESERVED_PREFIXES))
+    if (atob(key).startsWith(prefix))
+      return `The keys below ${prefix} belong to ${owners}, so the page can only delete them.`;
+  return null;
+}
+
 /** The body of a request. */
 export type KeysRequest =
   /** Lists the keys with `prefix` from the key `from` on, and looks up `selected` unless empty. */
@@ -82,6 +93,10 @@ export interface KeyRow {
   readonly key: Base64;
   readonly revision: number;
   readonly lease: { readonly id: string; readonly remainingMs: number } | null;
+  /**
+   * The key's place in a lock's queue. Null for other keys, and if the queue is too long to read.
+   */
+  readonly lockRole: "holder" | "waiting" | null;
 }
 
 /** A prefix that ends with a slash, and has too many keys to list them among its neighbors. */
@@ -99,6 +114,7 @@ export interface KeyVersion {
   readonly revision: number;
   readonly createRevision: number;
   readonly version: number;
+  readonly hasLease: boolean;
 }
 
 /** Consecutive versions of a key, newest first. */

@@ -57,7 +57,13 @@ export async function pressKeyOf(page: Page, name: string): Promise<void> {
   const button = page.getByRole("button", { name, disabled: false });
   const key = (await button.getAttribute("aria-keyshortcuts"))!;
   if ((await button.getAttribute("data-destructive")) === "true") await holdKey(page, key);
-  else await page.keyboard.press(key);
+  else await pressShortcut(page, key);
+}
+
+/** Presses a shortcut. Another key comes first, so that two letters do not count as a word. */
+export async function pressShortcut(page: Page, key: string): Promise<void> {
+  await page.keyboard.press("Control");
+  await page.keyboard.press(key);
 }
 
 /**

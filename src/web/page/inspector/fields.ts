@@ -4,10 +4,11 @@ import { formatNumber } from "../../../base/text.ts";
 import type { LogIndex } from "../../../base/types.ts";
 import type { SentMessage } from "../../../teaching/playground/run.ts";
 import { isCut } from "../../../teaching/trace/cuts.ts";
-import { type EntryLabel, MAX_LABEL_BYTES } from "../../../formats/trace/events.ts";
+import { mayBeCut } from "../../../formats/trace/events.ts";
 import { formatMessage, MESSAGE_NAMES } from "../../../formats/trace/format.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { Arrow, NodeView, Replay, Scene } from "../../../teaching/trace/steps.ts";
+import type { ReadLabel } from "../../portable/api.ts";
 import { formatLabel, formatRole, TRIMMED_KIND } from "../cluster/describe.ts";
 import { absenceAt, overwrittenTermAt, statusAt } from "../cluster/log-window.ts";
 import type { Subject } from "../cluster/selection.ts";
@@ -37,9 +38,6 @@ export const FIELD_MEANINGS: Readonly<Record<string, string>> = {
   leaderCommit: "The leader's commitIndex",
   success: "True if the follower's log matched at prevLogIndex",
 };
-
-/** The most bytes of one character in UTF-8. A label never ends within a character. */
-const MAX_CHARACTER_BYTES = 4;
 
 const PHASES = { sent: "in flight", received: "just arrived", dropped: "lost" };
 
@@ -155,12 +153,11 @@ function isUnlisted({ state }: NodeView, index: LogIndex): boolean {
   return state === null || (index <= state.lastIndex && termAt(state, index) === undefined);
 }
 
-/** Returns the text of an entry. A node cuts a long client entry short without marking it. */
-function commandField(label: EntryLabel | undefined): Field {
+/** Returns the text of an entry, or as much of it as the page has. */
+function commandField(label: ReadLabel | undefined): Field {
   if (label === undefined) return ["command", "not known to this page; see raft log"];
-  const freeBytes = MAX_LABEL_BYTES - new TextEncoder().encode(label.text).length;
-  const mayBeCut = label.kind === "entry" && freeBytes < MAX_CHARACTER_BYTES;
-  return [mayBeCut ? "command begins with" : "command", formatLabel(label) || '""'];
+  if (label.fullText) return ["command", formatLabel({ ...label, text: label.fullText })];
+  return [mayBeCut(label) ? "command begins with" : "command", formatLabel(label) || '""'];
 }
 
 function formatNodeList(nodes: readonly NodeView[]): string {

@@ -3,7 +3,7 @@
 import type { ComponentChildren, RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { formatNumber } from "../../../base/text.ts";
-import type { NodeState } from "../../../formats/trace/events.ts";
+import { MAX_LABEL_BYTES, type NodeState } from "../../../formats/trace/events.ts";
 import type { Replay, Scene } from "../../../teaching/trace/steps.ts";
 import { formatColumnIndex } from "../cluster/logs.tsx";
 import type { Subject } from "../cluster/selection.ts";
@@ -53,7 +53,10 @@ export function Inspector(props: InspectorProps): VNode {
         {fields.map(([name, value]) => (
           <div key={name} title={FIELD_MEANINGS[name]}>
             <dt>{name}</dt>
-            <dd>{typeof value === "number" ? formatNumber(value) : value}</dd>
+            {/* A long text scrolls, so the keyboard must be able to reach it. */}
+            <dd tabIndex={String(value).length > MAX_LABEL_BYTES ? 0 : undefined}>
+              {typeof value === "number" ? formatNumber(value) : value}
+            </dd>
           </div>
         ))}
       </dl>

@@ -18,6 +18,14 @@ import {
 /** The limit on the values that the page shows and edits, for messages. */
 export const VALUE_LIMIT = `${MAX_VALUE_BYTES >> 10} KiB`;
 
+/** The attributes that keep a browser or a phone from changing a typed key or value. */
+export const VERBATIM_FIELD = {
+  autocomplete: "off",
+  autoCapitalize: "off",
+  autoCorrect: "off",
+  spellcheck: false,
+} as const;
+
 /** The number of bytes of a key that a heading shows. */
 const MAX_HEADING_BYTES = 1_000;
 
@@ -75,6 +83,8 @@ export function Tags({ line }: { line: FieldText }): VNode {
     <>
       {line.isEscaped && <span class="keys-tag">escaped</span>}
       {revealInvisible(line) !== null && <span class="keys-tag">invisible characters</span>}
+      {/^\s/.test(line.text) && <span class="keys-tag">leading space</span>}
+      {/\S\s+$/.test(line.text) && <span class="keys-tag">trailing space</span>}
     </>
   );
 }

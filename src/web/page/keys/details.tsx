@@ -3,7 +3,12 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
-import { type KeyVersion, MAX_VALUE_BYTES, type VersionList } from "../../portable/keys-api.ts";
+import {
+  type KeyVersion,
+  MAX_VALUE_BYTES,
+  type VersionList,
+  whyReserved,
+} from "../../portable/keys-api.ts";
 import { Dialog } from "../shell/controls.tsx";
 import { Button, KeyName, Preview, Value, VALUE_LIMIT } from "./controls.tsx";
 import { formatDraft } from "./draft-text.ts";
@@ -15,6 +20,14 @@ const MISSING = "The key no longer exists.";
 const COMPACTED = "The earlier versions have been compacted.";
 const TOO_LARGE = `The page edits values of up to ${VALUE_LIMIT}. Use “raft kv put” for this one.`;
 
+/** The effect of deleting a key that a running program maintains, by its role in a lock. */
+const DELETION_EFFECTS = {
+  holder:
+    "This key holds a lock. Deleting it stops the holder's job, and the next waiter starts at once.",
+  waiting: "Deleting this key removes a waiter from the queue of its lock.",
+  other: "A running program may depend on this key, and the page cannot restore it.",
+};
+
 /** Shows the selected key. `reading` is null until the key has been read. */
 export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | null }): VNode {
   // An earlier version that the user has chosen stays on the screen while the key changes.
@@ -24,10 +37,12 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
   const shown = chosen ?? reading?.history.versions[0];
   const isEarlier = shown !== undefined && shown !== current;
   const lease = keys.isStale ? null : reading?.list.selected?.lease;
-  const whyNoEdit = shown ? (shown.sizeBytes > MAX_VALUE_BYTES ? TOO_LARGE : null) : MISSING;
+  const isTooLarge = shown !== undefined && shown.sizeBytes > MAX_VALUE_BYTES;
+  const whyReadOnly = whyReserved(keys.viewport.selected) ?? (isTooLarge ? TOO_LARGE : null);
   const edit = () => {
     const precondition = preconditionOf(reading!);
-    keys.setDraft({ ...formatDraft(shown!.value, false), name: null, precondition });
+    const expectsLease = shown!.hasLease || reading!.history.versions[0]?.hasLease === true;
+    keys.setDraft({ ...formatDraft(shown!.value, false), name: null, precondition, expectsLease });
   };
   const currentLabel = keys.isStale ? "Last known value" : "Current value";
   return (
@@ -40,7 +55,7 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
           label={isEarlier ? "Restore" : "Edit"}
           hotkey="e"
           class="primary"
-          reason={whyUnwritable(keys) ?? whyNoEdit}
+          reason={whyUnwritable(keys) ?? whyReadOnly ?? (shown ? null : MISSING)}
           run={edit}
         />
         <Button
@@ -52,7 +67,7 @@ export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | n
       </div>
       {reading !== null && current === null && <p class="keys-warning">{MISSING}</p>}
       {shown === undefined && reading?.history.earlier === "compacted" && <p>{COMPACTED}</p>}
-      {whyNoEdit === TOO_LARGE && <p>{TOO_LARGE}</p>}
+      {whyReadOnly !== null && <p>{whyReadOnly}</p>}
       {lease && (
         <p>
           Expires in <span class="keys-lease">{formatCountdown(lease.remainingMs)}</span> unless
@@ -140,6 +155,8 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
   const { keys, seen, onClose } = props;
   const precondition = preconditionOf(seen);
   const reason = whyUnwritable(keys) ?? describeConflict(precondition, keys.reading!);
+  // A waiter can become the holder while the dialog is open.
+  const role = (keys.reading!.list.selected ?? seen.list.selected)?.lockRole ?? "other";
   const confirm = () => {
     if (reason !== null) return;
     onClose();
@@ -154,6 +171,9 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
       <p>
         Value: {seen.current!.sizeBytes === 0 ? "(empty)" : <Preview version={seen.current!} />}
       </p>
+      {whyReserved(seen.viewport.selected) !== null && (
+        <p class="keys-warning">{DELETION_EFFECTS[role]}</p>
+      )}
       <p role="status" class={reason === null ? "muted" : "keys-warning"}>
         {reason ?? `The key is deleted only if it is still at version ${seen.current!.version}.`}
       </p>

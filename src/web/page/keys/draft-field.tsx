@@ -3,6 +3,7 @@
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { showNotice } from "../shell/notice.tsx";
+import { VERBATIM_FIELD } from "./controls.tsx";
 import { isConvertedByDrop, preparePaste } from "./draft-text.ts";
 import type { ValueText } from "./text.ts";
 
@@ -40,7 +41,7 @@ export function DraftField({ draft, isReadOnly, onChange }: DraftFieldProps): VN
     <textarea
       aria-label="Your draft"
       placeholder="Value"
-      spellcheck={false}
+      {...VERBATIM_FIELD}
       readOnly={isReadOnly}
       value={draft.text}
       onPaste={handlePaste}

@@ -2,14 +2,16 @@
 
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { type Base64, MAX_VALUE_BYTES } from "../../portable/keys-api.ts";
-import { refuseLineBreaks, unlessDisabled } from "../shell/notice.tsx";
-import { Button, Checkbox, KeyName, Value, VALUE_LIMIT } from "./controls.tsx";
+import { type Base64, MAX_VALUE_BYTES, whyReserved } from "../../portable/keys-api.ts";
+import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
+import { Button, Checkbox, KeyName, Value, VALUE_LIMIT, VERBATIM_FIELD } from "./controls.tsx";
 import { DraftField } from "./draft-field.tsx";
 import { formatDraft, hasMark, hasUniformLineEnds, MARK_ADVICE, parseDraft } from "./draft-text.ts";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
 import { ESCAPE_ADVICE, formatCountdown, parseText, toggleKeyEscapes } from "./text.ts";
 import { type KeyDraft, type Keys, whyUnwritable } from "./use-keys.ts";
+
+const LEASE_LOST = "This key had a lease. Saved without one, it would never expire.";
 
 interface EditorProps {
   readonly keys: Keys;
@@ -26,12 +28,15 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
   const value = useMemo(() => parseDraft(draft), [draft]);
   const isPending = keys.status?.outcome === "pending";
   // While the write is pending, the change that the page sees may be that write itself.
-  const conflict = reading === null || isPending ? null : describeConflict(precondition, reading);
+  const conflict = reading === null || isPending ? null : findConflict(draft, reading);
   const problem = findDraftProblem(draft, keys.viewport.selected, value);
+  const isReserved = whyReserved(keys.viewport.selected) !== null;
   const reason = problem ?? whyUnwritable(keys) ?? conflict;
   // A null value would delete the key, but it always comes with a `problem`.
   const save = unlessDisabled(reason, () => void keys.write(value, precondition));
   const discard = () => {
+    if (keys.status?.outcome === "unknown")
+      showNotice("The draft is discarded, but your earlier write may still take effect.");
     keys.setDraft(null);
     if (name !== null) keys.select("");
   };
@@ -62,7 +67,7 @@ export function Editor({ keys, draft, reading }: EditorProps): VNode {
         onChange={(change) => keys.setDraft({ ...draft, ...change })}
       />
       <Notation keys={keys} draft={draft} problem={problem} />
-      {reading !== null && reading.viewport.selected !== "" && (
+      {reading !== null && reading.viewport.selected !== "" && !isReserved && (
         <Stored {...{ keys, draft, reading, conflict, value }} onContinue={focusDraft} />
       )}
     </div>
@@ -128,11 +133,18 @@ function whyNoToggle(draft: KeyDraft): string | null {
   return name === null ? "This name cannot be written without escapes." : null;
 }
 
+/** Returns the change that the user must accept before saving, or null if there is none. */
+function findConflict({ precondition, expectsLease }: KeyDraft, reading: Reading): string | null {
+  const conflict = describeConflict(precondition, reading);
+  if (!expectsLease || reading.current?.hasLease) return conflict;
+  return conflict === null ? LEASE_LOST : `${conflict} ${LEASE_LOST}`;
+}
+
 function findDraftProblem(draft: KeyDraft, key: Base64, value: Base64 | null): string | null {
   if (draft.name === "") return "Enter the name of the key.";
   if (key === "" || value === null) return draft.isEscaped ? ESCAPE_ADVICE : MARK_ADVICE;
   const isTooLarge = atob(value).length > MAX_VALUE_BYTES;
-  return isTooLarge ? `Use “raft kv put” for more than ${VALUE_LIMIT}.` : null;
+  return isTooLarge ? `Use “raft kv put” for more than ${VALUE_LIMIT}.` : whyReserved(key);
 }
 
 function Name({ keys, draft }: Omit<EditorProps, "reading">): VNode {
@@ -144,15 +156,15 @@ function Name({ keys, draft }: Omit<EditorProps, "reading">): VNode {
     );
   const rename = (name: string) => {
     // The user may have agreed to replace the value of the previous name, but not of this one.
-    keys.setDraft({ ...draft, name, precondition: { ...draft.precondition, revision: 0 } });
+    const precondition = { ...draft.precondition, revision: 0 };
+    keys.setDraft({ ...draft, name, precondition, expectsLease: false });
     keys.select(parseText({ ...draft, text: name }) ?? "");
   };
   return (
     <input
       aria-label="Name of the new key"
       placeholder="Name of the new key"
-      autocomplete="off"
-      spellcheck={false}
+      {...VERBATIM_FIELD}
       readOnly={keys.status?.outcome === "pending"}
       value={draft.name}
       onPaste={refuseLineBreaks}
@@ -177,7 +189,7 @@ function Stored({ keys, draft, reading, conflict, value, onContinue }: StoredPro
   let effect = "Saving replaces the value below, unless it changes first.";
   if (current === null) effect = "Saving creates the key, without a lease.";
   else if (lease)
-    effect = `Saving keeps the lease, with ${formatCountdown(lease.remainingMs)} left.`;
+    effect = `Saving keeps the lease, with ${formatCountdown(lease.remainingMs)} left. The program that renews it may write its own value again.`;
   return (
     <div class="keys-stored" data-conflict={conflict !== null}>
       {conflict === null ? (
@@ -195,7 +207,8 @@ function Stored({ keys, draft, reading, conflict, value, onContinue }: StoredPro
             isDestructive
             reason={whyUnwritable(keys)}
             run={() => {
-              keys.setDraft({ ...draft, precondition: preconditionOf(reading) });
+              const expectsLease = current?.hasLease === true;
+              keys.setDraft({ ...draft, precondition: preconditionOf(reading), expectsLease });
               onContinue();
             }}
           />

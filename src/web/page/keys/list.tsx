@@ -6,7 +6,7 @@ import { formatNumber } from "../../../base/text.ts";
 import { type KeyList, type KeyRow, PREVIEW_BYTES } from "../../portable/keys-api.ts";
 import { showNotice } from "../shell/notice.tsx";
 import { useShortcuts } from "../shell/shortcuts.ts";
-import { Button, Checkbox, Preview, Tags } from "./controls.tsx";
+import { Button, Checkbox, Preview, Tags, VERBATIM_FIELD } from "./controls.tsx";
 import { preconditionOf, type Reading } from "./reading.ts";
 import {
   ESCAPE_ADVICE,
@@ -53,7 +53,8 @@ export function KeyBrowser({ keys, children }: { keys: Keys; children: Component
   const parent = search.text.slice(0, search.text.slice(0, -1).lastIndexOf("/") + 1);
   const create = () => {
     const precondition = { ...preconditionOf(reading!), revision: 0 };
-    keys.setDraft({ ...search, name: search.text, text: "", usesCrlf: false, precondition });
+    const empty = { text: "", usesCrlf: false, expectsLease: false };
+    keys.setDraft({ ...search, ...empty, name: search.text, precondition });
     keys.select(prefix ?? "");
   };
 
@@ -71,8 +72,7 @@ export function KeyBrowser({ keys, children }: { keys: Keys; children: Component
           aria-label="Search by prefix"
           placeholder="Search by prefix"
           title="Search by prefix (/)"
-          autocomplete="off"
-          spellcheck={false}
+          {...VERBATIM_FIELD}
           value={search.text}
           onInput={(event) => keys.browse({ ...search, text: event.currentTarget.value })}
         />
@@ -142,6 +142,7 @@ function Rows({ keys, reading }: { keys: Keys; reading: Reading }): VNode {
               <span class="keys-name">
                 <code>{name.text}</code>
                 <Tags line={name} />
+                {isKey && row.lockRole && <span class="keys-tag">{row.lockRole}</span>}
               </span>{" "}
               {isKey ? (
                 <RowSummary row={row} reading={reading} />

@@ -37,6 +37,8 @@ export interface KeyDraft extends ValueText {
   /** The name of a new key, to which `isEscaped` applies too. Null for an existing key. */
   readonly name: string | null;
   readonly precondition: Precondition;
+  /** True if the key had a lease, and the user has not agreed to save it without one. */
+  readonly expectsLease: boolean;
 }
 
 /** The state of the Keys view. It outlives the view, so a visit to another view keeps a draft. */
@@ -94,7 +96,7 @@ export function useKeys(token: string | null, generation: number, isShown: boole
     },
     setDraft(next) {
       setDraft(next);
-      if (status?.outcome !== "unknown") setStatus(null);
+      if (next === null || status?.outcome !== "unknown") setStatus(null);
     },
     async write(value, { generation: meantFor, revision }) {
       setStatus({ outcome: "pending", message: value === null ? "Deleting…" : "Saving…" });

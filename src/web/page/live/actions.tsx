@@ -3,7 +3,12 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatNumber, printable } from "../../../base/text.ts";
-import type { Action, ActionResult, LiveUpdate } from "../../portable/api.ts";
+import {
+  type Action,
+  type ActionResult,
+  type LiveUpdate,
+  MAX_ENTRY_LENGTH,
+} from "../../portable/api.ts";
 import { KeyButton } from "../shell/controls.tsx";
 import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.tsx";
 import { useReveal } from "../shell/reveal.ts";
@@ -12,9 +17,6 @@ import { type NodeActionType, obstacleToAppend, obstacleToNodeAction } from "./a
 import { requestAction } from "./requests.ts";
 import { dismissalOf, formatEntries, formatOutcome } from "./results.tsx";
 import { type Appends, type TimedResult, useAppends } from "./use-appends.ts";
-
-/** The length limit of an entry, in characters. Any such text fits into the server's limit. */
-const MAX_ENTRY_LENGTH = 10_000;
 
 /**
  * The time for which the action bar shows the message of a result. A success then disappears. A

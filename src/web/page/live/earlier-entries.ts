@@ -3,7 +3,7 @@
 import type { LogIndex, Term } from "../../../base/types.ts";
 import { type EntryLabel, MAX_TERM_RUNS, type NodeState } from "../../../formats/trace/events.ts";
 import { UNLISTED_TERM } from "../../../teaching/trace/node-state.ts";
-import { type EntriesRequest, MAX_REQUESTED_ENTRIES } from "../../portable/api.ts";
+import { type EntriesRequest, MAX_REQUESTED_ENTRIES, type ReadLabel } from "../../portable/api.ts";
 import type { LogColumn } from "../cluster/log-window.ts";
 
 /**
@@ -22,10 +22,10 @@ export interface ShownEntries {
 
 /** The labels of committed entries that the page has read on demand. */
 export class EarlierEntries {
-  readonly #labels = new Map<LogIndex, EntryLabel>();
+  readonly #labels = new Map<LogIndex, ReadLabel>();
 
   /** Returns the label of an entry, or undefined if it has not been read or has another term. */
-  labelOf(index: LogIndex, term: Term): EntryLabel | undefined {
+  labelOf(index: LogIndex, term: Term): ReadLabel | undefined {
     const label = this.#labels.get(index);
     return label?.term === term ? label : undefined;
   }

@@ -1,7 +1,7 @@
 /** Connects the page of a running cluster to the server, and switches between its views. */
 
 import type { VNode } from "preact";
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { buildReplay } from "../../../teaching/trace/replay.ts";
 import { useTabState } from "../shell/tab-state.ts";
 import { useKeys } from "../keys/use-keys.ts";
@@ -31,21 +31,26 @@ export function LivePage(): VNode {
   const token = useToken();
   const state = useLiveUpdates(token);
   const actions = useActions(token, state.update?.generation ?? 0);
-  // The recording exists only while the replay is shown.
-  const [opened, setOpened] = useState<{ history: PageHistory; recording: GrowingRecording }>();
+  // The recording exists only while the replay is shown, and once the page has all events.
+  const [opened, setOpened] = useState<{ history: PageHistory; recording?: GrowingRecording }>();
   const { history, update, replacedAtMs, receivedAtMs } = state;
-  const recording = opened?.history === history ? opened.recording : undefined;
+  const showsReplay = opened?.history === history;
+  const recording = showsReplay ? opened.recording : undefined;
+  // The replay opens at the latest election, which may be among the events that have yet to arrive.
+  const isBehind = state.connection === "connected" && update!.hasMore;
+  useLayoutEffect(() => {
+    if (showsReplay && recording === undefined && !isBehind)
+      setOpened({ history, recording: new GrowingRecording(history) });
+  });
   const [wantsKeys, setWantsKeys] = useTabState("shows-keys", false);
   // Until the first update, the live view explains what is missing, such as the token.
   const showsKeys = wantsKeys && update !== null;
   const keys = useKeys(token, update?.generation ?? 0, showsKeys);
-  const view = showsKeys ? "keys" : recording === undefined ? "live" : "replay";
+  const view = showsKeys ? "keys" : showsReplay ? "replay" : "live";
   const showView = (next: View) => {
     setWantsKeys(next === "keys");
     if (next === view) return;
-    setOpened(
-      next === "replay" ? { history, recording: new GrowingRecording(history) } : undefined,
-    );
+    setOpened(next === "replay" ? { history } : undefined);
   };
 
   const title = update === null ? "Cluster" : `Cluster “${update.cluster}”`;
@@ -77,7 +82,7 @@ export function LivePage(): VNode {
     <App title={title} views={{ current: view, onChange: showView }} status={recording && status}>
       {showsKeys ? (
         <KeysView keys={keys} verdict={verdict} />
-      ) : recording === undefined ? (
+      ) : !showsReplay ? (
         // A new cluster ends a pause, and closes any dialog about the previous one.
         <LiveView
           key={update?.generation}
@@ -87,6 +92,8 @@ export function LivePage(): VNode {
           notices={status}
           onReplay={() => showView("replay")}
         />
+      ) : recording === undefined ? (
+        <p class="panel placeholder">Reading the remaining events…</p>
       ) : (
         <LiveReplay recording={recording} title={title} />
       )}

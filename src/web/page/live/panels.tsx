@@ -5,7 +5,7 @@ import { formatNodes } from "../../../base/lists.ts";
 import { printable } from "../../../base/text.ts";
 import type { LiveUpdate, LockRow } from "../../portable/api.ts";
 
-/** Lists the locks with their holders. */
+/** Lists the locks with their holders and the number of their waiters. */
 export function LocksPanel({ locks }: Pick<LiveUpdate, "locks">) {
   return (
     <Panel title="Locks">
@@ -39,7 +39,7 @@ export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" |
     rows.unshift([`store ${percent}% full`, count(store.keys, "key") + leases]);
   }
   return (
-    <Panel title="Services">
+    <Panel title="Node processes">
       <NameList rows={rows} />
     </Panel>
   );
@@ -78,6 +78,7 @@ function NameList({ rows }: { readonly rows: readonly (readonly [string, string]
   );
 }
 
-function describeLock({ holder, token }: LockRow): string {
-  return `token ${token}, ${holder}`;
+function describeLock({ holder, token, waiting }: LockRow): string {
+  // The count comes first, because a narrow panel cuts off the end.
+  return `${waiting > 0 ? `${waiting} waiting, ` : ""}token ${token}, ${holder}`;
 }

@@ -38,7 +38,7 @@ export interface Appends {
   readonly retry: () => void;
   /** Reports whether an entry is in flight or queued. It cannot be dismissed then. */
   readonly isQueued: (entry: SubmittedEntry) => boolean;
-  /** Forgets one unresolved entry. */
+  /** Forgets one unresolved entry, and its text if that has come back into the field. */
   readonly dismiss: (entry: SubmittedEntry) => void;
 }
 
@@ -135,6 +135,7 @@ export function useAppends(
       render({});
     },
     dismiss({ requestId }) {
+      if (outbox.returned?.requestId === requestId) setDraft("");
       outbox.unresolved = outbox.unresolved.filter((other) => other.requestId !== requestId);
       render({});
     },

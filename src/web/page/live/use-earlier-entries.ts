@@ -1,11 +1,12 @@
-/** Reads the entries that the user scrolls to or selects, if no update has had their labels. */
+/** Reads the entries that the user scrolls to or selects, if no update has had their text. */
 
 import { useMemo, useState } from "preact/hooks";
 import { printable } from "../../../base/text.ts";
-import type { LogIndex } from "../../../base/types.ts";
+import type { LogIndex, Term } from "../../../base/types.ts";
+import { mayBeCut } from "../../../formats/trace/events.ts";
 import { termAt } from "../../../teaching/trace/node-state.ts";
 import type { Replay } from "../../../teaching/trace/steps.ts";
-import type { EntriesRequest, EntriesResponse, LiveNode } from "../../portable/api.ts";
+import type { EntriesRequest, EntriesResponse, LiveNode, ReadLabel } from "../../portable/api.ts";
 import { showNotice } from "../shell/notice.tsx";
 import { withTrimmed } from "./cluster.ts";
 import { EarlierEntries, type ShownEntries } from "./earlier-entries.ts";
@@ -37,12 +38,25 @@ export function useEarlierEntries(state: LiveState, read: EntriesReader): Comple
   const { entries } = reader;
   const { nodes = [], firstIndex = 1 } = update ?? {};
 
+  const labelOf = (index: LogIndex, term: Term): ReadLabel | undefined =>
+    entries.labelOf(index, term) ?? history.labelOf(index, term);
+  const committedLogAt = (index: LogIndex) =>
+    nodes.find((node) => firstIndex <= index && index <= (node.state?.commitIndex ?? 0))?.state;
   const isMissing = (index: LogIndex) => {
-    const log = nodes.find((node) => index <= (node.state?.commitIndex ?? 0))?.state;
-    return !!log && index >= firstIndex && !history.labelOf(index, termAt(log, index) ?? 0);
+    const log = committedLogAt(index);
+    return !!log && !history.labelOf(index, termAt(log, index) ?? 0);
+  };
+  /** Returns the range of the selected entry if the page has only its beginning, or else null. */
+  const rangeOfCut = ({ selected }: ShownEntries): EntriesRequest | null => {
+    if (selected === null) return null;
+    const log = committedLogAt(selected);
+    const label =
+      log && labelOf(selected, termAt(entries.withEarlierTerms(log, firstIndex), selected) ?? 0);
+    const isCut = label && mayBeCut(label) && label.fullText === undefined;
+    return isCut ? { from: selected, to: selected } : null;
   };
   const readMissing = async (shown: ShownEntries) => {
-    const range = reader.isBusy ? null : entries.nextRange(shown, isMissing);
+    const range = reader.isBusy ? null : (rangeOfCut(shown) ?? entries.nextRange(shown, isMissing));
     if (range === null) return;
     reader.isBusy = true;
     const response = await read(range);
@@ -60,10 +74,7 @@ export function useEarlierEntries(state: LiveState, read: EntriesReader): Comple
       ...node,
       state: node.state && entries.withEarlierTerms(node.state, firstIndex),
     })),
-    labelOf: withTrimmed(
-      (index, term) => history.labelOf(index, term) ?? entries.labelOf(index, term),
-      firstIndex,
-    ),
+    labelOf: withTrimmed(labelOf, firstIndex),
     handleShown: (shown) => void readMissing(shown),
   };
 }

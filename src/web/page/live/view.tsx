@@ -95,7 +95,7 @@ export function LiveView(props: LiveViewProps): VNode {
           obstacle={obstacleToActions(latest.connection === "connected", false)}
           actions={actions}
           onAppend={() => setPaused(null)}
-          onReplay={history.hasElection ? onReplay : null}
+          onReplay={history.hasElection || update.hasMore ? onReplay : null}
         >
           {notices}
         </ActionBar>

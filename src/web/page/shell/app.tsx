@@ -32,16 +32,17 @@ export function App({ title, views, status, instructions, children }: AppProps):
   const [isHelpOpen, setHelpOpen] = useState(false);
   const [characterKeys, setCharacterKeys] = useStoredSetting("characterKeys");
   const allowsCharacters = characterKeys !== "off";
+  const isSimulation = views === undefined;
   const visibleTitle = formatEntryText(title, Infinity);
 
   useLayoutEffect(() => {
     document.title = `${visibleTitle} - raft`;
   }, [visibleTitle]);
   useLayoutEffect(() => {
-    const listener = (event: KeyboardEvent) => handleKeyDown(event, allowsCharacters);
+    const listener = (event: KeyboardEvent) => handleKeyDown(event, allowsCharacters, isSimulation);
     document.addEventListener("keydown", listener);
     return () => document.removeEventListener("keydown", listener);
-  }, [allowsCharacters]);
+  }, [allowsCharacters, isSimulation]);
   useLayoutEffect(ignoreStrayClicks, []);
   useLayoutEffect(watchTyping, []);
 

@@ -1,7 +1,13 @@
 /** Connects keys to actions. The help lists the shortcuts that are registered when it opens. */
 
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { explainIgnoredKey, handleTextCharacter, isTyping, runIfHeld } from "./typing.ts";
+import {
+  explainIgnoredKey,
+  handleShortcutKey,
+  handleTextCharacter,
+  isTyping,
+  runIfHeld,
+} from "./typing.ts";
 
 /** An action and its keys. */
 export interface Shortcut {
@@ -50,8 +56,13 @@ export function formatKey(key: string): string {
  *
  * @param allowsCharacters - False if the user has turned off the shortcuts that are a letter or a
  *   symbol (WCAG 2.1.4).
+ * @param allowsSequences - True if different letters in quick succession are shortcuts, not a word.
  */
-export function handleKeyDown(event: KeyboardEvent, allowsCharacters: boolean): void {
+export function handleKeyDown(
+  event: KeyboardEvent,
+  allowsCharacters: boolean,
+  allowsSequences: boolean,
+): void {
   // Some keyboards need AltGr for a symbol, and Windows reports that key as Ctrl and Alt.
   const hasModifier = event.ctrlKey || event.metaKey || event.altKey;
   if (event.defaultPrevented || (hasModifier && !event.getModifierState("AltGraph"))) return;
@@ -69,8 +80,11 @@ export function handleKeyDown(event: KeyboardEvent, allowsCharacters: boolean): 
     return;
   }
   event.preventDefault();
-  if (!shortcut.isDestructive)
-    return isCharacter && isTyping() ? explainIgnoredKey() : shortcut.run(key);
+  if (!shortcut.isDestructive) {
+    if (isCharacter && isTyping()) return explainIgnoredKey();
+    if (!allowsSequences) handleShortcutKey(key);
+    return shortcut.run(key);
+  }
   if (event.repeat) return;
   runIfHeld(event, shortcut.label, () => {
     // The page may have changed meanwhile.

@@ -1,6 +1,7 @@
 /**
  * Keeps text that the user types while no field has the focus from running shortcuts. A text begins
- * with a character that runs nothing, and ends with a pause, Escape, Tab or a click.
+ * with a character that runs nothing, or on the live page with two different letters. It ends with
+ * a pause, Escape, Tab or a click.
  *
  * No pause tells a shortcut from a letter of a slowly typed word. The key of a destructive action
  * must therefore be held down, which no typist does.
@@ -20,12 +21,20 @@ let lastTextMs = -Infinity;
 /** True if the user has typed a character since the focus has moved. */
 let hasTypedSinceFocus = false;
 
+/** The latest key, if it was a letter that ran a shortcut and may have begun a word. */
+let firstLetter: { readonly key: string; readonly timeMs: number } | null = null;
+
 /** The key of a destructive action that is down, as a `KeyboardEvent.code`, or null. */
 let held: { readonly code: string; readonly timer: number } | null = null;
 
 /** Notes that the user has typed a character that is no shortcut, outside of a field. */
 export function handleTextCharacter(): void {
   lastTextMs = performance.now();
+}
+
+/** Notes that a key has run a shortcut. If it is a letter, another letter makes it a text. */
+export function handleShortcutKey(key: string): void {
+  if (isLetter(key)) firstLetter = { key, timeMs: performance.now() };
 }
 
 /** Reports whether a key that goes down now continues a text. */
@@ -79,6 +88,12 @@ function handleKeyDown(event: KeyboardEvent): void {
     return event.stopPropagation();
   }
   release();
+  if (firstLetter !== null && key !== "Shift") {
+    const isSecondLetter = isLetter(key) && key.toLowerCase() !== firstLetter.key;
+    const isInField = target instanceof HTMLInputElement || target instanceof HTMLTextAreaElement;
+    if (isSecondLetter && !isInField) lastTextMs = firstLetter.timeMs;
+    firstLetter = null;
+  }
   if ((key === " " || key === "Enter") && target instanceof HTMLButtonElement) {
     if (hasTypedSinceFocus && target.dataset["destructive"] === "true") {
       event.preventDefault();
@@ -95,12 +110,17 @@ function handleKeyDown(event: KeyboardEvent): void {
   else if (isTyping() && (key.length === 1 || key === "Backspace")) handleTextCharacter();
 }
 
+function isLetter(key: string): boolean {
+  return /^\p{L}$/u.test(key);
+}
+
 function release(): void {
   clearTimeout(held?.timer);
   held = null;
 }
 
 function endText(): void {
+  firstLetter = null;
   lastTextMs = -Infinity;
   hasTypedSinceFocus = false;
 }

@@ -74,7 +74,7 @@ describe("the text of keys and values", () => {
   });
 
   it("does not mistake text for binary data if it is cut inside a character", () => {
-    const version = { sizeBytes: 201, revision: 2, createRevision: 2, version: 1 };
+    const version = { sizeBytes: 201, revision: 2, createRevision: 2, version: 1, hasLease: false };
     const value = base64(`a${"ü".repeat(100)}`);
     expect(formatPreview({ ...version, value }).text).toBe(`a${"ü".repeat(59)}…`);
     expect(formatKeyName(value, 4).text).toBe("aü…");
