@@ -109,7 +109,7 @@ const exclusive = [
   "test/e2e/{replica-snapshots,server-package}.test.ts",
   "test/e2e/{etcd-patroni,ui-challenges,ui-keys,ui-lessons,ui-live,ui-log-scroll}.test.ts",
   "test/e2e/ui-{playground,progress,replay,restart,rules,share,small-screens}.test.ts",
-  "test/e2e/ui-{typed-text,typing,worker,zoom}.test.ts",
+  "test/e2e/ui-{orientation,typed-text,typing,worker,zoom}.test.ts",
   // These run several nodes under a default cluster name. See test/README.md.
   "test/e2e/{bootstrap,consent,data-dir,other-data,package}.test.ts",
 ];

@@ -48,6 +48,8 @@ const SECURITY_HEADERS: Readonly<Record<string, string>> = {
 
 const TOKEN_REQUIRED =
   "The token is missing or wrong. Open the complete address that raft printed, including its token. The token changes with every start.";
+const SAVED_LINK_ADVICE =
+  "A link that you have saved still works. Open the new address, choose Share, and paste the link there.";
 
 /** The data and the actions of a running cluster. */
 export interface LiveSource {
@@ -183,8 +185,9 @@ function createRouter(
   });
   if ("embedded" in content) {
     const { embedded, lessons } = content;
+    const denial = "story" in embedded ? TOKEN_REQUIRED : `${TOKEN_REQUIRED}\n\n${SAVED_LINK_ADVICE}`;
     router.get("/", (c) => {
-      if (!isToken(c.req.query("token"))) return c.text(TOKEN_REQUIRED, 401);
+      if (!isToken(c.req.query("token"))) return c.text(denial, 401);
       const stored = lessons && { finishedLessons: lessons.list() };
       return c.html(renderPage({ ...embedded, ...stored }));
     });

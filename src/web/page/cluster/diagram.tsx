@@ -132,7 +132,7 @@ function Links(props: PartProps & { scene: Scene; isSelectable: boolean }): VNod
     return (
       <g key={`${node} ${peer}`} {...selectable(selection, { kind: "link", node, peer }, label)}>
         {selection && (
-          <path class="target" d={path}>
+          <path class="target" data-is-wide={nodes.length <= MAX_SPARSE_NODES} d={path}>
             <title>{label}</title>
           </path>
         )}

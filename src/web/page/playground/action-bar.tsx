@@ -49,6 +49,8 @@ interface ActionBarProps {
   readonly outcome: Outcome;
   readonly step: Step;
   readonly isBusy: boolean;
+  /** The user's actions that `outcome` may lack, because their simulation has not finished. */
+  readonly pendingActions: readonly UserAction[];
   readonly onAct: (action: UserAction) => void;
 }
 
@@ -75,10 +77,10 @@ export function ActionBar(props: ActionBarProps): VNode | null {
 }
 
 function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
-  const { node, outcome, step } = props;
+  const { node, step } = props;
   const { down } = step.scene.nodes.find(({ id }) => id === node)!;
   const [typed, setTyped] = useState<string | null>(null);
-  const entry = { type: "send", node, text: typed ?? suggestText(outcome, step) } as const;
+  const entry = { type: "send", node, text: typed ?? suggestText(props) } as const;
   const send = unlessDisabled(obstacleTo(entry, step.scene), () => {
     props.onAct(entry);
     setTyped(null);
@@ -94,21 +96,29 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
   const handleBeforeInput = ({ inputType }: InputEvent) => {
     if (typed === null && inputType.startsWith("insert")) field.current!.select();
   };
+  const focusInspector = () => field.current!.closest("section")!.focus();
   const handleKeyDown = (event: KeyboardEvent) => {
     if (event.isComposing || event.repeat) return;
     if (event.key === "Enter") sendTyped();
     // The shortcuts are off while the text field has the focus.
-    else if (event.key === "Escape") field.current!.closest("section")!.focus();
+    else if (event.key === "Escape") focusInspector();
+  };
+  const isIsolated = isCutOff(step.scene, node);
+  const isPartlyConnected = !isIsolated && step.scene.cuts.some((cut) => cut.includes(node));
+  // The second button disappears with its action, and must not take the focus with it.
+  const reconnect = (action: UserAction) => {
+    focusInspector();
+    props.onAct(action);
   };
   return (
     <>
       <ActionButton {...props} action={{ type: down === "crashed" ? "restart" : "crash", node }} />
       <ActionButton {...props} action={{ type: down === "paused" ? "resume" : "pause", node }} />
       <ActionButton {...props} action={{ type: "timeout", node }} />
-      <ActionButton
-        {...props}
-        action={{ type: isCutOff(step.scene, node) ? "reconnect" : "isolate", node }}
-      />
+      <ActionButton {...props} action={{ type: isIsolated ? "reconnect" : "isolate", node }} />
+      {isPartlyConnected && (
+        <ActionButton {...props} action={{ type: "reconnect", node }} onAct={reconnect} hasKey={false} />
+      )}
       <div class="client-actions">
         <label>
           Entry
@@ -163,20 +173,21 @@ function MessageActions(props: ActionBarProps & { subject: { kind: "message" } }
   );
 }
 
+interface ActionButtonProps extends ActionBarProps {
+  readonly action: UserAction;
+  /** False if the opposite action is offered too, and has the key that they share. */
+  readonly hasKey?: boolean;
+}
+
 /** Shows a button, and enables its key. A button that cannot work keeps the focus, and says why. */
-function ActionButton({
-  action,
-  step,
-  isBusy,
-  onAct,
-}: ActionBarProps & { action: UserAction }): VNode {
+function ActionButton({ action, step, isBusy, onAct, hasKey = true }: ActionButtonProps): VNode {
   const [verb, defaultKey, effect] = BUTTONS[action.type];
   const delay = DELAYS.find(({ delayMs }) => action.type === "delay" && action.delayMs === delayMs);
   const [label, key] = delay ? [`${verb} ${delay.text}`, delay.key] : [verb, defaultKey];
   const obstacle =
     isBusy && "message" in action ? "The simulator is still busy." : obstacleTo(action, step.scene);
   const run = unlessDisabled(obstacle, () => onAct(action));
-  useShortcuts([{ keys: [key], label, run }]);
+  useShortcuts(hasKey ? [{ keys: [key], label, run }] : []);
   // A double click is one action. The browser counts the quick clicks in `detail`.
   const handleClick = ({ detail }: MouseEvent) => {
     if (detail <= 1) run();
@@ -186,14 +197,14 @@ function ActionButton({
     <button
       type="button"
       data-action={action.type}
-      title={obstacle ?? `${effect} (${key.toUpperCase()})`}
-      aria-keyshortcuts={key}
+      title={obstacle ?? (hasKey ? `${effect} (${key.toUpperCase()})` : effect)}
+      aria-keyshortcuts={hasKey ? key : undefined}
       aria-disabled={obstacle !== null}
       onClick={handleClick}
     >
       <span>
         {label.slice(0, at)}
-        <u>{label[at]}</u>
+        {hasKey ? <u>{label[at]}</u> : label[at]}
         {label.slice(at + 1)}
       </span>
     </button>
@@ -204,12 +215,16 @@ function linkAction(scene: Scene, node: NodeId, peer: NodeId): UserAction {
   return { type: isCut(scene.cuts, node, peer) ? "heal" : "cut", node, peer };
 }
 
-/** Returns the text that follows those that the clients have sent up to `step`. */
-function suggestText({ recording, showsValue }: Outcome, step: Step): string {
+/** Returns the text that follows those that the clients have sent up to `step`, or will send. */
+function suggestText({ outcome, step, pendingActions }: ActionBarProps): string {
+  const { recording, showsValue } = outcome;
   const past = recording.events.slice(0, step.moment.events);
   const used = new Set(recording.labels.map(({ text }) => text));
   for (const event of past) {
     if (event.type === "request") used.add(event.text);
+  }
+  for (const action of pendingActions) {
+    if (action.type === "send") used.add(action.text);
   }
   if (showsValue)
     return `x = ${FIRST_VALUE + [...used].filter((text) => text.startsWith("x = ")).length}`;

@@ -110,6 +110,11 @@ export class RunHistory {
     return (this.#pending ?? this.#shown?.run)?.rulesOff ?? [];
   }
 
+  /** The actions of the run that is being simulated, and those that wait for it. */
+  get pendingActions(): readonly UserAction[] {
+    return [...(this.#pending?.run.actions ?? []), ...this.#queuedActions];
+  }
+
   /** Shows the run and the step in the address. After a reload, the step is the last one seen. */
   followAddress({ isReload = false } = {}): void {
     this.#ownsAddress = false;
@@ -139,9 +144,9 @@ export class RunHistory {
     if (this.#pending !== null) {
       // The ID of a message may mean another message in the next run.
       const canWait = this.#pending.origin === "change" && "node" in action;
-      if (canWait && this.#queuedActions.length < MAX_QUEUED_ACTIONS)
-        this.#queuedActions.push(action);
-      return;
+      if (!canWait || this.#queuedActions.length >= MAX_QUEUED_ACTIONS) return;
+      this.#queuedActions.push(action);
+      return this.#onChange({ shown: this.#shown, isBusy: true, problem: null });
     }
     const { run, outcome, replay, hasOwnActions } = this.#shown!;
     const step = replay.steps[this.#position]!;

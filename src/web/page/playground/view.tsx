@@ -20,6 +20,7 @@ import { type Shortcut, useShortcuts } from "../shell/shortcuts.ts";
 import { ActionBar } from "./action-bar.tsx";
 import { ChallengePanel } from "./challenge.tsx";
 import { comparisonOf, highlightOf, RescueBanner } from "./climax.tsx";
+import { EarlyEndBanner } from "./early-end.tsx";
 import { useFoldedPlayback } from "./folding.tsx";
 import { RulesOff } from "./rules.tsx";
 import type { RunHistory } from "./run-history.ts";
@@ -95,6 +96,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
         <div class="prompt">
           <Prompt {...props} {...{ playback, next, goToTurn, comparison }} />
         </div>
+        <EarlyEndBanner shown={shown} onUndo={() => runs.undo()} />
         <RescueBanner
           shown={shown}
           stepNumber={numberOf(rescueAt)}
@@ -105,7 +107,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
     ),
     actionsFor: (subject: Subject) =>
       goToTurn === null ? (
-        <ActionBar {...{ subject, outcome, step, isBusy }} onAct={(action) => runs.act(action)} />
+        <ActionBar {...{ subject, outcome, step, isBusy }} pendingActions={runs.pendingActions} onAct={(action) => runs.act(action)} />
       ) : (
         <div class="action-bar">
           <p>The challenge is still being prepared. You can act from step {numberOf(turnAt)} on.</p>
