@@ -26,6 +26,12 @@ const SHORT_WINDOWS = [
 const PHONE = { width: 360, height: 640 };
 const SMALL_SCREENS = [...SHORT_WINDOWS, PHONE];
 
+/** The sizes of a sweep. They include both sides of each size at which the layout changes. */
+const SWEEP = {
+  widths: [320, 375, 559, 560, 700, 847, 864, 960, 1366],
+  heights: [479, 485, 553, 577, 660],
+};
+
 /** The parts of a replay that must be visible together. */
 const ESSENTIALS = ".node-selection, .sentence, .transport button, .timeline";
 
@@ -83,6 +89,22 @@ describe.skipIf(lacksBrowser("small screens"))("the page on a small screen", () 
       await expectPresentable(page);
     },
   );
+
+  it.each([
+    ["figure-7", 0],
+    // In a single column, the goal of a challenge takes the place below the nodes.
+    ["bare-majority", 900],
+  ] as const)("shows the nodes and the sentence of %s in any window", async (name, minWidth) => {
+    const { page, user } = await open(name);
+    await page.keyboard.press("End");
+    await user.press(/^Node \d: leader/);
+    for (const width of SWEEP.widths.filter((width) => width >= minWidth)) {
+      for (const height of SWEEP.heights) {
+        await resize(page, { width, height });
+        await expectInView(page, ESSENTIALS);
+      }
+    }
+  });
 
   it("shows the inspector after a click, and the verdict of a challenge", async () => {
     const { page, user } = await open("bare-majority");
