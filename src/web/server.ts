@@ -185,7 +185,8 @@ function createRouter(
   });
   if ("embedded" in content) {
     const { embedded, lessons } = content;
-    const denial = "story" in embedded ? TOKEN_REQUIRED : `${TOKEN_REQUIRED}\n\n${SAVED_LINK_ADVICE}`;
+    const denial =
+      "story" in embedded ? TOKEN_REQUIRED : `${TOKEN_REQUIRED}\n\n${SAVED_LINK_ADVICE}`;
     router.get("/", (c) => {
       if (!isToken(c.req.query("token"))) return c.text(denial, 401);
       const stored = lessons && { finishedLessons: lessons.list() };

@@ -104,20 +104,23 @@ describe.skipIf(lacksBrowser("orientation in the playground"))("the playground",
     expect(await link.getAttribute("aria-current")).toBe("true");
   });
 
-  it.each(["sandbox-3", "three-servers"] as const)("sends another text for each quick press of S in %s", async (name) => {
-    const { page, user } = await open(name);
-    await page.keyboard.press("End");
-    await user.press(/^Node 1:/);
-    // Without a pause for the event loop, no reply from the worker can arrive between the keys.
-    await page.evaluate(`(async () => {
+  it.each(["sandbox-3", "three-servers"] as const)(
+    "sends another text for each quick press of S in %s",
+    async (name) => {
+      const { page, user } = await open(name);
+      await page.keyboard.press("End");
+      await user.press(/^Node 1:/);
+      // Without a pause for the event loop, no reply from the worker can arrive between the keys.
+      await page.evaluate(`(async () => {
       for (const key of "sss") {
         document.dispatchEvent(new KeyboardEvent("keydown", { key }));
         await Promise.resolve();
       }
     })()`);
-    await user.waitUntilReady();
-    await user.press("Send");
-    const texts = [...page.url().matchAll(/send\.1\.([^/&]+)/g)].map(([, text]) => text);
-    expect(new Set(texts).size, texts.join()).toBe(4);
-  });
+      await user.waitUntilReady();
+      await user.press("Send");
+      const texts = [...page.url().matchAll(/send\.1\.([^/&]+)/g)].map(([, text]) => text);
+      expect(new Set(texts).size, texts.join()).toBe(4);
+    },
+  );
 });

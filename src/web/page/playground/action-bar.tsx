@@ -117,7 +117,12 @@ function NodeActions(props: ActionBarProps & { node: NodeId }): VNode {
       <ActionButton {...props} action={{ type: "timeout", node }} />
       <ActionButton {...props} action={{ type: isIsolated ? "reconnect" : "isolate", node }} />
       {isPartlyConnected && (
-        <ActionButton {...props} action={{ type: "reconnect", node }} onAct={reconnect} hasKey={false} />
+        <ActionButton
+          {...props}
+          action={{ type: "reconnect", node }}
+          onAct={reconnect}
+          hasKey={false}
+        />
       )}
       <div class="client-actions">
         <label>

@@ -13,7 +13,12 @@ export function EarlyEndBanner(props: {
   readonly onUndo: () => void;
 }): VNode | null {
   const { run, replay } = props.shown;
-  const { scenario, seed, rulesOff, actions: [firstAction] } = run;
+  const {
+    scenario,
+    seed,
+    rulesOff,
+    actions: [firstAction],
+  } = run;
   const isLesson = typeof scenario === "string" && LESSONS[scenario].section === "Lessons";
   // Only the run without actions shows where the lesson ends, so the tab remembers that.
   const name = `end ${JSON.stringify([scenario, seed, rulesOff])}`;

@@ -70,16 +70,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
     if (isFinished && typeof run.scenario === "string") props.onFinish(run.scenario);
   }, [isFinished]);
 
-  // Only an action keeps the replay playing. After Undo or Start over, the user needs time to act.
-  useLayoutEffect(() => {
-    if (step.landmark !== "action") playback.pause();
-  }, [shown]);
-  // A final verdict or a rescue describes the picture of its own step, so the replay stops there.
-  const isDecided =
-    (verdict !== undefined && verdict.status !== "open") || step.landmark === "rescue";
-  useLayoutEffect(() => {
-    if (isDecided) playback.pause();
-  }, [isDecided]);
+  useAutomaticPauses(shown, playback, verdict);
 
   const drawn = step.scene.arrows.map((arrow) => sentMessageOf(outcome, step, arrow));
   const rescueAt = replay.steps.findIndex(({ landmark }) => landmark === "rescue");
@@ -107,7 +98,11 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
     ),
     actionsFor: (subject: Subject) =>
       goToTurn === null ? (
-        <ActionBar {...{ subject, outcome, step, isBusy }} pendingActions={runs.pendingActions} onAct={(action) => runs.act(action)} />
+        <ActionBar
+          {...{ subject, outcome, step, isBusy }}
+          pendingActions={runs.pendingActions}
+          onAct={(action) => runs.act(action)}
+        />
       ) : (
         <div class="action-bar">
           <p>The challenge is still being prepared. You can act from step {numberOf(turnAt)} on.</p>
@@ -135,6 +130,21 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
       )}
     </StepView>
   );
+}
+
+/** Pauses the replay at the steps at which the user needs time. */
+function useAutomaticPauses(shown: ShownRun, playback: Playback, verdict?: Verdict): void {
+  const step = shown.replay.steps[playback.position]!;
+  // Only an action keeps the replay playing. After Undo or Start over, the user needs time to act.
+  useLayoutEffect(() => {
+    if (step.landmark !== "action") playback.pause();
+  }, [shown]);
+  // A final verdict or a rescue describes the picture of its own step, so the replay stops there.
+  const isDecided =
+    (verdict !== undefined && verdict.status !== "open") || step.landmark === "rescue";
+  useLayoutEffect(() => {
+    if (isDecided) playback.pause();
+  }, [isDecided]);
 }
 
 /** How far the user has come with a scenario at one step. */
