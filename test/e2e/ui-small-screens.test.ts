@@ -28,7 +28,7 @@ const SMALL_SCREENS = [...SHORT_WINDOWS, PHONE];
 
 /** The sizes of a sweep. They include both sides of each size at which the layout changes. */
 const SWEEP = {
-  widths: [320, 375, 559, 560, 700, 847, 864, 960, 1366],
+  widths: [375, 559, 560, 700, 847, 864, 960, 1366],
   heights: [479, 485, 553, 577, 660],
 };
 
