@@ -160,6 +160,15 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
     await page.clock.runFor(3_000);
     expect(await theme()).toBe("dark");
     expect(await page.locator(".notice").textContent()).toContain("part of a text");
+    // Two shortcuts with a short pause between them are no word.
+    await page.keyboard.press("k");
+    await page.clock.runFor(700);
+    await page.keyboard.press("d");
+    await page.clock.runFor(3_000);
+    expect(await theme()).toBe("light");
+    await page.keyboard.press("d");
+    await page.keyboard.press("Escape");
+    await page.clock.runFor(3_000);
     // A repeated key is no word, and neither is a letter with a symbol.
     await page.keyboard.type("ddd/draft");
     await page.clock.runFor(100);

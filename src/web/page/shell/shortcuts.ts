@@ -82,6 +82,7 @@ export function handleKeyDown(
   event.preventDefault();
   if (!shortcut.isDestructive) {
     if (isCharacter && isTyping()) return explainIgnoredKey();
+    // The playground allows quick sequences of letters, because its actions can be undone.
     if (!allowsSequences) handleShortcutKey(key);
     return shortcut.run(key);
   }

@@ -1,7 +1,7 @@
 /**
  * Keeps text that the user types while no field has the focus from running shortcuts. A text begins
- * with a character that runs nothing, or on the live page with two different letters. It ends with
- * a pause, Escape, Tab or a click.
+ * with a character that runs nothing, or on the live page with two different letters in quick
+ * succession. It ends with a pause, Escape, Tab or a click.
  *
  * No pause tells a shortcut from a letter of a slowly typed word. The key of a destructive action
  * must therefore be held down, which no typist does.
@@ -14,6 +14,9 @@ const HOLD_MS = 1_000;
 
 /** The time without a character after which a text has ended. */
 const TEXT_PAUSE_MS = 2_000;
+
+/** The time within which a second letter makes a word of a shortcut, instead of being another. */
+const WORD_GAP_MS = 600;
 
 /** The time of the latest character of a text, on the clock of `performance.now`. */
 let lastTextMs = -Infinity;
@@ -91,7 +94,8 @@ function handleKeyDown(event: KeyboardEvent): void {
   if (firstLetter !== null && key !== "Shift") {
     const isSecondLetter = isLetter(key) && key.toLowerCase() !== firstLetter.key;
     const isInField = target instanceof HTMLInputElement || target instanceof HTMLTextAreaElement;
-    if (isSecondLetter && !isInField) lastTextMs = firstLetter.timeMs;
+    const isQuick = performance.now() - firstLetter.timeMs < WORD_GAP_MS;
+    if (isSecondLetter && isQuick && !isInField) lastTextMs = firstLetter.timeMs;
     firstLetter = null;
   }
   if ((key === " " || key === "Enter") && target instanceof HTMLButtonElement) {
