@@ -16,12 +16,11 @@ export function EarlyEndBanner(props: {
   const {
     scenario,
     seed,
-    rulesOff,
     actions: [firstAction],
   } = run;
   const isLesson = typeof scenario === "string" && LESSONS[scenario].section === "Lessons";
   // Only the run without actions shows where the lesson ends, so the tab remembers that.
-  const name = `end ${JSON.stringify([scenario, seed, rulesOff])}`;
+  const name = `end ${JSON.stringify([scenario, seed])}`;
   useLayoutEffect(() => {
     if (isLesson && firstAction === undefined)
       writeTabState(name, foldPreVotes(replay).steps.at(-1)!.moment.events);
