@@ -22,8 +22,7 @@ const TOO_LARGE = `The page edits values of up to ${VALUE_LIMIT}. Use “raft kv
 
 /** The effect of deleting a key that a running program maintains, by its role in a lock. */
 const DELETION_EFFECTS = {
-  holder:
-    "This key holds a lock. Deleting it stops the holder's job, and the next waiter starts at once.",
+  holder: "This key holds a lock. Deleting it stops the holder's job, and any waiter takes over.",
   waiting: "Deleting this key removes a waiter from the queue of its lock.",
   other: "A running program may depend on this key, and the page cannot restore it.",
 };

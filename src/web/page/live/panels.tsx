@@ -1,4 +1,4 @@
-/** Lists the locks and the services of the cluster. */
+/** Lists the locks of the cluster, and the child processes of its nodes. */
 
 import type { ComponentChildren } from "preact";
 import { formatNodes } from "../../../base/lists.ts";
@@ -20,8 +20,8 @@ export function LocksPanel({ locks }: Pick<LiveUpdate, "locks">) {
   );
 }
 
-/** Shows how full the key-value store is, and lists the services, the working ones last. */
-export function ServicesPanel({ services, store }: Pick<LiveUpdate, "services" | "store">) {
+/** Shows how full the key-value store is, and lists the processes, the working ones last. */
+export function ProcessesPanel({ services, store }: Pick<LiveUpdate, "services" | "store">) {
   const sorted = services.toSorted(
     (a, b) => Number(a.state === "serving") - Number(b.state === "serving"),
   );

@@ -16,7 +16,7 @@ import { Chart } from "./chart.tsx";
 import { sceneOf } from "./cluster.ts";
 import { Problem, Remedies, VerdictBanner } from "./health.tsx";
 import { NodeActions } from "./node-actions.tsx";
-import { LocksPanel, ServicesPanel } from "./panels.tsx";
+import { LocksPanel, ProcessesPanel } from "./panels.tsx";
 import { explainResult, UnresolvedEntries } from "./results.tsx";
 import { type EntriesReader, useEarlierEntries } from "./use-earlier-entries.ts";
 import type { LiveState } from "./use-live-updates.ts";
@@ -160,7 +160,7 @@ function Panels({ update }: { readonly update: LiveUpdate }): VNode {
       <LocksPanel locks={update.locks} />
       {/* The page's own server alone is not worth the space. */}
       {update.services.some(({ kind }) => kind !== "ui") && (
-        <ServicesPanel services={update.services} store={update.store} />
+        <ProcessesPanel services={update.services} store={update.store} />
       )}
     </div>
   );
