@@ -189,11 +189,13 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       expect(await client.curl(url + path, "-m", "20", ...args), path).toMatch(
         /Permission denied.*\n403\n$/s,
       );
-    for (const path of ["/kv/shop/../secret", "/kv/secret/../shop/a", "/kv/shop\\a"])
+    for (const path of [
+      "/kv/shop/../secret",
+      "/kv/shop//../../secret/",
+      "/kv/secret/../shop/a",
+      "/kv/shop\\a",
+    ])
       expect(await shop.curl(url + path, "--path-as-is", ...put), path).toMatch(/%5C.*\n400\n$/s);
-    expect(await shop.curl(`${url}/kv/shop//../../secret/`, "--path-as-is", ...put)).toMatch(
-      /403\n$/,
-    );
     expect(await monitor.curl(`${url}/kv/secret`)).toBe("original\n200\n");
     expect(await shop.curl(`${url}/kv/shop%2Fa`, ...remove)).toMatch(/200\n$/);
     await waitForText(node.process, /"shop" .* was denied .* may not read .*secret/);
