@@ -27,13 +27,13 @@ jobs:
     # The limit only ends a run that hangs.
     timeout-minutes: 250
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Take over the checkout, because Git refuses that of another user
         run: chown -R root:root .
       # The gate needs nothing from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         if: inputs.script
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -56,11 +56,11 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           path: raft-main (1)
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: ${{ matrix.node }}
       - run: npm ci && npm test

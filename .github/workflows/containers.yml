@@ -21,10 +21,10 @@ jobs:
       COMPOSE_FILE: build/container/compose.yaml
       COMPOSE_PROFILES: monitoring
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - run: npm ci && npm run build
