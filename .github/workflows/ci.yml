@@ -12,6 +12,9 @@ on:
         description: The npm script that runs the tests
         type: string
         required: true
+      argument:
+        description: An argument for the script, such as the name of a stage
+        type: string
 
 permissions:
   contents: read
@@ -41,7 +44,8 @@ jobs:
       - name: Run the checks and tests
         env:
           SCRIPT: ${{ inputs.script || 'test:gate' }}
-        run: .ci/run "$SCRIPT"
+          ARGUMENT: ${{ inputs.argument }}
+        run: .ci/run "$SCRIPT" ${ARGUMENT:+-- "$ARGUMENT"}
 
   # Runs the README's command as a user would: without root, and in a path with a space.
   readme:

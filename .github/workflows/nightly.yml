@@ -12,10 +12,16 @@ permissions:
   contents: read
 
 jobs:
+  # The stages take over two hours in a row, so each has a machine of its own.
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [--gate, other-tests, first-commands, other-campaigns, mutants, benchmarks]
     uses: ./.github/workflows/ci.yml
     with:
       script: test:full
+      argument: ${{ matrix.stage }}
 
   containers:
     uses: ./.github/workflows/containers.yml

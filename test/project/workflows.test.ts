@@ -1,7 +1,7 @@
-/** Checks the GitHub workflows with actionlint. */
+/** Checks the GitHub workflows with actionlint, and that the nightly one omits no stage. */
 
-import { spawnSync } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
@@ -20,5 +20,19 @@ describe.skipIf(!hasActionlint)("actionlint", () => {
       encoding: "utf8",
     });
     expect({ status, output: stdout + stderr }).toEqual({ status: 0, output: "" });
+  });
+});
+
+describe("the nightly workflow", () => {
+  it("has a job for the gate, and one for each other stage of test:full", () => {
+    const help = execFileSync(process.execPath, ["test/runner/run.ts", "--help"], {
+      cwd: root,
+      encoding: "utf8",
+    });
+    const otherStages = /^Other stages: (.+)$/m.exec(help)![1]!.split(", ");
+    const workflow = Bun.YAML.parse(
+      readFileSync(join(root, ".github/workflows/nightly.yml"), "utf8"),
+    );
+    expect(workflow).toHaveProperty("jobs.test.strategy.matrix.stage", ["--gate", ...otherStages]);
   });
 });
