@@ -1,7 +1,7 @@
 /** Limits the number of concurrent calls to the cluster that a crowd of callers can cause. */
 
 import { onAbort } from "../base/abort.ts";
-import { isOutage } from "./kv/errors.ts";
+import { isOutage } from "./errors.ts";
 
 /** A number of slots, one of which each call needs. Waiting calls run in arrival order. */
 export class Semaphore {

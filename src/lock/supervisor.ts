@@ -3,11 +3,15 @@
  * to signals.
  */
 
-import { RaftError, isClusterReplaced } from "../client/errors.ts";
+import {
+  isClusterReplaced,
+  isRaftError,
+  mayRetryLockCommand,
+  RaftError,
+} from "../client/errors.ts";
 import type { AcquireResult, LockContender } from "../client/lock/contender.ts";
 import type { LockInfo } from "../client/lock/keys.ts";
 import { type Clock, sleep } from "../base/os/clock.ts";
-import { isNameConflict, isTransient } from "./client-errors.ts";
 import type {
   LeaseEvent,
   ReceivedSignal,
@@ -120,7 +124,8 @@ export class Supervisor {
         return result;
       } catch (error) {
         this.throwIfStopping();
-        if (!shouldWait || !(isTransient(error) || this.#isRetryableConflict(error))) throw error;
+        if (!shouldWait || !(mayRetryLockCommand(error) || this.#isRetryableConflict(error)))
+          throw error;
         onUnavailable(error);
         await sleep(clock, RETRY_DELAY_MS, this.stopping);
       }
@@ -163,7 +168,7 @@ export class Supervisor {
     const nowMs = this.dependencies.clock.monotonicMs();
     // If only the second cluster responds for a moment, the client reports its own as replaced.
     if (isClusterReplaced(error)) return nowMs - this.#lastConflictMs < CONFLICT_GRACE_MS;
-    if (!isNameConflict(error)) return false;
+    if (!isRaftError(error, "AMBIGUOUS_CLUSTER")) return false;
     this.#lastConflictMs = nowMs;
     return true;
   }

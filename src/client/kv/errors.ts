@@ -9,7 +9,6 @@ import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.t
 import type { StoreReply } from "../../formats/kv/queries.ts";
 import type { TimeLimit } from "../call.ts";
 import {
-  isClusterReplaced,
   isRaftError,
   RaftError,
   type RaftErrorCode,
@@ -268,10 +267,4 @@ export function resultFailedError(index: LogIndex, cause: RaftError): RaftError 
   const isClusterReplaced = cause.code === "CLUSTER_REPLACED";
   const status = statusOfError(cause);
   return outcomeUnknownError(summary, { advice }, { isClusterReplaced, status });
-}
-
-/** Reports whether an error may be temporary. */
-export function isOutage(error: unknown): error is RaftError {
-  if (!isRaftError(error) || isClusterReplaced(error)) return false;
-  return error.isRetryable || ["OUTCOME_UNKNOWN", "AMBIGUOUS_CLUSTER"].includes(error.code);
 }

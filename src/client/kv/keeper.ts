@@ -10,8 +10,7 @@
 
 import { onAbort } from "../../base/abort.ts";
 import type { LeaseId } from "../../formats/kv/messages.ts";
-import { isRaftError, type RaftError } from "../errors.ts";
-import { isOutage } from "./errors.ts";
+import { isOutage, isRaftError, type RaftError } from "../errors.ts";
 import { type ClientLifetime, pause, RETRY_DELAY_MS } from "./pause.ts";
 import type { KvKeepOptions, KvPutResult, KvRegistration } from "./types.ts";
 

@@ -5,8 +5,7 @@
 
 import { createHash } from "node:crypto";
 import type { WatchPosition } from "../../formats/kv/queries.ts";
-import { ignoreRaftError, isRaftError } from "../errors.ts";
-import { isOutage } from "./errors.ts";
+import { ignoreRaftError, isOutage, isRaftError } from "../errors.ts";
 import { type ClientLifetime, pause } from "./pause.ts";
 import type {
   KvClient,

@@ -13,7 +13,7 @@ import { DEFAULT_TTL_MS, MAX_TTL_MS, MIN_TTL_MS } from "../../base/limits.ts";
 import type { MonotonicMs } from "../../base/types.ts";
 import { formatLatency } from "../../diagnostics/durations.ts";
 import { sleep, sleepAwareClock } from "../../base/os/clock.ts";
-import { isClusterReplaced, isRaftError, RaftError, reworded } from "../errors.ts";
+import { isClusterReplaced, isRaftError, mayRetryLock, RaftError, reworded } from "../errors.ts";
 import { LeaseDeadlines, TERMINATE_FRACTION } from "./lease-deadlines.ts";
 import type { AcquiredLock, AcquireResult, LockContender } from "./contender.ts";
 import { formatHolder, type LockInfo } from "./keys.ts";
@@ -163,7 +163,8 @@ class LockCall {
       } catch (error) {
         signal.throwIfAborted();
         if (!isRaftError(error)) throw error;
-        if (!this.#isTransient(error) || remainingMs() <= 0)
+        const { clusterId } = this.#dependencies.rpc.tracker.binding;
+        if (!mayRetryLock(error, clusterId !== null) || remainingMs() <= 0)
           throw notAcquiredError(this.#name, error);
         await sleep(clock, Math.min(RETRY_DELAY_MS, remainingMs()), signal);
         continue;
@@ -176,16 +177,6 @@ class LockCall {
       if (deadlines.takeAction(this.#leaseClockMs()) === "start") return { ...lock, deadlines };
       if (remainingMs() <= 0) throw notConfirmedError(this.#name);
     }
-  }
-
-  /**
-   * Reports whether to keep waiting after an error. A client that has never found its cluster does
-   * not wait for it, because a wrong cluster name or key would otherwise hang the program.
-   */
-  #isTransient(error: RaftError): boolean {
-    if (error.code === "OUTCOME_UNKNOWN") return !isClusterReplaced(error);
-    const { clusterId } = this.#dependencies.rpc.tracker.binding;
-    return error.isRetryable && (error.code !== "UNREACHABLE" || clusterId !== null);
   }
 
   /** Runs the callback until it ends, and aborts its signal if the lock is lost or in doubt. */

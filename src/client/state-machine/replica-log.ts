@@ -5,7 +5,7 @@ import { type Clock, sleep } from "../../base/os/clock.ts";
 import { randomId } from "../../base/os/entropy.ts";
 import { minResumableIndex } from "../../formats/snapshot-head.ts";
 import type { TimeLimit } from "../call.ts";
-import { RaftError } from "../errors.ts";
+import { mayRetryReplicaRead, RaftError } from "../errors.ts";
 import type { CallOptions, PagesOptions } from "../options.ts";
 import type { RpcClient } from "../rpc.ts";
 import type { SessionGroup } from "../session-group.ts";
@@ -102,7 +102,7 @@ export class ReplicaLog {
       } catch (error) {
         if (!(error instanceof RaftError)) throw error;
         if (error.code === "TRIMMED") next = await this.#skipTrimmed(next);
-        else if (!isTransient(error)) throw readFailedError(this.#name, error);
+        else if (!mayRetryReplicaRead(error)) throw readFailedError(this.#name, error);
         await sleep(this.clock, RETRY_DELAY_MS, signal);
       }
     }
@@ -138,9 +138,4 @@ export class ReplicaLog {
     this.#session.close();
     this.#closed.abort(reason);
   }
-}
-
-/** Reports whether the cause of an error may end without any action by the program. */
-function isTransient({ isRetryable, code }: RaftError): boolean {
-  return isRetryable || code === "AMBIGUOUS_CLUSTER" || code === "CORRUPT_LOG";
 }
