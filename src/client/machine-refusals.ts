@@ -4,8 +4,8 @@
  *
  * The nodes can disagree. Behind NAT or in a container, each sees the client under another address.
  * The client therefore tries every node, and lets one that accepts it forward its writes. It may
- * not have discovered them all, so it also dials the members that a status report names. If all
- * refuse, that is final, unless this machine is likely to be accepted soon.
+ * not have discovered them all, so it asks each for a status report, and dials the members in it.
+ * If all refuse, that is final, unless this machine is likely to be accepted soon.
  */
 
 import { type Address, isLoopback } from "../base/hosts.ts";
@@ -14,7 +14,6 @@ import type { MonotonicMs, NodeId } from "../base/types.ts";
 import { leastOperationOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
 import {
-  ABSENT_MEMBER_TEXT,
   FOREIGN_ADMIN_DETAIL,
   FOREIGN_MACHINE_DETAIL,
   type Rejection,
@@ -24,7 +23,7 @@ import type { NodeConnection } from "../network/transport/types.ts";
 import type { Call } from "./call.ts";
 import { SUSPICION_MS } from "./failure-detector.ts";
 
-/** The time for which the client avoids a node that has refused it. */
+/** The time for which the client avoids a node that has refused it, and relies on its report. */
 const AVOID_MS = 5_000;
 /** The time for which the list of local nodes is cached, because it is read from the disk. */
 const LOCAL_NODES_CACHE_MS = 1_000;
@@ -34,8 +33,13 @@ export class MachineRefusals {
   readonly #listLocalNodes: () => readonly NodeId[];
   readonly #refusedMs = new WeakMap<NodeConnection, MonotonicMs>();
   #localNodes = { ids: [] as readonly NodeId[], untilMs: -Infinity };
-  /** The time at which the client has dialed all members, or null while it waits for a report. */
-  #dialedMs: MonotonicMs | null = -Infinity;
+  /** The time of the latest status query to each node whose report the client is waiting for. */
+  readonly #queriedMs = new WeakMap<NodeConnection, MonotonicMs>();
+  /** The time at which each node has answered such a query. */
+  readonly #reportedMs = new WeakMap<NodeConnection, MonotonicMs>();
+  readonly #nodesToQuery: NodeConnection[] = [];
+  /** The time at which the client has last dialed the members in a report. */
+  #dialedMs: MonotonicMs = -Infinity;
   /** Whether a node has ever served data to this client. */
   #wasServed = false;
   /** The time until which this machine counts as that of an absent member. */
@@ -53,14 +57,24 @@ export class MachineRefusals {
     return nowMs < (this.#refusedMs.get(node) ?? -Infinity) + AVOID_MS;
   }
 
-  /** True if a refusal cannot become final until the client has got a status report. */
-  get needsReport(): boolean {
-    return this.#dialedMs === null;
+  /** Returns the nodes that the client must now ask for a status report, because all refuse it. */
+  takeNodesToQuery(): readonly NodeConnection[] {
+    return this.#nodesToQuery.splice(0);
   }
 
-  /** Returns the addresses in a status report that the client must dial because of a refusal. */
-  handleReport({ peers }: NodeReport, nowMs: MonotonicMs): readonly Address[] {
-    if (!this.needsReport) return [];
+  /**
+   * Handles a node's own status report. Returns the addresses in it that the client must dial
+   * because of a refusal.
+   */
+  handleReport(
+    { peers, absentMemberId }: NodeReport,
+    from: NodeConnection,
+    nowMs: MonotonicMs,
+  ): readonly Address[] {
+    // The word of one node is enough, because another may know that member under another address.
+    if (absentMemberId !== undefined) this.#absentUntilMs = nowMs + AVOID_MS;
+    if (!this.#queriedMs.delete(from)) return [];
+    this.#reportedMs.set(from, nowMs);
     this.#dialedMs = nowMs;
     const addresses = peers.flatMap(({ member, address }) => (member ? (address ?? []) : []));
     return addresses.filter(({ host }) => !isLoopback(host));
@@ -98,19 +112,20 @@ export class MachineRefusals {
     const ids = isAboutData ? this.#localNodeIds(nowMs) : [];
     const text =
       ids.length > 0 ? `${rejection.text}\n${formatLocalNodeAdvice(ids)}` : rejection.text;
-    const isUnanimous = listCandidates().every((node) => this.isRefusing(node, nowMs));
+    const nodes = [from, ...listCandidates()];
+    const isUnanimous = nodes.every((node) => this.isRefusing(node, nowMs));
     if (isUnanimous) this.#unanimous = { text, atMs: nowMs };
-    if (isUnanimous && nowMs - (this.#dialedMs ?? nowMs) >= AVOID_MS) this.#dialedMs = null;
+    const awaitsReport = isUnanimous && this.#requestReports(nodes, nowMs);
     // A new client may still be connecting to the other nodes. One that was served before is on a
     // machine whose address has changed, or whose member has been removed.
-    const isConnecting =
-      nowMs - Math.max(startedMs, this.#dialedMs ?? nowMs) < SUSPICION_MS.suspect;
-    // After a boot, a program can start before the node, whose data only its owner can see. The
-    // word of one node is enough, because another may know that member under another address.
-    if (rejection.text.includes(ABSENT_MEMBER_TEXT)) this.#absentUntilMs = nowMs + AVOID_MS;
+    const isConnecting = nowMs - Math.max(startedMs, this.#dialedMs) < SUSPICION_MS.suspect;
+    // After a boot, a program can start before the node, whose data only its owner can see.
     const awaitsNode = ids.length > 0 || nowMs < this.#absentUntilMs;
     const maySucceed =
-      !isUnanimous || isConnecting || (isAboutData && (awaitsNode || this.#wasServed));
+      !isUnanimous ||
+      awaitsReport ||
+      isConnecting ||
+      (isAboutData && (awaitsNode || this.#wasServed));
     return maySucceed ? { ...rejection, code: "busy", text } : rejection;
   }
 
@@ -119,6 +134,19 @@ export class MachineRefusals {
     return this.#unanimous !== null && this.#unanimous.atMs >= sinceMs
       ? this.#unanimous.text
       : null;
+  }
+
+  /** Queries the nodes that have sent no recent report. Returns false if there is none. */
+  #requestReports(nodes: readonly NodeConnection[], nowMs: MonotonicMs): boolean {
+    const unreported = nodes.filter(
+      (node) => nowMs >= (this.#reportedMs.get(node) ?? -Infinity) + AVOID_MS,
+    );
+    for (const node of unreported) {
+      if (nowMs < (this.#queriedMs.get(node) ?? -Infinity) + SUSPICION_MS.suspect) continue;
+      this.#queriedMs.set(node, nowMs);
+      this.#nodesToQuery.push(node);
+    }
+    return unreported.length > 0;
   }
 
   #localNodeIds(nowMs: MonotonicMs): readonly NodeId[] {

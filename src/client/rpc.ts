@@ -283,8 +283,10 @@ export class RpcClient {
     const response = decodeResponse(frame.body);
     if (typeof response === "string" || !this.#binding.accept(from, response, nowMs)) return;
     this.tracker.handleResponse(from, response, this.clock);
-    if (response.type === "status" && this.tracker.isOwn(from))
-      for (const address of this.#refusals.handleReport(response.report, nowMs))
+    const isOwnReport =
+      response.type === "status" && response.report.id === from.remote.identity.id;
+    if (isOwnReport && this.tracker.isOwn(from))
+      for (const address of this.#refusals.handleReport(response.report, from, nowMs))
         this.tracker.dial(address);
     this.#downloads.handleResponse(from, frame.attemptId, frame.body.length);
     if (this.#probed.delete(from))
@@ -299,7 +301,8 @@ export class RpcClient {
       this.#attempts.delete(frame.attemptId);
       const candidates = () => this.#router.candidatesFor(call, nowMs);
       const rejection = this.#refusals.handleRejection(response, from, call, candidates, nowMs);
-      if (this.#refusals.needsReport) this.#sendQuery([from], { type: "status", targetId: null });
+      const toQuery = this.#refusals.takeNodesToQuery();
+      if (toQuery.length > 0) this.#sendQuery(toQuery, { type: "status", targetId: null });
       return this.#handleRejection(attempt, frame.attemptId, rejection, nowMs);
     }
     if (!call.isAnsweredBy(response)) return;

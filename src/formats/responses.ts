@@ -81,13 +81,8 @@ export type RejectionCode = ValueOf<typeof rejectionCode>;
 
 /** The `number` of the rejection "forbidden" if only the machines of members get the data. */
 export const FOREIGN_MACHINE_DETAIL = 1;
-/** The same if only those machines may administer the cluster. A client of 3.0.0 ignores it. */
+/** The same if only those machines may administer the cluster. */
 export const FOREIGN_ADMIN_DETAIL = 2;
-/**
- * The words by which the `text` of a refusal says that the client has an absent member's address.
- * Clients look for them, so they must not change.
- */
-export const ABSENT_MEMBER_TEXT = "which has been absent for over";
 
 /** The wire code of the `appended` response. */
 export const APPENDED_CODE = 0;

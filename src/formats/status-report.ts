@@ -370,6 +370,11 @@ export const nodeReport = struct({
   isInsecure: optional(bool),
   /** The ID of the restored or recovered cluster because of which the node withholds its vote. */
   awaitedSuccessor: optional(id16),
+  /**
+   * The ID of an absent member that had the address from which the status request came. It is set
+   * only if the node refuses that address the data.
+   */
+  absentMemberId: optional(nodeId),
   /** One line that says why the node serves no client, if it knows that it is not a member. */
   exclusion: optional(messageText),
   /** The problems that only this node can detect, each with its type of diagnostic and message. */

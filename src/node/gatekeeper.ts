@@ -14,10 +14,10 @@ import {
   MAX_ABSENCE_MS,
 } from "../base/access.ts";
 import { type Address, isSameAddress, splitUserHost } from "../base/hosts.ts";
+import type { NodeId } from "../base/types.ts";
 import { isAdminRequest, leastOperationOf, permissionOf } from "../formats/permissions.ts";
 import type { Request } from "../formats/requests.ts";
 import {
-  ABSENT_MEMBER_TEXT,
   FOREIGN_ADMIN_DETAIL,
   FOREIGN_MACHINE_DETAIL,
   type Response,
@@ -80,6 +80,12 @@ export class Gatekeeper {
   /** Reports whether a connection may send administrative requests. */
   isAdmin(from: Connection): boolean {
     return findRefusal(this.#policy, this.#senderOf(from), "admin") === null;
+  }
+
+  /** Returns the ID of an absent member that had a connection's address, if that gets no data. */
+  absentMemberOf(from: Connection): NodeId | undefined {
+    const isRefused = findRefusal(this.#policy, this.#senderOf(from), "data") === "foreign machine";
+    return isRefused ? this.#deps.machines.memberAt(from.remote.address.host) : undefined;
   }
 
   /** Returns the rejection of a request, or null if its sender may make it. */
@@ -182,7 +188,7 @@ export class Gatekeeper {
     const finding =
       absentId === undefined
         ? "which it does not know as a member's address. If containers are involved, use a key, or run the command in a node's container"
-        : `the address of node ${absentId}, ${ABSENT_MEMBER_TEXT} ${MAX_ABSENCE_MS / 60_000} minutes. If this is that node's machine, start node ${absentId}`;
+        : `the address of node ${absentId}, which has been absent for over ${MAX_ABSENCE_MS / 60_000} minutes. If this is that node's machine, start node ${absentId}`;
     return `run the command on ${host} (${peers.localAddress().host}), or ${keyAdvice}. The node got this request from ${address.host}, ${finding}`;
   }
 }

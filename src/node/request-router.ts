@@ -64,7 +64,7 @@ export interface RequestRouterDependencies {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly endpoint: Pick<Endpoint, "send" | "connections" | "helloChanged">;
   readonly peers: Peers;
-  readonly gatekeeper: Pick<Gatekeeper, "check" | "isAdmin">;
+  readonly gatekeeper: Pick<Gatekeeper, "check" | "isAdmin" | "absentMemberOf">;
   readonly outgoing: Pick<OutgoingRequests, "send" | "forward">;
   readonly directory: Pick<DataDirectory, "identity">;
   readonly bootstrapState: Pick<BootstrapState, "phase">;
@@ -141,7 +141,7 @@ export class RequestRouter {
       case "status":
         if (request.targetId !== null)
           return this.#forwardStatusRequest(request.targetId, respond, nowMs);
-        return respond({ type: "status", report: this.#deps.description.report() });
+        return respond(this.#statusResponse(from));
       case "leader":
         return respond(this.#leaderResponse());
       case "trace":
@@ -333,6 +333,12 @@ export class RequestRouter {
       return respond(rejection("bad request", `it is not connected to node ${id}`));
     const request = { type: "status", targetId: null } as const;
     outgoing.send(node, request, relayTo(respond), nowMs + PEER_STATUS_TIMEOUT_MS);
+  }
+
+  #statusResponse(from: Connection): Response {
+    const { description, gatekeeper } = this.#deps;
+    const report = { ...description.report(), absentMemberId: gatekeeper.absentMemberOf(from) };
+    return { type: "status", report };
   }
 
   #leaderResponse(): Response {

@@ -412,6 +412,7 @@ export const REPORT: NodeReport = {
   dataDir: "/home/ana/.local/state/raft/test/1",
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: undefined,
+  absentMemberId: undefined,
   exclusion: undefined,
   storeState: undefined,
   lastClientIndex: undefined,

@@ -29,6 +29,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
   isInLocalCluster: true,
   isInsecure: true,
   awaitedSuccessor: hex16(0xdd),
+  absentMemberId: 3,
   exclusion: "removed",
   peers: REPORT.peers.map((peer) => ({
     ...peer,

@@ -31,12 +31,25 @@ const REPORT = stub<NodeReport>({
   ],
 });
 
+const ABSENT_REPORT = { ...REPORT, absentMemberId: 3 };
+
 /** Returns the refusals of a client that was refused at time 0, and has then dialed all members. */
 function afterDialing(localNodes: readonly number[] = []): MachineRefusals {
   const refusals = new MachineRefusals(() => localNodes);
   refuseAll(refusals, 0);
-  refusals.handleReport(REPORT, 0);
+  answerQueries(refusals, 0);
   return refusals;
+}
+
+/** Lets each node that the client must ask send a report, and returns the addresses to dial. */
+function answerQueries(
+  refusals: MachineRefusals,
+  nowMs: number,
+  reportOf: (node: NodeConnection) => NodeReport = () => REPORT,
+) {
+  return refusals
+    .takeNodesToQuery()
+    .flatMap((node) => refusals.handleReport(reportOf(node), node, nowMs));
 }
 
 /** Lets each node in turn reject a call that began at time 0, and returns the resulting codes. */
@@ -50,9 +63,9 @@ function refuseAll(refusals: MachineRefusals, nowMs = 1_000, rejection = REFUSAL
 describe("MachineRefusals", () => {
   it("gives up once every node has refused, and the members in a report have been dialed", () => {
     const refusals = new MachineRefusals();
-    expect(refusals.handleReport(REPORT, 0)).toEqual([]);
-    expect([refuseAll(refusals), refusals.needsReport]).toEqual([["busy", "busy"], true]);
-    expect(refusals.handleReport(REPORT, 1_000)).toEqual([REMOTE]);
+    expect(refusals.handleReport(REPORT, NODES[0], 0)).toEqual([]);
+    expect(refuseAll(refusals)).toEqual(["busy", "busy"]);
+    expect(answerQueries(refusals, 1_000)).toEqual([REMOTE, REMOTE]);
     expect(refuseAll(refusals, 1_100)).toEqual(["busy", "busy"]);
     expect(refuseAll(refusals, 1_200)).toEqual(["forbidden", "forbidden"]);
   });
@@ -82,18 +95,36 @@ describe("MachineRefusals", () => {
   });
 
   it("keeps asking for data while any node says that this is an absent member's machine", () => {
-    // The nodes of earlier releases send these words too, so they must not change.
-    const text = "the address of node 3, which has been absent for over 30 minutes";
-    const absent = { ...REFUSAL, text };
-    const refusals = afterDialing();
-    expect(refuseAll(refusals, 1_000, absent)).toEqual(["busy", "busy"]);
-    expect(refuseAll(refusals, 1_100)).toEqual(["busy", "busy"]);
-    const denial = { ...absent, number: FOREIGN_ADMIN_DETAIL };
-    expect(refuseAll(refusals, 1_200, denial)).toEqual(["forbidden", "forbidden"]);
+    const refusals = new MachineRefusals();
+    const reportOf = (node: NodeConnection) => (node === NODES[1] ? ABSENT_REPORT : REPORT);
+    for (const nowMs of [0, 5_000]) {
+      expect(refuseAll(refusals, nowMs)).toEqual(["busy", "busy"]);
+      answerQueries(refusals, nowMs, reportOf);
+      expect(refuseAll(refusals, nowMs + 1_000)).toEqual(["busy", "busy"]);
+    }
+    const denial = { ...REFUSAL, number: FOREIGN_ADMIN_DETAIL };
+    expect(refuseAll(refusals, 6_000, denial)).toEqual(["forbidden", "forbidden"]);
+    expect(refuseAll(refusals, 6_000)).toEqual(["busy", "busy"]);
 
-    refuseAll(refusals, 7_000);
-    refusals.handleReport(REPORT, 7_000);
-    expect(refuseAll(refusals, 8_000)).toEqual(["forbidden", "forbidden"]);
+    refuseAll(refusals, 11_000);
+    answerQueries(refusals, 11_000);
+    expect(refuseAll(refusals, 12_000)).toEqual(["forbidden", "forbidden"]);
+  });
+
+  it("waits for the report of a node that connects later, and asks again if it is lost", () => {
+    const refusals = afterDialing();
+    const late = stub<NodeConnection>({});
+    const call = stub<Call>({ startedMs: 0 });
+    const refuse = (nowMs: number) => [
+      refusals.handleRejection(REFUSAL, late, call, () => [...NODES, late], nowMs).code,
+      refusals.takeNodesToQuery().map((node) => node === late),
+    ];
+    expect(refuse(1_000)).toEqual(["busy", [true]]);
+    // Other calls in flight cause no further queries.
+    expect(refuse(1_001)).toEqual(["busy", []]);
+    expect(refuse(2_000)).toEqual(["busy", [true]]);
+    refusals.handleReport(ABSENT_REPORT, late, 2_000);
+    expect(refuse(3_000)).toEqual(["busy", []]);
   });
 
   it("keeps trying if the client has been served data before, but not only the status", () => {

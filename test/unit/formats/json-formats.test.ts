@@ -150,6 +150,7 @@ const REPORT: NodeReport = {
   dataDir: "data/1",
   dataPath: "/home/ana/data/1",
   awaitedSuccessor: id("d"),
+  absentMemberId: undefined,
   exclusion: undefined,
   warnings: [{ type: "stalled", text: "the disk is slow" }],
   peers: [

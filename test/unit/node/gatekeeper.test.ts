@@ -253,8 +253,12 @@ describe("Gatekeeper without a cluster key, beside an absent member", () => {
     expect([served(HOST), served(HOST)]).toEqual([[], []]);
     const text = expect.stringMatching(/absent for over 30 minutes.* start node 2$/);
     expect(gatekeeper.check(clientAt(HOST), READ)).toMatchObject({ text });
+    const absentMembers = () =>
+      [HOST, OUTSIDER].map((host) => gatekeeper.absentMemberOf(clientAt(host)));
+    expect(absentMembers()).toEqual([2, undefined]);
     Object.assign(nodes[0]!, { lastContactMs: machine.nowMs + 1 });
     expect(served(HOST)).toEqual([HOST]);
+    expect(absentMembers()).toEqual([undefined, undefined]);
   });
 
   it("keeps serving a program there that sends any request every 29 minutes", () => {

@@ -399,9 +399,14 @@ const samples: readonly Sample[] = [
   fullReportSample("full report", {
     ...FULL_REPORT,
     isInsecure: undefined,
+    absentMemberId: undefined,
     services: FULL_REPORT.services.map((service) => ({ ...service, checksUsers: undefined })),
   }),
-  fullReportSample("full report with isInsecure and checksUsers", FULL_REPORT),
+  fullReportSample("full report with isInsecure and checksUsers", {
+    ...FULL_REPORT,
+    absentMemberId: undefined,
+  }),
+  fullReportSample("full report with absentMemberId", FULL_REPORT),
   ...choiceSamples(),
 ];
 
