@@ -120,7 +120,7 @@ describe.skipIf(lacksBrowser("the live view"))("the live view", () => {
       await page
         .locator(`[data-log="${id}"] [data-status="committed"]`, { hasText: "hello" })
         .waitFor();
-    await waitForRegion(page, "Locks", /printer token \d+, ana@/);
+    await waitForRegion(page, "Locks", /printer held by ana@.*, token \d+/);
     await waitForRegion(page, "Commit latency", /\d ms/);
     await region(page, "Commit rate")
       .getByRole("img", { name: /Highest value: (?!0 )/ })

@@ -41,7 +41,7 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
     await page.getByRole("dialog").getByText("removes a waiter").waitFor();
     await button(page, "Cancel").click();
     await button(page, "Live").click();
-    await waitForRegion(page, "Locks", /nightly 1 waiting/);
+    await waitForRegion(page, "Locks", /nightly 1 waiting, held by ana@lab/);
     await waitForRegion(page, "Node processes", "store serving");
 
     await button(page, "Keys").click();

@@ -80,5 +80,5 @@ function NameList({ rows }: { readonly rows: readonly (readonly [string, string]
 
 function describeLock({ holder, token, waiting }: LockRow): string {
   // The count comes first, because a narrow panel cuts off the end.
-  return `${waiting > 0 ? `${waiting} waiting, ` : ""}token ${token}, ${holder}`;
+  return `${waiting > 0 ? `${waiting} waiting, ` : ""}held by ${holder}, token ${token}`;
 }
