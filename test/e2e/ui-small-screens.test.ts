@@ -90,20 +90,28 @@ describe.skipIf(lacksBrowser("small screens"))("the page on a small screen", () 
     },
   );
 
-  it.each([
-    ["figure-7", 0],
-    // In a single column, the goal of a challenge takes the place below the nodes.
-    ["bare-majority", 900],
-  ] as const)("shows the nodes and the sentence of %s in any window", async (name, minWidth) => {
-    const { page, user } = await open(name);
-    await page.keyboard.press("End");
-    await user.press(/^Node \d: leader/);
-    for (const width of SWEEP.widths.filter((width) => width >= minWidth)) {
+  async function expectEssentialsInAnyWindow(page: Page): Promise<void> {
+    for (const width of SWEEP.widths) {
       for (const height of SWEEP.heights) {
         await resize(page, { width, height });
         await expectInView(page, ESSENTIALS);
       }
     }
+  }
+
+  it("shows the nodes and the sentence of a lesson in any window", async () => {
+    const { page, user } = await open("figure-7");
+    await page.keyboard.press("End");
+    await user.press(/^Node \d: leader/);
+    await expectEssentialsInAnyWindow(page);
+  });
+
+  it("shows the nodes and the sentence in any window once a challenge is under way", async () => {
+    const { page, user } = await open("bare-majority");
+    await user.actOnNode(5, "Crash");
+    await expectEssentialsInAnyWindow(page);
+    await user.press("Close the inspector");
+    await expectEssentialsInAnyWindow(page);
   });
 
   it("shows the inspector after a click, and the verdict of a challenge", async () => {
