@@ -184,6 +184,16 @@ describe("the writes of the Keys view", () => {
     expect(await write(await read(KEY_A), "mine")).toMatchObject({ outcome: "unknown" });
   });
 
+  it.each(["locks/job/1", "snapshots/bank"])("deletes %s, but does not put it", async (key) => {
+    const { sim, kv, put, read, write } = await start();
+    await put([key], "old");
+    const seen = await read({ selected: btoa(key) });
+    expect(await write(seen, "new")).toMatchObject({ outcome: "failed" });
+    expect(await sim.wait(kv.get(key))).toMatchObject({ value: "old" });
+    expect(await write(seen, null)).toMatchObject({ outcome: "done" });
+    expect(await sim.wait(kv.get(key))).toBeNull();
+  });
+
   it("rejects a request that has no condition or has invalid bytes", () => {
     const valid = { type: "write", key: "YQ==", value: "", revision: 0 };
     expect(parseKeysRequest(valid)).toEqual(valid);
