@@ -17,6 +17,7 @@ const ROWS: readonly StoreRow[] = [
       return [title, `kv-fresh-${outstanding}`, label, "etcd"];
     }),
   ),
+  ["Kubernetes' updates (Go), 64 in flight", "kv-update", "update rate, raft", "update rate, etcd"],
   fullStoreRow("Restart of a member", "start"),
   fullStoreRow("Peak memory", "peak memory"),
   fullStoreRow("Time to fill", "fill"),
