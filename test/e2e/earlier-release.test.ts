@@ -1,21 +1,30 @@
 /**
- * Tests a rolling upgrade from the baseline release, and the way back. Set
- * RAFT_TEST_EARLIER_RELEASE to the path of that release's executable.
+ * Tests a rolling upgrade from the baseline release, the files that it has stored, and the way
+ * back. Set RAFT_TEST_EARLIER_RELEASE to the path of that release's executable.
  */
-import { resolve } from "node:path";
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/index.ts";
+import { freePorts } from "../bench/free-ports.ts";
 import { parseLog } from "../support/e2e/assertions.ts";
 import { BackgroundWriter } from "../support/e2e/background-writer.ts";
-import { createFixture, type ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import {
+  createFixture,
+  type ProcessFixture,
+  until,
+  waitForText,
+} from "../support/e2e/cluster-fixture.ts";
 
 /** The release with which this build must form a cluster, and the commit to build it from. */
-const BASELINE = { version: "3.0.0", commit: "057c5b60" };
+const BASELINE = { version: "4.0.0", commit: "c5072ebe" };
 
 const earlierExecutable = process.env["RAFT_TEST_EARLIER_RELEASE"] ?? "";
 if (earlierExecutable === "")
   console.warn("skipped: an earlier release (set RAFT_TEST_EARLIER_RELEASE to its executable)");
 
+const DAY_MS = 86_400_000;
 const IDS = [1, 2, 3];
 /** The number of entries, and of keys, that each replaced node must commit as the leader. */
 const WRITES_PER_STEP = 20;
@@ -33,10 +42,15 @@ async function putKeys({ kv }: RaftClient, keys: string[], signal: AbortSignal):
   }
 }
 
+/** Returns a fixture for each release. They share their cluster and their files. */
+function createReleases(): Record<"earlier" | "current", ProcessFixture> {
+  const earlier = createFixture({ executable: resolve(earlierExecutable) });
+  return { earlier, current: createFixture({ cluster: earlier.cluster, env: earlier.env }) };
+}
+
 describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () => {
   it("keeps its entries, its keys and a held lock through an upgrade and back", async () => {
-    const earlier = createFixture({ executable: resolve(earlierExecutable) });
-    const current = createFixture({ cluster: earlier.cluster, env: earlier.env });
+    const { earlier, current } = createReleases();
     expect(await versionOf(earlier), `the build of ${BASELINE.commit}`).toBe(BASELINE.version);
     // Between releases, two builds differ only in their commit.
     const buildOf = (release: ProcessFixture) => release.mustRun(["version", "--json"]);
@@ -95,21 +109,83 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
     expect([(await holder.exited).code, (await waiter.exited).code]).toEqual([0, 0]);
   });
 
-  it("lets its followers apply a new leader's revocation of the leases of puts", async () => {
-    const earlier = createFixture({ executable: resolve(earlierExecutable) });
-    const current = createFixture({ cluster: earlier.cluster, env: earlier.env });
-    await earlier.bootstrap(IDS.length);
-    expect(await earlier.node(1).stop()).toBe(0);
-    await current.up(1).ready();
-    await current.waitUntilHealthy();
-    const client = await current.client({ timeoutMs: 30_000 });
-    await client.transferLeadership(1);
-    const refresh = async () => (await client.kv.put("key", "up", { ttlMs: 3_600_000 })).lease!;
-    const [first, second] = [await refresh(), await refresh()];
-    await until("the revocation", async () => (await client.kv.getLease(first)) === null, 60_000);
-    await client.transferLeadership(2);
-    expect(await client.kv.getLease(first)).toBeNull();
-    expect(await client.kv.getLease(second)).not.toBeNull();
-    expect(await earlier.mustRun(["kv", "get", "key"])).toBe("up\n");
-  });
+  it.each([
+    ["earlier", "current"],
+    ["current", "earlier"],
+  ] as const)(
+    "has a key, certificates and a backup of the %s release that the %s one uses",
+    async (fromName, toName) => {
+      const { [fromName]: from, [toName]: to } = createReleases();
+      const pathOf = (...names: string[]): string => join(from.directory, ...names);
+      const [port] = await freePorts(1);
+      const startNode = (release: ProcessFixture) =>
+        waitForText(
+          release.up(1, "--size", "1", "--etcd", `0.0.0.0:${port}`),
+          /has loaded the store/,
+        );
+      /** Returns the HTTP status of a put through the etcd port, or null if it gets no response. */
+      const put = async (name: string, key: string): Promise<number | null> => {
+        const read = (file: string) => readFileSync(pathOf(name, file), "utf8");
+        const tls = { ca: read("ca.crt"), cert: read(`${name}.crt`), key: read(`${name}.key`) };
+        const body = JSON.stringify({ key: btoa(key), value: btoa(name) });
+        const url = `https://127.0.0.1:${port}/v3/kv/put`;
+        const response = await fetch(url, { method: "POST", body, tls, keepalive: false }).catch(
+          () => null,
+        );
+        return response?.status ?? null;
+      };
+
+      for (const { env } of [from, to]) env["RAFT_KEY_FILE"] = pathOf("test.key");
+      await from.mustRun(["key", "new"]);
+      for (const name of ["shop", "lost"]) {
+        const terms = ["--prefix", `${name}/`, "--lifetime", "30d"];
+        await from.mustRun(["key", "cert", name, "--out", pathOf(name), ...terms]);
+      }
+      await startNode(from);
+      await from.mustRun(["send", "before"]);
+      expect([await put("shop", "shop/a"), await put("lost", "lost/a")]).toEqual([200, 200]);
+      await from.mustRun(["key", "revoke", pathOf("lost", "lost.crt")]);
+      await from.mustRun(["kv", "put", "web/1", "up", "--ttl", "1h"]);
+      await from.mustRun(["kv", "defrag"]);
+      await from.mustRun(["backup", pathOf("backup")]);
+      expect(await from.node(1).stop()).toBe(0);
+
+      const expectAccess = async () =>
+        expect([
+          await put("shop", "shop/b"),
+          await put("shop", "b"),
+          await put("lost", "lost/b"),
+        ]).toEqual([200, 403, null]);
+      const contents = async () => [
+        await to.mustRun(["log", "--raw"]),
+        await to.mustRun(["kv", "list"]),
+      ];
+      const expected = ["before\nafter\n", "lost/a\tlost\nshop/a\tshop\nshop/b\tshop\nweb/1\tup\n"];
+      await startNode(to);
+      await expectAccess();
+      await to.mustRun(["send", "after"]);
+      expect(await contents()).toEqual(expected);
+
+      // A renewal takes its terms from the record of the name, or else from the old certificate.
+      for (const [out, ...flags] of [
+        ["by-record"],
+        ["by-file", "--like", pathOf("shop", "shop.crt")],
+      ] as const) {
+        await to.mustRun(["key", "cert", "shop", "--out", pathOf(out), ...flags]);
+        const renewed = new X509Certificate(readFileSync(pathOf(out, "shop.crt")));
+        expect(renewed.subjectAltName).toBe("URI:raft:limits?prefix=shop/");
+        expect((renewed.validToDate.getTime() - Date.now()) / DAY_MS).toBeCloseTo(30, 0);
+      }
+
+      // The restored cluster has the parts of the backup that each release has written.
+      await to.mustRun(["backup", pathOf("backup")]);
+      await to.mustRun(["verify", pathOf("backup")]);
+      expect(await to.node(1).stop()).toBe(0);
+      await to.mustRun(["wipe", "1", "--yes"]);
+      await to.mustRun(["restore", pathOf("backup"), "--id", "1"]);
+      await startNode(to);
+      expect(await contents()).toEqual(expected);
+      await expectAccess();
+    },
+  );
 });

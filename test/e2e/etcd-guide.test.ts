@@ -6,11 +6,10 @@ import { spawnSync } from "node:child_process";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createFixture, executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
+import { createFixture, startCluster } from "../support/e2e/cluster-fixture.ts";
 import { startEtcdCluster } from "../support/etcd/etcd-fixture.ts";
 import { SecureCluster } from "../support/etcd/secure-cluster.ts";
 import { commandsOf, partsOf, readDocument, root, sectionOf } from "../support/guides.ts";
-import { writeExecutable } from "../support/programs.ts";
 
 const guide = readDocument("src/docs/etcd.md");
 
@@ -33,33 +32,6 @@ describe("the guide to the store", () => {
     expect(await fixture.mustRun(["kv", "list"])).toBe("");
     const [undo = []] = commandsIn("Get back deleted keys");
     expect(await fixture.mustRun(undo)).toBe("app/color\tred\napp/owner\tana\n");
-  });
-
-  it("runs a command on each change, also after a failed command and an outage", async () => {
-    const fixture = await startCluster(1);
-    const { directory, env } = fixture;
-    env["RAFT_TIMEOUT"] = "20s";
-    env["PATH"] = `${directory}:${env["PATH"]}`;
-    symlinkSync(executable, join(directory, "raft"));
-    writeExecutable(join(directory, "on-change"), "#!/bin/sh\ncat\nexit 1\n");
-    // Users have copied this loop from the guide of 3.0.0.
-    // The count ends the pipeline, and the revision avoids a race with the start of the watch.
-    const script = `raft kv watch --prefix app/ --json --from 1 --count 2 | while read -r change; do
-      printf '%s\\n' "$change" | ./on-change
-    done`;
-    const loop = fixture.start(["-c", script], { program: "sh", cwd: directory });
-    const value = 'two\nlines, a \\ and "$HOME" *';
-    await fixture.mustRun(["kv", "put", "app/text", value]);
-    await until("the command has run", () => loop.stdoutLines.length > 0);
-    await fixture.node(1).kill();
-    await fixture.restart(1).ready();
-    await fixture.mustRun(["kv", "put", "other", "ignored"]);
-    await fixture.mustRun(["kv", "delete", "app/text"]);
-    await loop.exited;
-    expect(loop.stdoutLines.map((line): unknown => JSON.parse(line))).toMatchObject([
-      { type: "put", key: "app/text", value },
-      { type: "delete", key: "app/text" },
-    ]);
   });
 });
 

@@ -20,10 +20,7 @@ export const BATCH_BYTES = 256 << 10;
 export const MAX_PAGE_KEYS = Math.ceil(BATCH_BYTES / OVERHEAD_BYTES);
 /** The size up to which a page may grow if its query has the limit {@link LARGE_PAGE_LIMIT}. */
 export const LARGE_PAGE_BYTES = 1 << 20;
-/**
- * The `limit` with which a range query asks for a large page. No page has this many keys, so a
- * service that ignores the request still replies correctly.
- */
+/** The `limit` with which a range query asks for a large page. No page has this many keys. */
 export const LARGE_PAGE_LIMIT = 2 ** 32;
 /** The time for which a service holds a `watch` query that has no events. */
 export const WATCH_POLL_MS = 1_000;

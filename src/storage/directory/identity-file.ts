@@ -84,7 +84,7 @@ export const identityFields = struct({
   addresses: stringMap,
   /**
    * The wall-clock time of the last contact with each member's machine, in a cluster without a key.
-   * 3.0.0 ignores this field, and drops it when it writes the file.
+   * The files of releases before 4.0.0 lack it.
    */
   contacts: optional(list(struct({ id: nodeId, atMs: finiteNumber }), MAX_CONTACTS)),
   /** The port to use at the next start. Null stands for the default port of the node's ID. */
