@@ -50,7 +50,7 @@ describe("the small requests of a gateway", () => {
   it.each([
     ["fenced puts", 400, 200, () => call(`PUT /kv/a?lock=held&token=${token}`)],
     ["fenced deletions", 400, 404, () => call(`DELETE /kv/a?lock=held&token=${token}`)],
-    ["puts of large values", 60, 200, () => call("PUT /kv/a", "v".repeat(70_000))],
+    ["puts of large values", 150, 200, () => call("PUT /kv/a", "v".repeat(70_000))],
   ])("overtake most of a crowd of earlier %s", async (_, count, status, send) => {
     const statuses: number[] = [];
     const crowd = Array.from({ length: count }, async () => statuses.push((await send()).status));
