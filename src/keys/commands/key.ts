@@ -175,6 +175,7 @@ export const keyCommand = defineRaftCommand({
     if (action === "rotate")
       return rotateKey(
         { specifiedCluster, specifiedPath, listCandidates: () => clusters },
+        running,
         context,
       );
     const cluster = specifiedCluster ?? defaultCluster(clusters, machine);
@@ -242,9 +243,12 @@ function chooseNewKeyPath(
 /**
  * Starts a key rotation: writes a new key and the previous one to the key file, and prints the
  * remaining steps. A cluster without authentication gets its first key in the same way.
+ *
+ * @param running - The running nodes that have their data on this machine.
  */
 async function rotateKey(
   search: KeySearch,
+  running: readonly LocalNode[],
   { machine, terminal, executable }: CommandContext,
 ): Promise<ExitCode> {
   const specifiedPath =
@@ -256,6 +260,16 @@ async function rotateKey(
         found: null,
       }
     : findClusterKey(search, machine);
+  // A first key would replace the cluster's real key on each machine to which the user copies it.
+  const keyed = running.find((node) => node.cluster === cluster && node.identity?.requiresKey);
+  if (found === null && keyed !== undefined)
+    throw new CommandError(
+      advice(
+        `cannot rotate the key of cluster "${cluster}": its node ${keyed.id} runs with a cluster key, but this command found no key file\nNothing was changed. Name the file that the node uses:`,
+        `${executable} key rotate --cluster ${cluster} --key-file FILE`,
+      ),
+      8,
+    );
   const previousKey = found?.key ?? unauthenticatedKey(cluster);
   const path = found?.path ?? chooseNewKeyPath(specifiedPath, cluster, machine);
   const flags = specifiedPath === null ? "" : ` --key-file ${shellQuote(path)}`;
