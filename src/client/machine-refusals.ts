@@ -25,6 +25,11 @@ import { SUSPICION_MS } from "./failure-detector.ts";
 
 /** The time for which the client avoids a node that has refused it, and relies on its report. */
 const AVOID_MS = 5_000;
+/**
+ * The time for which a report of an absent member holds. It outlasts the reporting node's last
+ * refusal, so that the client tries that node again if the member has started in between.
+ */
+const ABSENCE_REPORT_MS = 2 * AVOID_MS;
 /** The time for which the list of local nodes is cached, because it is read from the disk. */
 const LOCAL_NODES_CACHE_MS = 1_000;
 
@@ -72,7 +77,7 @@ export class MachineRefusals {
     nowMs: MonotonicMs,
   ): readonly Address[] {
     // The word of one node is enough, because another may know that member under another address.
-    if (absentMemberId !== undefined) this.#absentUntilMs = nowMs + AVOID_MS;
+    if (absentMemberId !== undefined) this.#absentUntilMs = nowMs + ABSENCE_REPORT_MS;
     if (!this.#queriedMs.delete(from)) return [];
     this.#reportedMs.set(from, nowMs);
     this.#dialedMs = nowMs;

@@ -106,9 +106,14 @@ describe("MachineRefusals", () => {
     expect(refuseAll(refusals, 6_000, denial)).toEqual(["forbidden", "forbidden"]);
     expect(refuseAll(refusals, 6_000)).toEqual(["busy", "busy"]);
 
-    refuseAll(refusals, 11_000);
-    answerQueries(refusals, 11_000);
-    expect(refuseAll(refusals, 12_000)).toEqual(["forbidden", "forbidden"]);
+    // The member may just have started, so one round of reports without it is not enough.
+    const refuseAfterReports = (nowMs: number) => {
+      refuseAll(refusals, nowMs);
+      answerQueries(refusals, nowMs);
+      return refuseAll(refusals, nowMs + 1_000);
+    };
+    expect(refuseAfterReports(10_000)).toEqual(["busy", "busy"]);
+    expect(refuseAfterReports(15_000)).toEqual(["forbidden", "forbidden"]);
   });
 
   it("waits for the report of a node that connects later, and asks again if it is lost", () => {
