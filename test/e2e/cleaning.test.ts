@@ -7,9 +7,11 @@ import { startCluster, until } from "../support/e2e/cluster-fixture.ts";
 import { freePort } from "../support/sockets.ts";
 
 const VALUE = "x".repeat(500_000);
+/** The default size limit of 256 MB, plus the segments that a cleaning cannot delete yet. */
+const MAX_LOG_BYTES = 450e6;
 
-function sizeOf(directory: string): number {
-  const sizes = readdirSync(directory).map(
+function sizeOf(directory: string, names = readdirSync(directory)): number {
+  const sizes = names.map(
     (name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0,
   );
   return sizes.reduce((sum, size) => sum + size, 0);
@@ -26,6 +28,7 @@ describe("an audit log beside a busy store", () => {
       const backup = join(fixture.directory, "backup");
       const lines: string[] = [];
       const revisions: number[] = [];
+      let firstNightsFiles: string[] = [];
       for (const night of [1, 2, 3]) {
         const { index } = await client.send(`night ${night}`);
         lines.push(await fixture.mustRun(["log", "--json", "--from", String(index)]));
@@ -38,10 +41,17 @@ describe("an audit log beside a busy store", () => {
         if (night === 3) await client.kv.delete("doomed");
         revisions.push((await client.kv.list({ prefix: "doomed" })).revision);
         await fixture.mustRun(["backup", "-q", backup]);
+        if (night === 1) firstNightsFiles = readdirSync(backup);
       }
       await fixture.node(1).waitForLine(/log\.cleaned/);
-      await until("the log has shrunk", () => sizeOf(fixture.dataDirOf(1)) < 450e6, 120_000);
-      expect(sizeOf(backup)).toBeLessThan(700e6);
+      await until(
+        "the log has shrunk",
+        () => sizeOf(fixture.dataDirOf(1)) < MAX_LOG_BYTES,
+        120_000,
+      );
+      // The backup keeps the last two copies of the log, whose sizes depend on the timing.
+      expect(sizeOf(backup, firstNightsFiles)).toBeLessThan(10e6);
+      expect(sizeOf(backup)).toBeLessThan(2 * MAX_LOG_BYTES);
       expect(await fixture.runUntil(["status", "--check"], 0)).not.toMatch(/warning/);
       expect(await fixture.mustRun(["retention"])).toMatch(/never deleted[^]*only user entries/);
       expect(await fixture.mustRun(["log", "--json"])).toBe(lines.join(""));
