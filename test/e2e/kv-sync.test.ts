@@ -167,6 +167,37 @@ describe("raft kv import --sync", () => {
     expect(await read()).toEqual({ "/app/a": "1" });
   });
 
+  it("refuses a prefix without a separator, unless the list states it", async () => {
+    const { fixture, read } = await startStore({ "shop/a": "1", "shop/old": "2" });
+    const args = (prefix: string) => ["kv", "import", "-", "--sync", prefix, "--yes"];
+    const message = /not\send\swith\sa\sseparator[^]*"shop\/"[^]*"prefix":\s"shop"/;
+    for (const stdin of [
+      await fixture.mustRun(["kv", "export", "shop"]),
+      await fixture.mustRun(["kv", "export", "shop/"]),
+      listOf({ "shop/a": "1" }),
+    ])
+      await expectFailure(fixture, args("shop"), 8, message, { stdin });
+    expect(await read()).toEqual({ "shop/a": "1", "shop/old": "2" });
+    await fixture.mustRun(args("shop"), { stdin: listOf({ shop1: "3" }, { prefix: "shop" }) });
+    expect(await read()).toEqual({ shop1: "3" });
+  });
+
+  it("deletes no key outside the prefix of an export, except with --all-keys", async () => {
+    const settings = { "prod/shop/a": "1", "prod/shop-admin/password": "2" };
+    const { fixture, read } = await startStore(settings);
+    const args = (prefix: string) => ["kv", "import", "-", "--sync", prefix];
+    const stdin = (await fixture.mustRun(["kv", "export", "prod/shop/"])).replace('"1"', '"new"');
+    const message = /"prod\/shop\/",[^]*"prod\/shop-admin\/password"[^]*variable/;
+    for (const option of ["--yes", "--dry-run"])
+      await expectFailure(fixture, [...args("prod/"), option], 8, message, { stdin });
+    // The error for an empty list would suggest deleting all of "prod/".
+    const empty = listOf({}, { prefix: "prod/shop/" });
+    await expectFailure(fixture, args("prod/"), 8, message, { stdin: empty });
+    expect(await read()).toEqual(settings);
+    await fixture.mustRun([...args(""), "--all-keys", "--yes"], { stdin });
+    expect(await read()).toEqual({ "prod/shop/a": "new" });
+  });
+
   it("refuses a list with a start or an end, which an import without --sync accepts", async () => {
     const { fixture, path, sync } = await startStore({ "app/a": "1", "app/b": "2" });
     const list = (...options: string[]) =>

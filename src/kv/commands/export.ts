@@ -8,7 +8,7 @@ export const exportSubcommand: KvSubcommand<string> = {
   usage: "export [PREFIX]",
   summary: "Print keys and values as a file for import",
   notes: [
-    "`kv export [PREFIX]` prints only the keys and values as JSON, sorted and with one field per line, for a file in Git. It leaves out the keys with a lease, and those below locks/ and snapshots/.",
+    "`kv export [PREFIX]` prints only the keys and values as JSON, sorted and with one field per line, for a file in Git. It leaves out the keys with a lease, and those below locks/ and snapshots/. If PREFIX ends with a separator, such as /, the file states it, and `kv import --sync` then deletes no key outside it.",
   ],
   impliedOptions: ["prefix"],
   hints: { extraArgument: "To write a file, redirect the output with > FILE." },
