@@ -228,6 +228,21 @@ describe("raft kv import --sync", () => {
     expect(terminal.text().replaceAll("\r", "")).toContain(difference);
   });
 
+  it("prints values on the terminal of a CI job only on request", async () => {
+    const { fixture, sync } = await startStore({ "app/a": "old password" });
+    fixture.env["CI"] = "true";
+    const review = async (...options: string[]): Promise<string> => {
+      const args = sync({ "app/a": "new password" }, "--dry-run", ...options);
+      const terminal = runInTerminal(fixture, args);
+      await until("the summary", () => terminal.text().includes("Nothing was changed."));
+      return terminal.text();
+    };
+    const log = await review();
+    expect(log).toContain("~ app/a");
+    expect(log).not.toContain("password");
+    expect(await review("--show-values")).toContain("+ app/a\tnew password");
+  });
+
   it("asks before a deletion, and stops if the difference changes meanwhile", async () => {
     const { fixture, kv, sync, read } = await startStore({ "app/a": "1" });
     const answer = async (text: string, meanwhile?: () => Promise<unknown>) => {
