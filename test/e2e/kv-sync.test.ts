@@ -243,6 +243,16 @@ describe("raft kv import --sync", () => {
     expect(await review("--show-values")).toContain("+ app/a\tnew password");
   });
 
+  it("suggests no command without the lock if it needs --yes under a lock", async () => {
+    const { fixture, sync, read } = await startStore({ "app/a": "1" });
+    const args = ["lock", "deploy", "--", executable, ...sync({ "app/b": "2" })];
+    const { code, stderr } = await fixture.run(args);
+    expect(code).toBe(2);
+    expect(stderr).toMatch(/add\s--yes[^]*under\sthe\slock\s"deploy"/);
+    expect(stderr).not.toContain("kv import");
+    expect(await read()).toEqual({ "app/a": "1" });
+  });
+
   it("asks before a deletion, and stops if the difference changes meanwhile", async () => {
     const { fixture, kv, sync, read } = await startStore({ "app/a": "1" });
     const answer = async (text: string, meanwhile?: () => Promise<unknown>) => {
