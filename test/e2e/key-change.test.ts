@@ -202,7 +202,7 @@ describe("raft key rotate", () => {
     await expectStatus(0, /^(?![^]*rotation)[^]*Authentication: cluster key/);
     expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).toBe(3);
     for (const flags of [[], ["--key-file", "misspelled.key"]])
-      await expectFailure(fixture, ["key", "rotate", ...flags], 8, /runs with a cluster key/);
+      await expectFailure(fixture, ["key", "rotate", ...flags], 8, /has a cluster key/);
     await fixture.node(2).stop();
     rmSync(keyFile(2));
     expect((await fixture.run(["up", "--id", "2"], on(2))).stderr).toContain("CLUSTER_KEY_MISSING");
