@@ -1,10 +1,19 @@
 /** Tests that `raft key cert` keeps the limits and the lifetime when it renews a certificate. */
 
 import { X509Certificate } from "node:crypto";
-import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { Authority } from "../../src/service/tls/authority.ts";
+import { authoritySecrets } from "../../src/service/tls/credentials.ts";
+import { parseKeyFile } from "../../src/network/transport/key-file.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
 
@@ -44,7 +53,13 @@ async function createIssuer() {
     await expectFailure(fixture, ["key", "cert", name, "--out", pathOf("x"), ...flags], 2, message);
     expect(existsSync(pathOf("x"))).toBe(false);
   };
-  return { fixture, pathOf, issue, writeOld, expectRefusal };
+  /** Creates the key of a second cluster with the same name, and returns the option to use it. */
+  const createStaging = async (): Promise<string[]> => {
+    const flags = ["--key-file", pathOf("staging.key")];
+    await fixture.mustRun(["key", "new", ...flags]);
+    return flags;
+  };
+  return { fixture, pathOf, issue, writeOld, expectRefusal, createStaging };
 }
 
 describe("a renewed certificate", () => {
@@ -109,20 +124,96 @@ describe("a renewed certificate", () => {
     expect(await limitsOf(...both, "--read-write")).toBe(writable);
   });
 
-  it("gets no full access from another name's file, and no other limits than it had", async () => {
+  it("copies nothing from another name's file", async () => {
     const { pathOf, issue, expectRefusal } = await createIssuer();
     await issue("admin", "--all-keys");
-    const writer = await issue("writer", "--prefix", "a/");
+    await issue("monitor", "--all-keys", "--read-only");
     await issue("shop", ...SHOP);
-    const likeAdmin = ["--like", pathOf("1", "admin.crt")];
-    const likeWriter = ["--like", pathOf("2", "writer.crt")];
-    for (const name of ["writer", "new"])
-      await expectRefusal(/belongs to another name/, name, ...likeAdmin);
-    await expectRefusal(/would replace its limits/, "shop", ...likeWriter);
-    await expectRefusal(/would replace its limits/, "writer", "--like", pathOf("3", "shop.crt"));
-    expect(await issue("admin", ...likeAdmin)).toEqual(DEFAULT_TERMS);
-    expect(await issue("new", ...likeWriter)).toEqual(writer);
-    expect(await issue("cart", "--like", pathOf("3", "shop.crt"))).toEqual(SHOP_TERMS);
+    for (const file of ["1/admin.crt", "2/monitor.crt", "3/shop.crt"])
+      await expectRefusal(/belongs to another name/, "new", "--like", pathOf(file));
+    await expectRefusal(/belongs to another name/, "admin", "--like", pathOf("3", "shop.crt"));
+    expect(await issue("admin", "--like", pathOf("1", "admin.crt"))).toEqual(DEFAULT_TERMS);
+  });
+
+  it("copies no file that allows more than the record", async () => {
+    const { pathOf, issue, expectRefusal } = await createIssuer();
+    const like = (out: string) => ["--like", pathOf(out, "shop.crt")];
+    await issue("shop", "--all-keys", "--read-only");
+    await issue("shop", "--prefix", "a/", "--read-write");
+    await issue("shop", "--prefix", "a", "--read-only");
+    await issue("shop", "--prefix", "a/", "--prefix", "b/", "--read-only");
+    const narrower = await issue("shop", "--prefix", "a/b/", "--read-only");
+    await issue("shop", "--prefix", "a/", "--read-only");
+    for (const out of ["1", "2", "3", "4"])
+      await expectRefusal(/allows more than your latest/, "shop", ...like(out));
+    expect(await issue("shop", ...like("5"))).toEqual(narrower);
+  });
+
+  it("gets all keys from no file or record of another cluster key", async () => {
+    const { fixture, pathOf, issue, expectRefusal, createStaging } = await createIssuer();
+    const staging = await createStaging();
+    await issue("admin", "--all-keys", ...staging);
+    await issue("monitor", "--all-keys", "--read-only", ...staging);
+    const refusal = /allows all keys and is not from this cluster key/;
+    for (const name of ["admin", "monitor"])
+      for (const flags of [[], ["--read-only"], ["--read-write"]])
+        await expectRefusal(refusal, name, ...flags);
+    expect(await issue("admin", "--all-keys")).toEqual(DEFAULT_TERMS);
+    fixture.env["XDG_STATE_HOME"] = pathOf("other");
+    await expectRefusal(refusal, "admin", "--like", pathOf("1", "admin.crt"));
+    await expectRefusal(refusal, "monitor", "--like", pathOf("2", "monitor.crt"));
+  });
+
+  it("gets the prefix / only from a certificate of this cluster key", async () => {
+    const { pathOf, issue, expectRefusal, createStaging } = await createIssuer();
+    const parsed = parseKeyFile(readFileSync(pathOf("test.key"), "utf8"));
+    if (!parsed.ok) throw new Error("the key file is invalid");
+    const authority = await Authority.derive(authoritySecrets(parsed.key)[0]!);
+    const limits = { prefixes: ["/"], isReadOnly: false };
+    const { cert } = await authority.issueClient("app", Date.now() + DAY_MS, limits);
+    writeFileSync(pathOf("app.crt"), cert);
+    const like = ["--like", pathOf("app.crt")];
+    await expectRefusal(/all keys under "\/"/, "app", ...like, ...(await createStaging()));
+    expect(await issue("app", ...like)).toEqual({ limits: "URI:raft:limits?prefix=/", days: 1 });
+  });
+
+  it("follows its own cluster's record if another cluster has the same name", async () => {
+    const { pathOf, issue, expectRefusal, createStaging } = await createIssuer();
+    const staging = await createStaging();
+    await issue("shop", ...SHOP);
+    const wide = ["--prefix", "/shöp/", "--prefix", "/billing/", "--read-write"];
+    const stagingTerms = await issue("shop", ...wide, ...staging);
+    await expectRefusal(/allows more/, "shop", "--like", pathOf("2", "shop.crt"));
+    await expectRefusal(/is read-only/, "shop", "--prefix", "/shöp/");
+    expect(await issue("shop")).toEqual(SHOP_TERMS);
+    expect(await issue("shop", ...staging)).toEqual(stagingTerms);
+  });
+
+  it("gets all keys from the previous key only until the rotation ends", async () => {
+    const { fixture, pathOf, issue, expectRefusal } = await createIssuer();
+    for (const name of ["early", "late"]) await issue(name, "--all-keys");
+    await issue("shop", ...SHOP);
+    await fixture.mustRun(["key", "rotate"]);
+    expect(await issue("early", "--like", pathOf("1", "early.crt"))).toEqual(DEFAULT_TERMS);
+    const unfinished = readFileSync(pathOf("test.key"), "utf8");
+    writeFileSync(pathOf("test.key"), unfinished.replaceAll(/^previous.*\n/gm, ""));
+    expect(await issue("early")).toEqual(DEFAULT_TERMS);
+    expect(await issue("shop")).toEqual(SHOP_TERMS);
+    await expectRefusal(/retired key[^]*--all-keys/, "late");
+  });
+
+  it("is not issued with narrower limits that cannot be recorded", async () => {
+    const { fixture, pathOf, issue, createStaging } = await createIssuer();
+    const json = await fixture.mustRun(["key", "cert", "shop", "--all-keys", "--json"]);
+    const { caFingerprint } = JSON.parse(json) as { caFingerprint: string };
+    // A directory blocks the write even for root, which ignores permissions.
+    const records = pathOf("state", "raft", ".certificates");
+    mkdirSync(join(records, `${readdirSync(records)[0]}.${caFingerprint}`));
+    const staging = await createStaging();
+    const args = ["key", "cert", "shop", "--out", pathOf("x"), ...SHOP, ...staging];
+    await expectFailure(fixture, args, 8, /cannot record the new limits/);
+    expect(readdirSync(pathOf("x"))).toEqual(["ca.crt"]);
+    expect(await issue("shop", "--all-keys", ...staging)).toEqual(DEFAULT_TERMS);
   });
 
   it("keeps the expiry of a certificate that does not state its lifetime", async () => {
@@ -148,6 +239,7 @@ describe("a renewed certificate", () => {
       [[], /contains no certificate/],
       [["--read-only"], /contains no certificate/],
       [["--prefix", "/a/"], /contains no certificate/],
+      [["--like", pathOf("1", "shop.crt")], /contains no certificate[^]*To replace that record/],
       [["--read-only", "--read-write"], /contradicts/],
       [["--like", pathOf("1", "shop.crt"), "--read-write"], /--like copies the limits/],
       [["--like", pathOf("1", "ca.crt")], /certificate of a CA/],

@@ -364,6 +364,8 @@ describe.skipIf(skipReason !== null)("a limited certificate", () => {
       [["--prefix", ""], /an empty prefix would allow all keys/],
       [["--prefix", "/a/", "--prefix", ""], /an empty prefix/],
       [["--prefix=", "--prefix", "/a/"], /an empty prefix/],
+      [["--prefix", "/"], /nearly all keys.*--all-keys/s],
+      [["--prefix", "/a/", "--prefix", "/"], /nearly all keys/],
       [["--prefix"], /requires a value/],
       [["--prefix", "x".repeat(129)], /at most 128 bytes/],
       [["--lifetime", "30"], /with a unit/],

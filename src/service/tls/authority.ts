@@ -8,7 +8,7 @@
 // The X.509 library needs this polyfill while it loads.
 import "reflect-metadata";
 import * as x509 from "@peculiar/x509";
-import { createECDH, createHash, KeyObject } from "node:crypto";
+import { createECDH, createHash, KeyObject, type X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { systemEntropy } from "../../base/os/entropy.ts";
 import { hkdf } from "../../network/transport/crypto.ts";
@@ -116,6 +116,11 @@ export class Authority {
       cert: own.cert + (await previous.#certify(this)),
       ca: own.ca + (await previous.#certify(previous)),
     };
+  }
+
+  /** Reports whether this CA has signed a certificate. */
+  hasIssued(certificate: X509Certificate): boolean {
+    return certificate.verify(KeyObject.from(this.#keys.publicKey));
   }
 
   /** The common name. It differs between keys, because clients look up an issuer by its name. */
