@@ -72,8 +72,9 @@ describe("raft kv import --sync", () => {
     writeFileSync(path, edited);
     const { revision } = await kv.list();
     const difference = "~ app/color\n+ app/new\n- app/old\n";
+    // A script under `set -e` must reach the next line.
     expect(await review!()).toMatchObject({
-      code: 10,
+      code: 0,
       stdout: `${difference}The import would create 1 key, update 1 and delete 1. Nothing was changed.\n`,
     });
     expect(await apply!()).toMatchObject({
@@ -87,6 +88,8 @@ describe("raft kv import --sync", () => {
     expect(await kv.list()).toMatchObject({ revision: revision + 5 });
     await save!();
     expect(readFileSync(path, "utf8")).toBe(edited);
+    writeFileSync(path, "{");
+    expect((await review!()).code).not.toBe(0);
   });
 
   it("restores binary data, escapes control characters, and keeps locks and snapshots", async () => {
@@ -218,7 +221,8 @@ describe("raft kv import --sync", () => {
   it("prints values only on a terminal or on request, with escaped backslashes", async () => {
     const { fixture, sync } = await startStore({ "app/a\\b": "old\npassword" });
     const args = sync({ "app/a\\b": "old\\npassword" }, "--dry-run");
-    const { stdout, stderr } = await fixture.run(args);
+    const { code, stdout, stderr } = await fixture.run(args);
+    expect(code).toBe(10);
     expect(stdout).toContain("~ app/a\\\\b\n");
     expect(stdout + stderr).not.toContain("password");
     const difference = "- app/a\\\\b\told\\npassword\n+ app/a\\\\b\told\\\\npassword\n";
