@@ -278,6 +278,8 @@ const keyReport = struct({
   otherKeys: optional(
     list(struct({ id: nodeId, fingerprint: messageText, hasLeader: bool }), MAX_MEMBERS),
   ),
+  /** True if the node has taken a step of a key rotation that its key file has missed. */
+  isFileOutdated: optional(bool),
 });
 /** The part of a status report that describes the cluster keys that a node accepts. */
 export type KeyReport = ValueOf<typeof keyReport>;

@@ -10,7 +10,8 @@ import type { RaftClient } from "../client/client.ts";
 import { isRaftError } from "../client/errors.ts";
 import { listDroppedKeys } from "../client/status/keys.ts";
 import type { ClusterStatus } from "../client/types.ts";
-import { type ClusterKey, fingerprintOf, withoutPreviousKey } from "../network/transport/key.ts";
+import { fingerprintsOf } from "../network/transport/key-change.ts";
+import { type ClusterKey, withoutPreviousKey } from "../network/transport/key.ts";
 
 /** The time for which an answer of the nodes counts, and for which a request waits for one. */
 const ANSWER_MS = 2_000;
@@ -64,7 +65,7 @@ export class KeyRequirement {
    * starts during a rotation also leaves that key out until a member has responded.
    */
   async withoutDroppedKey(key: ClusterKey): Promise<ClusterKey> {
-    const [current, previous] = [fingerprintOf(key), key.previous && fingerprintOf(key.previous)];
+    const { current, previous } = fingerprintsOf(key);
     if (previous === null) this.#confirmedKey = current;
     else if (previous !== this.#droppedKey) {
       const reports = (await this.#fetchStatus())?.reports ?? [];

@@ -4,7 +4,10 @@
 export type StartErrorCode =
   /** Another process has locked the data directory. */
   | "DATA_DIR_LOCKED"
-  /** The data directory belongs to another node or cluster, or contains unrelated files. */
+  /**
+   * The data directory belongs to another node or cluster, or contains unrelated files. Or the key
+   * is from an unfinished rotation in which this node has taken no part.
+   */
   | "DATA_DIR_MISMATCH"
   /** The operating system refused an operation on the data directory, or the disk is full. */
   | "DATA_DIR_UNUSABLE"

@@ -85,7 +85,7 @@ describe("raft key rotate", () => {
     const { stderr } = await fixture.run(["key", "rotate", "--finish"], on(1)); // 5
     expect(stderr).toMatch(/now contains only that key[^]*warning: .*the certificate "app"/);
     copyTo(2); // 6
-    await expectStatus(6, /not finished on node 3[^]*copy \S+ of node 1 to \S+ of node 3\./);
+    await expectStatus(6, /Node 3 reports: ignoring the key file .* earlier step/);
     copyTo(3); // 7
     await expectStatus(0, /^(?![^]*rotation)/); // 8
 
@@ -197,7 +197,7 @@ describe("raft key rotate", () => {
     // The check must fail at once, although a node takes a moment to load its key file.
     expect((await fixture.run(["status", "--check"], on(1))).code).toBe(6);
     await expectRefusal(["--finish"], /contains no previous key/);
-    await expectStatus(6, /^(?![^]*previous key)[^]*on node 2, where clients without a key are/);
+    await expectStatus(6, /^(?![^]*previous key)[^]*but a node's key file is outdated/);
     copyTo(2);
     await expectStatus(0, /^(?![^]*rotation)[^]*Authentication: cluster key/);
     expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).toBe(3);
@@ -210,11 +210,14 @@ describe("raft key rotate", () => {
 });
 
 describe("a key file from the middle of a rotation", () => {
+  // A joining node drops the previous key within moments, and then only its file is outdated.
+  const reason = /cannot join, because it has missed the end of a key rotation/;
+
   it.each([
-    ["a first key", false, /accepts clients without a key/],
-    ["another key", true, /accepts the retired key \w{8}/],
-  ])("lets no node join after the rotation to %s", async (_, hasKey, reason) => {
-    const { fixture, keyFile, on, up, copyTo } = createMachines();
+    ["a first key", false],
+    ["another key", true],
+  ])("lets no node join after the rotation to %s", async (_, hasKey) => {
+    const { fixture, keyFile, up, copyTo } = createMachines();
     const keyFlags = ["--key-file", keyFile(1)];
     if (hasKey) await fixture.mustRun(["key", "new", ...keyFlags]);
     await up(1, "--size", "1").ready();
@@ -236,13 +239,12 @@ describe("a key file from the middle of a rotation", () => {
 
     copyTo(2);
     await node.waitForLine(/accepts only the cluster key/);
-    await fixture.mustRun(add, on(1));
+    await fixture.runUntil(add, 0);
   });
 
   it("replaces a member until another member has dropped the previous key", async () => {
     const { fixture, keyFile, on, up, copyTo } = createMachines();
     await fixture.mustRun(["key", "new", "--key-file", keyFile(1)]);
-    const oldKey = readFileSync(keyFile(1));
     for (const id of [2, 3]) copyTo(id);
     for (const id of IDS) up(id);
     await fixture.ready();
@@ -259,17 +261,60 @@ describe("a key file from the middle of a rotation", () => {
     await restartEmpty();
     await fixture.mustRun(replace);
 
-    // Only a follower finishes, so the leader still accepts both keys.
+    // Only the file of a follower is finished.
     copyTo(2);
     await fixture.runUntil(["transfer-leader", "2", "--key-file", keyFile(1)], 0);
     await fixture.runUntil(["key", "rotate", "--finish", "--key-file", keyFile(1)], 0);
     await fixture.node(1).waitForLine(/accepts only the cluster key/);
     expect((await fixture.run(["members", "add", "3"], on(1))).code).toBe(0);
     await restartEmpty();
-    await expectFailure(fixture, replace, 8, /accepts the retired key/);
-    writeFileSync(keyFile(3), oldKey);
-    await restartEmpty();
-    await expectFailure(fixture, replace, 8, /accepts the retired key/);
+    await expectFailure(fixture, replace, 8, reason);
+  });
+
+  it("keeps an open etcd port plain until its own node has the finished file", async () => {
+    const { fixture, keyFile, on, up, copyTo, expectStatus } = createMachines();
+    const ports = await freePorts(2);
+    const flags = (id: number) => [
+      "--size",
+      "2",
+      "--etcd",
+      `0.0.0.0:${ports[id - 1]}`,
+      "--etcd-insecure",
+    ];
+    const isPlain = async (id: number): Promise<boolean> =>
+      (await fetch(`http://127.0.0.1:${ports[id - 1]}/version`).catch(() => null))?.ok === true;
+    for (const id of [1, 2]) up(id, ...flags(id));
+    await fixture.ready();
+    await fixture.mustRun(["key", "rotate", "--key-file", keyFile(1)]);
+    copyTo(2);
+    await expectStatus(0, /key rotate --finish/);
+    // Node 1 follows its file, but its port stays plain, because the node has started with a key.
+    await fixture.node(1).stop();
+    await up(1, ...flags(1)).ready();
+    const { code, stderr } = await fixture.run(["key", "rotate", "--finish"], on(1));
+    expect([code, stderr]).toEqual([
+      0,
+      expect.stringContaining("Nodes 1 and 2 may still accept clients without a key"),
+    ]);
+    expect(stderr).toContain("stays plain until you restart it without that option");
+    expect([await isPlain(1), await isPlain(2)]).toEqual([true, true]);
+    await expectStatus(
+      6,
+      /not finished on node 2, where clients without a key are[^]*copy \S+ of node 1 to/,
+    );
+
+    // A node without a key can still reach the leader. It must not join, with or without the file.
+    await fixture.runUntil(["transfer-leader", "2", "--key-file", keyFile(1)], 0);
+    const [port] = await freePorts(1);
+    const joining = up(3, "--join-only", "--etcd", `0.0.0.0:${port}`, "--etcd-insecure");
+    const add = ["members", "add", "3", "--timeout", "30s", "--key-file", keyFile(1)];
+    await expectFailure(fixture, add, 8, /missed the end .* accepts clients without a key/);
+    copyFileSync(keyFile(2), keyFile(3));
+    await joining.waitForLine(/loaded the new cluster key/);
+    await expectFailure(fixture, add, 8, /missed the end .* accepts clients without a key/);
+
+    copyTo(2);
+    await until("the port of node 2 requires TLS", async () => !(await isPlain(2)));
   });
 
   it.skipIf(Bun.which("curl") === null)(

@@ -1,13 +1,16 @@
 /** Tests a cluster whose nodes change their keys while they run. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { diagnoseKeyRotation } from "../../src/client/status/keys.ts";
 import {
   type ClusterKey,
+  fingerprintOf,
   generateKey,
   toClientKey,
   withPreviousKey,
 } from "../../src/network/transport/key.ts";
+import { KeyRotation } from "../../src/node/key-rotation.ts";
+import { SelfDescription } from "../../src/node/self-description.ts";
 import { ScenarioFixture } from "../support/simulator/scenario-fixture.ts";
 import { seededEntropy } from "../support/transport/seeded-entropy.ts";
 
@@ -24,7 +27,16 @@ async function start(seed = 1) {
     await client.close();
     return { healthy: status.healthy, ...diagnoseKeyRotation(status) };
   };
-  return { fixture, old, key, both: withPreviousKey(key, old), setKey, statusWith };
+  /** Kills a node, and starts it with another key. */
+  const restart = async (id: number, next: ClusterKey): Promise<void> => {
+    const machine = fixture.machine(id);
+    machine.powerOff();
+    machine.overrides.key = next;
+    machine.start();
+    await fixture.runUntil("the start", () => (machine.node ?? machine.lastExit) !== null);
+  };
+  const keyOf = (id: number) => fixture.machine(id).node?.key;
+  return { fixture, old, key, both: withPreviousKey(key, old), setKey, statusWith, restart, keyOf };
 }
 
 describe("a key rotation", () => {
@@ -71,7 +83,7 @@ describe("a key rotation", () => {
   });
 
   it("shows the next step, and degrades the cluster while a node accepts a dropped key", async () => {
-    const { fixture, old, key, both, setKey, statusWith } = await start();
+    const { fixture, old, key, both, setKey, statusWith, keyOf } = await start();
     setKey(both, 2);
     expect(await statusWith(old)).toMatchObject({
       healthy: true,
@@ -83,12 +95,73 @@ describe("a key rotation", () => {
     setKey(both, 1, 3);
     await fixture.runFor(4);
     expect(await statusWith(both)).toMatchObject({ healthy: true, step: "finish" });
+    // Node 3 learns nothing from the others for as long as it asks them nothing.
+    const query = vi.spyOn(KeyRotation.prototype, "tick").mockReturnValue();
+    onTestFinished(() => query.mockRestore());
+    await fixture.runFor(1);
     setKey(key, 1, 2);
     await fixture.runFor(4);
     for (const clientKey of [old, both, key])
       expect(await statusWith(clientKey)).toMatchObject({ healthy: false, step: "drop" });
-    setKey(key, 3);
+    query.mockRestore();
+    await fixture.runUntil("node 3 has followed", () => keyOf(3)?.previous === null);
     expect(await statusWith(key)).toEqual({ healthy: true });
+  });
+
+  it("ends on every node as soon as it has ended on one, also on a node that was down", async () => {
+    const { fixture, key, both, setKey, restart, keyOf } = await start();
+    setKey(both, 1, 2, 3);
+    await fixture.runFor(30);
+    expect([1, 2, 3].map(keyOf)).toEqual([both, both, both]);
+    fixture.machine(3).powerOff();
+    setKey(key, 1);
+    await fixture.runUntil("node 2 has followed", () => keyOf(2)?.previous === null);
+    await restart(3, both);
+    await fixture.runUntil("node 3 has followed", () => keyOf(3)?.previous === null);
+  });
+
+  it.each(["follows a member", "restarts with the finished key"])(
+    "stays finished through a power failure right after a node %s",
+    async (cause) => {
+      const { fixture, key, both, setKey, restart, keyOf } = await start();
+      setKey(both, 1, 2, 3);
+      if (cause === "follows a member") {
+        setKey(key, 1);
+        await fixture.runUntil("node 3 has followed", () => keyOf(3)?.previous === null);
+      }
+      for (const id of [1, 2]) fixture.machine(id).powerOff();
+      if (cause !== "follows a member") await restart(3, key);
+      await restart(3, both);
+      expect(keyOf(3)).toEqual(key);
+    },
+  );
+
+  it("goes on if a node has run with a wrong key, which it does not record", async () => {
+    const { fixture, old, both, setKey, restart, keyOf } = await start();
+    await fixture.runFor(10);
+    await restart(3, generateKey(old.cluster, seededEntropy(9)));
+    await fixture.runFor(30);
+    setKey(both, 1, 2);
+    await restart(3, both);
+    await fixture.runFor(30);
+    expect([1, 2, 3].map(keyOf)).toEqual([both, both, both]);
+  });
+
+  it("is not ended by a node that claims the finish, but has only the previous key", async () => {
+    const { fixture, both, setKey, keyOf } = await start();
+    setKey(both, 1, 2);
+    const claim = { current: fingerprintOf(both), previous: null };
+    const report = Reflect.get(SelfDescription.prototype, "report");
+    const spy = vi.spyOn(SelfDescription.prototype, "report").mockImplementation(function (
+      this: SelfDescription,
+      ...args
+    ) {
+      const real = report.apply(this, args);
+      return real.id === 3 ? { ...real, keys: { ...real.keys!, ...claim } } : real;
+    });
+    onTestFinished(() => spy.mockRestore());
+    await fixture.runFor(30);
+    expect([1, 2].map(keyOf)).toEqual([both, both]);
   });
 
   it("does not make a non-member report different keys for the nodes that it reaches", async () => {

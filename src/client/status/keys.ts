@@ -3,14 +3,18 @@
 import type { NodeId } from "../../base/types.ts";
 import type { Diagnostic } from "../../diagnostics/diagnostics.ts";
 import type { KeyRotationDiagnostic, NodeKeys, OtherKey } from "../../diagnostics/messages/keys.ts";
-import { MAX_NAMED_CLIENTS, type NodeReport } from "../../formats/status-report.ts";
+import {
+  MAX_NAMED_CLIENTS,
+  NO_KEY_FINGERPRINT,
+  type NodeReport,
+  type ServiceReport,
+} from "../../formats/status-report.ts";
+import { type Fingerprints, hasDroppedKeyOf } from "../../network/transport/key-change.ts";
 import { memberReports } from "./reports.ts";
 import type { ClusterStatus } from "../types.ts";
 
 /** The part of a cluster's status that shows who its members are, and which keys they have. */
 type Membership = Pick<ClusterStatus, "bootstrapped" | "nodes" | "reports">;
-/** The keys that a process accepts. */
-type Fingerprints = Pick<NodeKeys, "current" | "previous">;
 
 /**
  * Returns the keys of the members that have responded, and the IDs of the other members. Before the
@@ -76,6 +80,30 @@ export function acceptsDroppedKey(status: Membership): boolean {
   return diagnoseKeyRotation(status)?.step === "drop" || diagnoseLaggingPorts(status).length > 0;
 }
 
+/**
+ * Returns the members that have not shown that they and their ports have finished `rotation`. After
+ * the rotation to a first key, that includes a member whose etcd port is open to everyone.
+ */
+export function listMembersInRotation(
+  status: Membership,
+  rotation: Fingerprints,
+): readonly NodeId[] {
+  const { nodes, unknown } = listMemberKeys(status);
+  const isPortBehind = ({ tls, access }: ServiceReport): boolean =>
+    tls?.previousKeyClients !== undefined ||
+    (access === "insecure" && rotation.previous === NO_KEY_FINGERPRINT);
+  const withPortBehind = status.reports.filter(({ services }) => services?.some(isPortBehind));
+  const behind = nodes.filter(
+    (node) => !hasDroppedKeyOf(node, rotation) || withPortBehind.some(({ id }) => id === node.id),
+  );
+  return [...behind.map(({ id }) => id), ...unknown].toSorted((a, b) => a - b);
+}
+
+/** Reports whether the key file of a member has missed a step that its node has taken. */
+export function hasOutdatedKeyFile({ reports }: Pick<ClusterStatus, "reports">): boolean {
+  return memberReports(reports).some(({ keys }) => keys?.isFileOutdated === true);
+}
+
 /** Returns those previous keys of `nodes` that a member in `reports` has dropped. */
 export function listDroppedKeys(
   reports: readonly NodeReport[],
@@ -109,15 +137,6 @@ export function findOtherKey(
 function keysOf({ id, keys }: NodeReport): NodeKeys | [] {
   if (keys === undefined) return [];
   return { id, current: keys.current, previous: keys.previous, file: keys.file };
-}
-
-/** Reports whether `node` has the new key of a rotating node, but not that node's previous key. */
-function hasDroppedKeyOf(node: NodeKeys, { current, previous }: Fingerprints): boolean {
-  return previous !== null && accepts(node, current) && !accepts(node, previous);
-}
-
-function accepts({ current, previous }: NodeKeys, fingerprint: string | null): boolean {
-  return fingerprint === current || fingerprint === previous;
 }
 
 /** Describes the clients that have recently used the previous key or one of its certificates. */

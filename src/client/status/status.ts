@@ -11,7 +11,7 @@ import type { NodeReport, PeerReport } from "../../formats/status-report.ts";
 import { majorityOf } from "../../raft/membership.ts";
 import type { ClusterKey } from "../../network/transport/key.ts";
 import { findLastBackup } from "./backup.ts";
-import { acceptsDroppedKey } from "./keys.ts";
+import { acceptsDroppedKey, hasOutdatedKeyFile } from "./keys.ts";
 import { mayVote, isDependable, countConnected, intendedVoterCount } from "./quorum.ts";
 import {
   type ReceivedReport,
@@ -87,6 +87,7 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
       !hasNameConflict(reports) &&
       findServiceFailure(reports) === undefined &&
       !acceptsDroppedKey({ bootstrapped: true, nodes: rows, reports }) &&
+      !hasOutdatedKeyFile({ reports }) &&
       findTimeFailure({ nodes: rows, reports }) === undefined &&
       intendedVoterCount(voters.length, reports) === voters.length,
     voters: voters.length,

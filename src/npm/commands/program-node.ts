@@ -53,6 +53,7 @@ export async function runProgramNode(context: CommandContext): Promise<ExitCode>
       version: context.version,
       services,
       onEvent: events.add,
+      onKeyChange: () => services.handleKeyChange(),
       beforeStop: () => (stopping ??= pipe.request("beforeStop").then(() => services.stop())),
       // The remaining options describe the command line of an ordinary `raft up`.
       hasExplicitVoters: false,
@@ -68,9 +69,14 @@ export async function runProgramNode(context: CommandContext): Promise<ExitCode>
     return exitCodeOf(error);
   }
   const { cluster, loopbackOnly } = settings;
+  const keys = {
+    get key(): ClusterKey | null {
+      return key && node.key;
+    },
+  };
   void services.start(
     [{ kind: "store", address: null, args: [`--cluster=${cluster}`] }],
-    { keys: { key }, peers: [], loopbackOnly, logLevel: "warn", access: settings },
+    { keys, peers: [], loopbackOnly, logLevel: "warn", access: settings },
     node,
   );
   // A graceful shutdown would keep the data directory locked while the program restarts.

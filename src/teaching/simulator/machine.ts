@@ -8,7 +8,7 @@ import type { NodeEnd, NodeEvent } from "../../node/events.ts";
 import type { RaftNode } from "../../node/node.ts";
 import type { TraceListener } from "../../node/recorder/recorder.ts";
 import { startNodeIn } from "../../node/start.ts";
-import type { NodeOptions, NodeServices } from "../../node/types.ts";
+import type { NodeOptions } from "../../node/types.ts";
 import type { Disk, DiskSpace } from "../../base/os/disk.ts";
 import type { LogLimits } from "../../storage/types.ts";
 import { SimDisk } from "./disk.ts";
@@ -75,7 +75,9 @@ export class SimMachine {
   /** The time that each sync takes in addition to the usual fraction of a millisecond. */
   syncDelayMs = 0;
   /** The options in which the next process differs from the cluster's other nodes. */
-  readonly overrides: { services?: NodeServices; version?: string; peers?: readonly string[] } = {};
+  readonly overrides: {
+    -readonly [K in "services" | "version" | "peers" | "key"]?: NodeOptions[K];
+  } = {};
   /** The running process, or null if the machine has none. */
   process: SimProcess | null = null;
   /** The node inside the running process. Null if no process runs or the node is still starting. */

@@ -48,6 +48,7 @@ export const FULL_REPORT: Complete<NodeReport> = {
   keys: {
     ...{ current: "0a0b0c0d", previous: "none", file: "/k", isFileRejected: true },
     previousKeyHosts: ["10.0.0.9"],
+    isFileOutdated: true,
     otherKeys: [{ id: 3, fingerprint: "01020304", hasLeader: false }],
   },
   services: [

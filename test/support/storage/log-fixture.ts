@@ -58,6 +58,7 @@ export const FRESH_IDENTITY = {
   addresses: {},
   port: null,
   requiresKey: false,
+  acceptedKeys: undefined,
   isLocal: undefined,
   contacts: undefined,
   lastUsedMs: 0,

@@ -57,6 +57,7 @@ const IDENTITY: Identity = {
   addresses: { "1": "10.0.0.7:7401" },
   port: 7402,
   requiresKey: true,
+  acceptedKeys: undefined,
   isLocal: undefined,
   contacts: undefined,
   lastUsedMs: 1_700_000_000_001,

@@ -39,6 +39,23 @@ function watch(key: ClusterKey, maySkipSteps = false) {
 }
 
 describe("KeyWatcher", () => {
+  it("reports a file as outdated from its node's finish until it has the finished key", async () => {
+    const { watcher, write } = watch(BA);
+    watcher.follow(B);
+    expect(watcher.state()).toMatchObject({ isOutdated: true, problem: { cause: "outdated" } });
+    for (const content of [BA, A, ""]) {
+      write(content);
+      expect([await watcher.check(), watcher.key, watcher.state().isOutdated]).toEqual([
+        null,
+        B,
+        true,
+      ]);
+    }
+    write(B);
+    await watcher.check();
+    expect(watcher.state()).toMatchObject({ isOutdated: false, problem: null });
+  });
+
   it.each([
     ["the start of a rotation", A, BA],
     ["its end", BA, B],
@@ -47,7 +64,10 @@ describe("KeyWatcher", () => {
     ["a first key", NONE, withPreviousKey(A, NONE)],
   ])("follows %s", async (_, from, to) => {
     const { watcher, path, write } = watch(from);
-    expect([await watcher.check(), watcher.state()]).toEqual([null, { path, problem: null }]);
+    expect([await watcher.check(), watcher.state()]).toEqual([
+      null,
+      { path, problem: null, isOutdated: false },
+    ]);
     write(to);
     expect([await watcher.check(), await watcher.check(), watcher.key]).toEqual([to, null, to]);
   });
