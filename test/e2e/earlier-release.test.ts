@@ -3,7 +3,7 @@
  * back. Set RAFT_TEST_EARLIER_RELEASE to the path of that release's executable.
  */
 import { X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { copyFileSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/index.ts";
@@ -18,7 +18,7 @@ import {
 } from "../support/e2e/cluster-fixture.ts";
 
 /** The release with which this build must form a cluster, and the commit to build it from. */
-const BASELINE = { version: "4.0.0", commit: "c5072ebe" };
+const BASELINE = { version: "5.0.0", commit: "1144566f6" };
 
 const earlierExecutable = process.env["RAFT_TEST_EARLIER_RELEASE"] ?? "";
 if (earlierExecutable === "")
@@ -107,6 +107,43 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
     expect(waiter.isRunning).toBe(true);
     holder.write("done\n");
     expect([(await holder.exited).code, (await waiter.exited).code]).toEqual([0, 0]);
+  });
+
+  it("rotates its key while it has nodes of both releases, and after going back", async () => {
+    const { earlier, current } = createReleases();
+    const keyFile = (name: number | string): string => join(earlier.directory, `${name}.key`);
+    const withKey = (name: number | string) => ["--key-file", keyFile(name)];
+    const copyTo = (...names: (number | string)[]): void => {
+      for (const name of names) copyFileSync(keyFile(1), keyFile(name));
+    };
+    const replace = async (id: number, from: ProcessFixture, to: ProcessFixture): Promise<void> => {
+      await from.node(id).stop();
+      await to.up(id, ...withKey(id)).ready();
+    };
+    await earlier.mustRun(["key", "new", ...withKey(1)]);
+    copyTo(2, 3, "retired");
+    for (const id of IDS) earlier.up(id, ...withKey(id));
+    await earlier.ready();
+    await earlier.mustRun(["key", "rotate", ...withKey(1)]);
+    copyTo(2, 3);
+    await replace(2, earlier, current);
+    await current.mustRun(["send", "during", ...withKey("retired")]);
+
+    // Node 2 follows node 1, which has the earlier release. Node 3 waits for its file.
+    await current.runUntil(["status", ...withKey(1)], /--finish/);
+    const { stderr } = await current.run(["key", "rotate", "--finish", ...withKey(1)]);
+    expect(stderr).toMatch(/[Nn]ode.* 3 may still accept the previous key/);
+    await current.node(2).waitForLine(/accepts only the cluster key/);
+    expect(await earlier.mustRun(["status", ...withKey(1)])).toContain("not finished on node 3,");
+    await replace(3, earlier, current);
+    await current.node(3).waitForLine(/accepts only the cluster key/);
+    const refused = await earlier.run(["send", "late", "--timeout", "2s", ...withKey("retired")]);
+    expect(refused.code).toBe(3);
+
+    copyTo(2, 3);
+    for (const id of [2, 3]) await replace(id, current, earlier);
+    await earlier.runUntil(["status", "--check", ...withKey(1)], 0);
+    expect(await earlier.mustRun(["log", "--raw", ...withKey(1)])).toBe("during\n");
   });
 
   it.each([
