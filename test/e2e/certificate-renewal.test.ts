@@ -202,6 +202,17 @@ describe("a renewed certificate", () => {
     await expectRefusal(/retired key[^]*--all-keys/, "late");
   });
 
+  it("keeps the limits from a rotation that the user has abandoned", async () => {
+    const { fixture, pathOf, issue, expectRefusal } = await createIssuer();
+    await issue("shop", "--all-keys");
+    const before = readFileSync(pathOf("test.key"));
+    await fixture.mustRun(["key", "rotate"]);
+    await issue("shop", ...SHOP);
+    writeFileSync(pathOf("test.key"), before);
+    await expectRefusal(/allows more/, "shop", "--like", pathOf("1", "shop.crt"));
+    expect(await issue("shop")).toEqual(SHOP_TERMS);
+  });
+
   it("is not issued with narrower limits that cannot be recorded", async () => {
     const { fixture, pathOf, issue, createStaging } = await createIssuer();
     const json = await fixture.mustRun(["key", "cert", "shop", "--all-keys", "--json"]);
