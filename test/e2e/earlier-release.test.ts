@@ -134,7 +134,9 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
     const { stderr } = await current.run(["key", "rotate", "--finish", ...withKey(1)]);
     expect(stderr).toMatch(/[Nn]ode.* 3 may still accept the previous key/);
     await current.node(2).waitForLine(/accepts only the cluster key/);
-    expect(await earlier.mustRun(["status", ...withKey(1)])).toContain("not finished on node 3,");
+    expect(await earlier.mustRun(["status", "-v", ...withKey(1)])).toContain(
+      "not finished on node 3,",
+    );
     await replace(3, earlier, current);
     await current.node(3).waitForLine(/accepts only the cluster key/);
     const refused = await earlier.run(["send", "late", "--timeout", "2s", ...withKey("retired")]);

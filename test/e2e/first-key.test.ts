@@ -4,6 +4,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { createFixture } from "../support/e2e/cluster-fixture.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { createLan, type LanHost, noLanReason } from "../support/e2e/lan-fixture.ts";
 
@@ -73,5 +74,52 @@ describe.skipIf(noLanReason !== null)("raft key rotate without a key file", () =
     await member.mustRun(rotate(member));
     await stray.stop();
     await other.mustRun(rotate(other));
+  });
+});
+
+describe("a node without a key", () => {
+  it("needs no key after it has refused the unfinished key file of another cluster", async () => {
+    const fixture = createFixture();
+    for (const action of ["new", "rotate"])
+      await fixture.mustRun(["key", action, "--key-file", "stray.key"]);
+    await fixture.bootstrap(1);
+    await fixture.node(1).stop();
+    const { code, stderr } = await fixture.run(["up", "--id", "1", "--key-file", "stray.key"]);
+    expect([code, stderr]).toEqual([8, expect.stringContaining("it last ran with no key")]);
+    await fixture.up(1).ready();
+  });
+});
+
+describe("a cluster that is restored with the unfinished file of its first key", () => {
+  const KEY = ["--key-file", "first.key"];
+
+  async function restore() {
+    const fixture = createFixture();
+    await fixture.bootstrap(1);
+    await fixture.mustRun(["backup", "backup"]);
+    await fixture.mustRun(["key", "rotate", ...KEY]);
+    await fixture.node(1).stop();
+    await fixture.mustRun(["wipe", "1", "--yes"]);
+    await fixture.mustRun(["restore", "backup", "--id", "1", ...KEY]);
+    return fixture;
+  }
+
+  it("says that it requires the key, and is healthy as soon as the file is finished", async () => {
+    const fixture = await restore();
+    await fixture.up(1, ...KEY).ready();
+    expect(await fixture.runUntil(["status", "--check", ...KEY], 6)).toMatch(
+      /key file is outdated[^]*Authentication: cluster key/,
+    );
+    await fixture.mustRun(["key", "rotate", "--finish", ...KEY]);
+    await fixture.mustRun(["status", "--check", ...KEY]);
+  });
+
+  it("continues the rotation after it has run once without the key", async () => {
+    const fixture = await restore();
+    await fixture.up(1, "--key-file", "off").ready();
+    await fixture.node(1).stop();
+    await fixture.up(1, ...KEY).ready();
+    await fixture.mustRun(["send", "without a key"]);
+    expect(await fixture.mustRun(["status", ...KEY])).toContain("a key rotation is in progress");
   });
 });

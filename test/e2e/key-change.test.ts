@@ -85,7 +85,7 @@ describe("raft key rotate", () => {
     const { stderr } = await fixture.run(["key", "rotate", "--finish"], on(1)); // 5
     expect(stderr).toMatch(/now contains only that key[^]*warning: .*the certificate "app"/);
     copyTo(2); // 6
-    await expectStatus(6, /Node 3 reports: ignoring the key file .* earlier step/);
+    await expectStatus(6, /Node 3 reports: ignoring the key file .* has been finished/);
     copyTo(3); // 7
     await expectStatus(0, /^(?![^]*rotation)/); // 8
 
@@ -211,7 +211,7 @@ describe("raft key rotate", () => {
 
 describe("a key file from the middle of a rotation", () => {
   // A joining node drops the previous key within moments, and then only its file is outdated.
-  const reason = /cannot join, because it has missed the end of a key rotation/;
+  const reason = /cannot join, because .* has missed .* of a key rotation/;
 
   it.each([
     ["a first key", false],

@@ -89,7 +89,7 @@ class Rotation {
     const previous = await this.reportedPreviousKey(id);
     const read = ["log", "--stale", "--key-file", this.oldKey, "--timeout", "2s"];
     if (previous !== null) await this.fixture.runUntil(read, /secret/);
-    else expect((await this.fixture.run(read)).stdout).toBe("");
+    else expect(await this.fixture.run(read)).toMatchObject({ code: 3, stdout: "" });
     return previous === null ? "the new key" : "both keys";
   }
 
@@ -168,7 +168,8 @@ const NODES: readonly Kind[] = [
   },
   {
     name: "a restored node",
-    expected: ["the new key", "the new key"],
+    // After the next rotation, the file acts like a finished file of the key that it has retired.
+    expected: ["the new key", "the new key", "the new key"],
     async prepare(rotation) {
       await rotation.run("backup", rotation.pathOf("backup"));
       const dataDir = rotation.pathOf("restored");

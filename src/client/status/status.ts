@@ -74,8 +74,9 @@ export function mergeStatus(received: readonly ReceivedReport[], key: ClusterKey
     leader === null ? 0 : Math.max(0, dependable - majorityOf(voters.length));
   return {
     cluster: key.cluster,
-    // A node in the rotation to a first key accepts clients without one, whatever this client has.
-    auth: reports.some(({ auth }) => auth === "none") ? "none" : key.auth,
+    // In the rotation to a first key, this client's key file can be ahead of the nodes or behind
+    // them.
+    auth: (reports.find(({ auth }) => auth === "none") ?? reports[0] ?? key).auth,
     bootstrapped: configuration !== null,
     leader: leader?.id ?? null,
     leaderSinceMs: leader?.leaderSinceMs ?? null,

@@ -38,7 +38,7 @@ function open(disk: Disk, limits = LOG_LIMITS, space: DiskSpace | null = null): 
     entropy: systemEntropy,
     clock: systemClock,
     userHost: "ana@lab-07",
-    hasKey: false,
+    key: unauthenticatedKey("raft"),
     suggestions: new CommandSuggestions("./raft", "raft"),
     storage: {
       unsupportedReasonOf: () => null,

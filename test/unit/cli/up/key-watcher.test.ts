@@ -42,7 +42,7 @@ describe("KeyWatcher", () => {
   it("reports a file as outdated from its node's finish until it has the finished key", async () => {
     const { watcher, write } = watch(BA);
     watcher.follow(B);
-    expect(watcher.state()).toMatchObject({ isOutdated: true, problem: { cause: "outdated" } });
+    expect(watcher.state()).toMatchObject({ isOutdated: true, problem: { cause: "unfinished" } });
     for (const content of [BA, A, ""]) {
       write(content);
       expect([await watcher.check(), watcher.key, watcher.state().isOutdated]).toEqual([
@@ -80,7 +80,7 @@ describe("KeyWatcher", () => {
     ["a finished file whose key is new to the node", A, B, /no rotation leads/],
     ["a first key that skips the rotation", NONE, A, /no rotation leads/],
     ["the file from before the rotation", BA, A, /earlier step/],
-    ["a file that brings a dropped key back", B, BA, /earlier step/],
+    ["a file that brings a dropped key back", B, BA, /has been finished/],
     ["a file that ends the authentication", A, withPreviousKey(B, NONE), /no rotation leads/],
   ])("retains its key and reports %s", async (_, from, content, reason) => {
     const { watcher, write } = watch(from);

@@ -68,6 +68,7 @@ function setUp(
       writeBootstrapRecord: (bootstrapRecord: object, createdAtMs: number) =>
         void Object.assign(identity, { bootstrapRecord, createdAtMs }),
       becomeMember: () => {},
+      rememberKey: () => {},
       rememberedAddresses: () => [],
     },
     endpoint: {
