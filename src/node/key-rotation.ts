@@ -9,7 +9,6 @@ import type { Endpoint } from "../network/transport/endpoint.ts";
 import { fingerprintsOf, hasDroppedKeyOf } from "../network/transport/key-change.ts";
 import { type ClusterKey, withoutPreviousKey } from "../network/transport/key.ts";
 import type { Connection } from "../network/transport/types.ts";
-import type { Core } from "../raft/core.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import type { OutgoingRequests, ResponseHandler } from "./outgoing-requests.ts";
 import type { NodeOptions } from "./types.ts";
@@ -22,16 +21,14 @@ const QUERY_TIMEOUT_MS = 3_000;
 /** The dependencies of `KeyRotation`. */
 export interface KeyRotationDependencies {
   readonly options: Pick<NodeOptions, "key" | "waitsForKeyFile">;
-  readonly directory: Pick<DataDirectory, "clusterId" | "rememberKey">;
+  readonly directory: Pick<DataDirectory, "clusterId">;
   readonly endpoint: Pick<Endpoint, "nodes" | "usesNewestKey">;
   readonly outgoing: Pick<OutgoingRequests, "send">;
-  /** Returns the Raft core, or undefined while this node has no replica. */
-  readonly core: () => Pick<Core, "leader"> | undefined;
   /** Switches the node to another key. */
   readonly setKey: (key: ClusterKey) => void;
 }
 
-/** Records the keys that this node accepts, and drops a previous key that a member has dropped. */
+/** Drops this node's previous key once a member has dropped it. */
 export class KeyRotation {
   readonly #deps: KeyRotationDependencies;
   #nextQueryMs: MonotonicMs = -Infinity;
@@ -42,10 +39,8 @@ export class KeyRotation {
 
   /** Queries the other nodes during a rotation. Call it at least once a second. */
   tick(nowMs: MonotonicMs): void {
-    const { options, directory, endpoint, outgoing, core } = this.#deps;
+    const { options, endpoint, outgoing } = this.#deps;
     const { key } = options;
-    // Without a leader, the key may be a wrong one that cuts this node off from its cluster.
-    if ((core()?.leader ?? null) !== null) directory.rememberKey(key);
     if (key.previous === null || nowMs < this.#nextQueryMs) return;
     if (key.auth === "none" && options.waitsForKeyFile === true) return;
     for (const node of endpoint.nodes()) {
