@@ -120,6 +120,8 @@ describe("a cluster that is restored with the unfinished file of its first key",
     await fixture.node(1).stop();
     await fixture.up(1, ...KEY).ready();
     await fixture.mustRun(["send", "without a key"]);
-    expect(await fixture.mustRun(["status", ...KEY])).toContain("a key rotation is in progress");
+    expect(await fixture.mustRun(["status", "-v", ...KEY])).toContain(
+      "key rotation is in progress",
+    );
   });
 });
