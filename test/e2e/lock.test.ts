@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import {
+  createFixture,
   startCluster,
   executable,
   type RunningProcess,
@@ -288,6 +289,37 @@ describe.skipIf(process.platform !== "linux").concurrent("a service behind a she
     } finally {
       await cluster.end();
     }
+  });
+});
+
+describe.skipIf(process.platform !== "linux")("raft lock --wait", () => {
+  it("exits with 124 and leaves the queue if the lock stays held", async () => {
+    const holder = await startHolder(fixture, "held");
+    const result = await fixture.run(["lock", "held", "--wait", "1s", "--", "echo", "ran"]);
+    expect(result).toMatchObject({ code: 124, stdout: "" });
+    expect(result.stderr).toContain("within the time of --wait");
+    expect(await fixture.mustRun(["lock"])).toMatch(/^held +ana@\S+ +\d+ +0$/m);
+    await holder.kill();
+  });
+
+  it("exits with 124 if the cluster is unavailable", async () => {
+    const result = await createFixture().run(["lock", "a", "--wait", "1s", "--", "echo", "ran"]);
+    expect(result).toMatchObject({ code: 124, stdout: "" });
+  });
+
+  it("does not limit the command itself", async () => {
+    const args = ["lock", "slow", "--wait", "5s", "--", "sh", "-c", "sleep 5.5; echo done"];
+    expect(await fixture.mustRun(args)).toBe("done\n");
+  });
+
+  it.each([
+    ["--wait 1s --no-wait", "--wait cannot be used with --no-wait"],
+    ["--no-wait --wait 1s", "--wait cannot be used with --no-wait"],
+    ["--wait 1s --restart", "cannot be combined with --wait"],
+    ["--wait 500ms", "1s"],
+  ])("refuses %s", async (options, text) => {
+    const result = await fixture.run(["lock", "a", ...options.split(" "), "--", "true"]);
+    expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining(text) });
   });
 });
 

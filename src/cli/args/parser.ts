@@ -75,6 +75,7 @@ export function inspectOptions(
   const rawArgs = [...argv];
   const problems: string[] = [];
   const seen = new Map<string, string>();
+  const negated: string[] = [];
   let firstPositional: string | undefined;
   let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
@@ -102,6 +103,7 @@ export function inspectOptions(
     for (const { name, spelling, hasValue } of used ?? []) {
       const { type, valueHint = "VALUE", impliedValue, isRepeatable } = command.args[name] ?? {};
       if (name === "help") wantsHelp = true;
+      if (name.startsWith("no-")) negated.push(name.slice("no-".length));
       if (type === "boolean" && hasValue) problems.push(`option ${spelling} does not take a value`);
       if (type !== "string") continue;
       const isImplied =
@@ -125,6 +127,9 @@ export function inspectOptions(
         rawArgs[index] = `${hasValue ? `${spelling}=` : ""}${seen.get(name)}`;
     }
   }
+  // citty stores both of these options in one field, so no command could detect the conflict.
+  for (const name of negated)
+    if (seen.has(name)) problems.push(`--${name} cannot be used with --no-${name}`);
   // Without this check, `once -- backup.sh full` would use "backup.sh" as the key.
   if (argv[index] === "--" && programAfter !== undefined && positionalCount === 0) {
     const usage = `${executable} ${command.name} ${programAfter} -- COMMAND...`;
