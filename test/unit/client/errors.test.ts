@@ -1,5 +1,6 @@
 /** Tests the properties and messages of the errors that the client throws. */
 
+import { inspect } from "node:util";
 import { describe, expect, it } from "vitest";
 import { RaftClient } from "../../../src/client/client.ts";
 import { isRaftError, RaftError } from "../../../src/client/errors.ts";
@@ -14,6 +15,17 @@ describe("new RaftClient()", () => {
 });
 
 describe("RaftError", () => {
+  it("prints no details, but has them as a field and in its JSON", () => {
+    const options = { details: { revision: 7, value: "large" }, hint: "h", advice: "a" };
+    const error = new RaftError("COMPACTED", "failed", options as never);
+    expect(inspect(error)).not.toContain("large");
+    expect(error.details).toBe(options.details);
+    expect(JSON.parse(JSON.stringify(error))).toEqual({
+      ...{ name: "RaftError", code: "COMPACTED", summary: "failed", ...options },
+      ...{ isRetryable: false, requestId: null },
+    });
+  });
+
   it("is recognized by another copy of the library", async () => {
     const path = "../../../src/client/errors.ts?copy";
     const copy = (await import(path)) as { RaftError: typeof RaftError };
