@@ -11,7 +11,8 @@ import { temporaryDirectory } from "../../../support/temporary-directory.ts";
 describe.skipIf(process.platform === "win32")("ListCommand", () => {
   it("warns once about a run that lasts 60 s, and lets it finish", async () => {
     const flag = join(temporaryDirectory("watch"), "flag");
-    const script = 'until [ -e "$0" ]; do sleep 0.02; done; : >"$0.done"';
+    // The loop also ends with the directory, so that a failed test leaves no process behind.
+    const script = 'until [ -e "$0" ] || [ ! -d "${0%/*}" ]; do sleep 0.02; done; : >"$0.done"';
     const messages: string[] = [];
     // This clock runs a thousand times as fast, so the warning would repeat within the test.
     const after: typeof systemClock.after = (ms, run) => systemClock.after(ms / 1_000, run);
