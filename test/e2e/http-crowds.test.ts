@@ -112,6 +112,15 @@ describe.skipIf(skipReason !== null)("a gateway with a crowd of clients that do 
     await expectGatewayIntact();
   });
 
+  it("refuses the lists of several pages for which it has no room", async () => {
+    const { client, startCrowd, waitForStatuses, expectGatewayIntact } = await setUp();
+    for (const key of ["app/a", "app/b"]) await client.kv.put(key, LARGEST_VALUE);
+    const targets = Array.from({ length: 150 }, () => "GET /kv?prefix=app/");
+    await startCrowd(targets);
+    expect(await waitForStatuses(targets.length)).toEqual([200, 503]);
+    await expectGatewayIntact();
+  });
+
   it("refuses the failed conditions for whose current value it has no room", async () => {
     const { client, startCrowd, waitForStatuses, expectGatewayIntact } = await setUp();
     await client.kv.put("large", LARGEST_VALUE);
