@@ -62,7 +62,8 @@ describe("stale=1", () => {
     const read = async (path: string) => {
       const response = await api.fetch(path);
       const { status, headers } = response;
-      return { status, etag: headers.get("etag"), text: await response.text() };
+      const [etag, stale] = [headers.get("etag"), headers.get("raft-stale")];
+      return { status, etag, stale, text: await response.text() };
     };
     for (const mode of ["wait=1s", "follow=1"])
       expect(await read(`/kv?stale=1&${mode}`)).toMatchObject({
@@ -82,10 +83,11 @@ describe("stale=1", () => {
       read("/kv?prefix=app/&stale=1&limit=1"),
       read("/kv/absent?stale=1"),
     ]);
-    expect(key).toMatchObject({ status: 200, text: "blue" });
-    expect(whole).toEqual({ status: 200, etag: list.headers.get("etag"), text: await list.text() });
+    expect(key).toMatchObject({ status: 200, stale: "1", text: "blue" });
+    const etag = list.headers.get("etag");
+    expect(whole).toEqual({ status: 200, etag, stale: "1", text: await list.text() });
     expect(JSON.parse(page.text)).toMatchObject({ keys: [{ value: "blue" }], next: "app/size" });
-    expect(absent.status).toBe(404);
+    expect(absent).toMatchObject({ status: 404, stale: "1" });
     for (const failed of await Promise.all([...keys, ...lists]))
       expect(failed).toMatchObject({ status: 503, text: expect.stringContaining("use stale=1") });
     for (const failed of await Promise.all(waits))

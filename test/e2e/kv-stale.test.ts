@@ -12,8 +12,9 @@ describe("raft kv --stale", () => {
     await run("put app/host one");
     const { id } = await fixture.leader();
     const others = [1, 2, 3].filter((other) => other !== id);
-    // A normal read through the leader waits until its service has applied the write.
-    await run("get app/host");
+    // A current read through the leader waits until its service has applied the write.
+    const current = await run("get app/host --stale --json");
+    expect(current.stdout + current.stderr).not.toMatch(/stale|note/);
     for (const other of others) await fixture.node(other).kill();
 
     await until(
@@ -22,9 +23,19 @@ describe("raft kv --stale", () => {
       60_000,
     );
     const watch = fixture.start("kv watch --prefix app/ --list --stale".split(" "), PATIENT);
-    expect(await run("get app/host --stale")).toMatchObject({ code: 0, stdout: "one\n" });
-    expect(await run("list app/ --stale")).toMatchObject({ code: 0, stdout: "app/host\tone\n" });
-    expect((await run("get app/none --stale")).code).toBe(9);
+    const jsonWatch = run("watch --prefix app/ --list --stale --json --count 1");
+    const note = expect.stringMatching(/^note: the result may be out of date/);
+    const noted = { code: 0, stderr: note };
+    expect(await run("get app/host --stale")).toMatchObject({ ...noted, stdout: "one\n" });
+    expect(await run("list app/ --stale")).toMatchObject({ ...noted, stdout: "app/host\tone\n" });
+    expect(await run("get app/none --stale")).toMatchObject({ code: 9, stderr: note });
+    const reads = ["get app/host", "get app/none", "list app/", "list none/"];
+    for (const { stdout } of await Promise.all(reads.map((read) => run(`${read} --stale --json`))))
+      expect(JSON.parse(stdout)).toMatchObject({ stale: true });
+    expect(await jsonWatch).toMatchObject({
+      ...noted,
+      stdout: expect.not.stringContaining("stale"),
+    });
     await watch.waitForLine(/^app\/host\tone$/);
     const { code, stderr } = await run("export app/ --timeout 2s");
     expect({ code, stderr }).toEqual({

@@ -1,4 +1,4 @@
-/** Tests the lists of several pages that an HTTP gateway streams. */
+/** Tests the lists of several pages that an HTTP gateway streams, and its stale reads. */
 
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { BATCH_BYTES } from "../../src/formats/kv/queries.ts";
@@ -100,5 +100,32 @@ describe("a list of several pages", () => {
     await wait(response.body!.getReader().read());
     await fixture.sim.runFor(1_000);
     expect(listPage).toHaveBeenCalledOnce();
+  });
+});
+
+describe("stale=1", () => {
+  it("marks a response of any status, but only if it may be out of date", async () => {
+    const paths = ["/kv/app/0?", "/kv/absent?", "/kv?prefix=app/0&", "/kv?prefix=app/&"];
+    const readMarks = async () => {
+      const responses = await wait(Promise.all(paths.map((path) => get(`${path}stale=1`))));
+      return responses.map(({ status, headers }) => `${status} ${headers.get("raft-stale")}`);
+    };
+    expect(await readMarks()).toEqual(["200 null", "404 null", "200 null", "200 null"]);
+    loseQuorum();
+    expect(await readMarks()).toEqual(["200 1", "404 1", "200 1", "200 1"]);
+  });
+
+  it.each([
+    ["a key", "/kv/app/0?stale=1"],
+    ["a list of one page", "/kv?prefix=app/0&stale=1"],
+    ["a list of several pages", "/kv?prefix=app/&stale=1"],
+  ])("returns %s beside a crowd that asks for a revision that no node has", async (_, path) => {
+    const expected = await wait(get(path).then((response) => response.text()));
+    loseQuorum();
+    const crowd = Array.from({ length: 100 }, () => get(`${path}&revision=999`));
+    await fixture.sim.runFor(100);
+    const text = await wait(get(path).then((response) => response.text()));
+    expect(text === expected).toBe(true);
+    for (const { status } of await wait(Promise.all(crowd))) expect(status).toBe(503);
   });
 });
