@@ -1,6 +1,6 @@
 /** Tests the example `update-nginx.sh` with a real nginx. */
 
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createFixture } from "../support/e2e/cluster-fixture.ts";
@@ -31,7 +31,14 @@ async function setUp() {
     const stdin = values.map((value, index) => `web/${index}\t${value}\n`).join("");
     return machine.run([upstream.file], { program: "update-nginx", stdin, env });
   };
-  return { machine, upstream, update };
+  /** Runs the script for another file of the directory, with one instance. */
+  const updateFile = (name: string) =>
+    machine.run([join(upstream.directory, name)], {
+      program: "update-nginx",
+      stdin: "api/0\t127.0.0.1:3\n",
+    });
+  const read = (name: string) => readFileSync(join(upstream.directory, name), "utf8");
+  return { machine, upstream, update, updateFile, read };
 }
 
 describe.skipIf(!hasNginx)("update-nginx.sh", () => {
@@ -79,6 +86,66 @@ describe.skipIf(!hasNginx)("update-nginx.sh", () => {
     expect(upstream.addresses).toEqual([address]);
     expect((await update([address])).code).toBe(0);
     await upstream.untilServedBy("ana");
+  });
+
+  it("continues to serve a lone instance after one failed request", async () => {
+    const { upstream, update } = await setUp();
+    await upstream.start();
+    const address = await startInstance("ana");
+    await update([address]);
+    await upstream.untilServedBy("ana");
+    expect(readFileSync(upstream.file, "utf8")).not.toContain("down");
+    expect(await upstream.status("/drop")).toBe(502);
+    await upstream.untilServedBy("ana");
+  });
+
+  it("names a new upstream after its file, and refuses a name that nginx cannot use", async () => {
+    const { upstream, updateFile, read } = await setUp();
+    await upstream.start();
+    expect((await updateFile("api.conf")).code).toBe(0);
+    expect(read("api.conf")).toBe("upstream api {\n  server 127.0.0.1:3;\n}\n");
+    const refusal = { code: 2, stderr: expect.stringContaining("Cannot name an upstream") };
+    expect(await updateFile("my api.conf")).toMatchObject(refusal);
+    expect(readdirSync(upstream.directory).toSorted()).toEqual(["api.conf", "web.conf"]);
+  });
+
+  it("keeps the upstream's name, the mode and the owner of an existing file", async () => {
+    const { upstream, updateFile, read } = await setUp();
+    await upstream.start();
+    const file = join(upstream.directory, "other.conf");
+    writeFileSync(file, "# upstream old\n  upstream api{ server 127.0.0.1:2; }\n");
+    chmodSync(file, 0o640);
+    if (process.getuid?.() === 0) chownSync(file, 1234, 5678);
+    const { mode, uid, gid } = statSync(file);
+    expect((await updateFile("other.conf")).code).toBe(0);
+    expect(read("other.conf")).toBe("upstream api {\n  server 127.0.0.1:3;\n}\n");
+    expect(statSync(file)).toMatchObject({ mode, uid, gid });
+  });
+
+  it("leaves the first files of two services, although nginx needs both", async () => {
+    const { upstream, update, updateFile } = await setUp();
+    // nginx takes a missing upstream for a host name. This one is too long for a DNS query.
+    const api = "a".repeat(64);
+    const site = `server {
+      listen unix:${upstream.directory}/.socket;
+      location / { proxy_pass http://${api}; }
+    }`;
+    writeFileSync(join(upstream.directory, "site.conf"), site);
+    expect((await update(["127.0.0.1:2"])).stderr).toContain(`not found in upstream "${api}"`);
+    expect(upstream.addresses).toEqual(["127.0.0.1:2"]);
+    expect((await updateFile(`${api}.conf`)).stderr).not.toContain("[emerg]");
+    await upstream.start();
+  });
+
+  it("takes a first upstream back if nginx passes without it", async () => {
+    const { upstream, updateFile, read } = await setUp();
+    await upstream.start();
+    const failure = { code: 1, stderr: expect.stringContaining('duplicate upstream "web"') };
+    expect(await updateFile("web")).toMatchObject(failure);
+    expect(readdirSync(upstream.directory)).toEqual(["web.conf"]);
+    writeFileSync(join(upstream.directory, "web"), "");
+    expect(await updateFile("web")).toMatchObject(failure);
+    expect(read("web")).toBe("");
   });
 
   it("creates the file that nginx needs to start", async () => {

@@ -37,7 +37,7 @@ export class UpstreamFixture {
     // Only a master process can reload.
     const text = nginxConfiguration(proxy.port, "location / { proxy_pass http://web; }")
       .replace("master_process off;", "")
-      .replace("access_log off;", `access_log off; include ${this.directory}/*.conf;`);
+      .replace("access_log off;", `access_log off; include ${this.directory}/*;`);
     writeFileSync(configuration, text);
     const command = [Bun.which("nginx"), ...nginxArguments(home, configuration)].join(" ");
     writeExecutable(join(home, "nginx"), `#!/bin/sh\nexec ${command} "$@"\n`);
@@ -61,6 +61,11 @@ export class UpstreamFixture {
     await this.untilServedBy(null);
   }
 
+  /** Sends a request through nginx, and returns its status. */
+  status(path: string): Promise<number> {
+    return this.#proxy.status(path);
+  }
+
   /** Waits until the instance `name` responds through nginx, or with null, until none does. */
   async untilServedBy(name: string | null, timeoutMs?: number): Promise<void> {
     const isServed = async (): Promise<boolean> => {
@@ -73,9 +78,15 @@ export class UpstreamFixture {
   }
 }
 
-/** Starts an instance of a service that responds with its name, and returns its address. */
+/**
+ * Starts an instance of a service that responds with its name, and returns its address. The
+ * instance drops the connection of a request for /drop.
+ */
 export async function startInstance(name: string): Promise<string> {
-  const server = createServer((_request, response) => response.end(name)).listen(0, "127.0.0.1");
+  const server = createServer((request, response) => {
+    if (request.url === "/drop") request.socket.destroy();
+    else response.end(name);
+  }).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");
   return `127.0.0.1:${(server.address() as AddressInfo).port}`;
