@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/client/client.ts";
 import { ProcessFixture, until } from "../support/e2e/cluster-fixture.ts";
+import { startFakeGateway } from "../support/e2e/fake-gateway.ts";
 import { startGuideProxy } from "../support/e2e/guide-proxy.ts";
 import { GatewayClient, startWithGateway } from "../support/e2e/http-fixture.ts";
 import { checkInstalled } from "../support/programs.ts";
@@ -104,3 +105,21 @@ for (const name of ["nginx", "haproxy"] as const) {
     });
   });
 }
+
+const hasNginx = checkInstalled("nginx", "nginx") === null;
+describe.skipIf(!hasNginx)("nginx with the defaults of 1.29.7", () => {
+  it("reuses no connection, which would hang if its gateway lost power", async () => {
+    const connections: unknown[] = [];
+    const { port } = await startFakeGateway((request, response) => {
+      connections.push(request.socket);
+      response.end();
+    });
+    // The first server is down, so that a request also passes the location for retries.
+    const ports = [(await GatewayClient.onFreePort()).port, port, port];
+    const defaults = 'proxy_http_version 1.1; proxy_set_header Connection "";';
+    const keepIdleConnections = (text: string) => defaults + text.replace("}", "keepalive 32; }");
+    const proxy = await startGuideProxy(fixture, "nginx", ports, keepIdleConnections);
+    for (let count = 0; count < 4; count++) expect(await proxy.status("/kv/a")).toBe(200);
+    expect(new Set(connections).size).toBe(connections.length);
+  });
+});

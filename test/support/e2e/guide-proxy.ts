@@ -15,17 +15,17 @@ import { nginxArguments, nginxHttpConfiguration } from "./nginx.ts";
  * the addresses differ from the guide. As the guide says, the gateways need a token.
  *
  * @param gatewayPorts - The ports of three gateways on this machine.
+ * @param adapt - Changes the configuration, for example to imitate another version's defaults.
  */
 export async function startGuideProxy(
   fixture: ProcessFixture,
   name: "nginx" | "haproxy",
   gatewayPorts: readonly number[],
+  adapt = (configuration: string): string => configuration,
 ): Promise<GatewayClient> {
   const proxy = await GatewayClient.onFreePort();
   const { codeBlocks } = partsOf(sectionOf(readDocument("src/docs/http.md"), "Reverse proxies"));
-  const text = codeBlocks
-    .find(({ language }) => language === name)!
-    .lines.join("\n")
+  const text = adapt(codeBlocks.find(({ language }) => language === name)!.lines.join("\n"))
     .replace(/:?8000/, `127.0.0.1:${proxy.port}`)
     .replaceAll(/10\.0\.0\.(\d):8080/g, (_, id) => `127.0.0.1:${gatewayPorts[Number(id) - 1]}`);
   const directory = mkdtempSync(join(fixture.directory, name));
