@@ -101,8 +101,8 @@ function startReaders(fixture: ProcessFixture, project: ProjectFixture) {
     expect(library.stdoutLines.map((line): unknown => JSON.parse(line))).toEqual(
       colors.map((color) => ({ "app/border": color, "app/color": color })),
     );
-    expect(shell.stdoutLines).toEqual(
-      colors.flatMap((color) => [`app/border\t${color}`, `app/color\t${color}`]),
+    expect(shell.stdoutLines.map((line): unknown => JSON.parse(line))).toMatchObject(
+      colors.map((value) => ({ keys: ["app/border", "app/color"].map((key) => ({ key, value })) })),
     );
   };
 }
