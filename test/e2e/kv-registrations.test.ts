@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { executable, startCluster, until } from "../support/e2e/cluster-fixture.ts";
 
 const PATIENT = { env: { RAFT_TIMEOUT: "20s" } };
-const keep = (value: string) => ["kv", "put", "web/a", value, "--ttl", "2s", "--keep"];
+const keep = (value: string) => ["kv", "put", "web/a", value, "--ttl", "9s", "--keep"];
 
 describe("raft kv put --keep", () => {
   it("warns once if a newer keeper has another value, and writes again after it", async () => {
@@ -17,6 +17,19 @@ describe("raft kv put --keep", () => {
     expect(await newer.stop()).toBe(0);
     await fixture.runUntil(["kv", "get", "web/a"], /^old$/m);
     expect(older.lines.filter((line) => line.startsWith("warning"))).toHaveLength(1);
+  });
+
+  it("deletes its key after a signal that arrives during an election", async () => {
+    const fixture = await startCluster(3);
+    const keeper = fixture.start(["kv", "put", "web/a", "up", "--ttl", "1h", "--keep"], PATIENT);
+    await keeper.waitForLine(/^Stored/);
+    const [leader, follower] = await fixture.roles();
+    // The election cannot end before one of these nodes is back, which takes a process start.
+    await Promise.all([leader, follower!].map((id) => fixture.node(id).kill()));
+    const stopped = keeper.stop();
+    await fixture.restart(leader).ready();
+    expect(await stopped).toBe(0);
+    expect(await fixture.mustRun(["kv", "list", "web/"])).toBe("");
   });
 
   it("waits one timeout for its deletion after a signal, and then warns", async () => {
@@ -74,7 +87,7 @@ describe.skipIf(process.platform !== "linux")("raft kv put --while-locked", () =
     });
     expect(await fixture.run(PUT)).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining("does not run under 'raft lock'"),
+      stderr: expect.stringContaining("runs under none"),
     });
     expect(await fixture.mustRun(["kv", "list", "active"])).toBe("");
   });
