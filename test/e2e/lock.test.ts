@@ -297,7 +297,7 @@ describe.skipIf(process.platform !== "linux")("raft lock --wait", () => {
     const holder = await startHolder(fixture, "held");
     const result = await fixture.run(["lock", "held", "--wait", "1s", "--", "echo", "ran"]);
     expect(result).toMatchObject({ code: 124, stdout: "" });
-    expect(result.stderr).toContain("within the time of --wait");
+    expect(result.stderr).toMatch(/error: cannot acquire lock "held".* held by/);
     expect(await fixture.mustRun(["lock"])).toMatch(/^held +ana@\S+ +\d+ +0$/m);
     await holder.kill();
   });
@@ -305,10 +305,11 @@ describe.skipIf(process.platform !== "linux")("raft lock --wait", () => {
   it("exits with 124 if the cluster is unavailable", async () => {
     const result = await createFixture().run(["lock", "a", "--wait", "1s", "--", "echo", "ran"]);
     expect(result).toMatchObject({ code: 124, stdout: "" });
+    expect(result.stderr).toContain("the cluster has not granted it");
   });
 
   it("does not limit the command itself", async () => {
-    const args = ["lock", "slow", "--wait", "5s", "--", "sh", "-c", "sleep 5.5; echo done"];
+    const args = ["lock", "slow", "--wait", "10s", "--", "sh", "-c", "sleep 10.5; echo done"];
     expect(await fixture.mustRun(args)).toBe("done\n");
   });
 

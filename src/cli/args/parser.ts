@@ -75,7 +75,6 @@ export function inspectOptions(
   const rawArgs = [...argv];
   const problems: string[] = [];
   const seen = new Map<string, string>();
-  const negated: string[] = [];
   let firstPositional: string | undefined;
   let [wantsHelp, hasUnknownOption, positionalCount, index] = [false, false, 0, 0];
   for (; index < argv.length && argv[index] !== "--"; index++) {
@@ -103,7 +102,6 @@ export function inspectOptions(
     for (const { name, spelling, hasValue } of used ?? []) {
       const { type, valueHint = "VALUE", impliedValue, isRepeatable } = command.args[name] ?? {};
       if (name === "help") wantsHelp = true;
-      if (name.startsWith("no-")) negated.push(name.slice("no-".length));
       if (type === "boolean" && hasValue) problems.push(`option ${spelling} does not take a value`);
       if (type !== "string") continue;
       const isImplied =
@@ -127,9 +125,7 @@ export function inspectOptions(
         rawArgs[index] = `${hasValue ? `${spelling}=` : ""}${seen.get(name)}`;
     }
   }
-  // citty stores both of these options in one field, so no command could detect the conflict.
-  for (const name of negated)
-    if (seen.has(name)) problems.push(`--${name} cannot be used with --no-${name}`);
+  problems.push(...checkNegations([...seen.keys()], argv.slice(0, index), options));
   // Without this check, `once -- backup.sh full` would use "backup.sh" as the key.
   if (argv[index] === "--" && programAfter !== undefined && positionalCount === 0) {
     const usage = `${executable} ${command.name} ${programAfter} -- COMMAND...`;
@@ -145,6 +141,20 @@ export function inspectOptions(
     problems,
     hasUnknownOption,
   };
+}
+
+/**
+ * Returns a problem for each option that is given both with a value and as `--no-NAME`. citty
+ * stores both in one field, so no command could detect the conflict.
+ */
+function checkNegations(
+  names: readonly string[],
+  argv: readonly string[],
+  options: object,
+): string[] {
+  return names
+    .filter((name) => `no-${name}` in options && argv.includes(`--no-${name}`))
+    .map((name) => `--${name} cannot be used with --no-${name}`);
 }
 
 /**

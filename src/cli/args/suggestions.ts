@@ -103,6 +103,7 @@ export const OPTION_GUESSES: Guesses = {
   yes: "force, y, f",
   kill: "force, signal, 9, f",
   "no-wait": "nonblock, try, n",
+  wait: "w",
   timeout: "command-timeout, dial-timeout",
   verbose: "debug",
   prefix: "recurse, recursive, r",
