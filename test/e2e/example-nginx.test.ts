@@ -122,6 +122,16 @@ describe.skipIf(!hasNginx)("update-nginx.sh", () => {
     expect(statSync(file)).toMatchObject({ mode, uid, gid });
   });
 
+  it("keeps the old file and fails if the watch has --json", async () => {
+    const { machine, upstream, update } = await setUp();
+    await upstream.start();
+    await update(["127.0.0.1:2"]);
+    const options = { program: "update-nginx", stdin: '{"revision":2,"keys":[]}\n' };
+    const failure = { code: 2, stderr: expect.stringContaining("without --json") };
+    expect(await machine.run([upstream.file], options)).toMatchObject(failure);
+    expect(upstream.addresses).toEqual(["127.0.0.1:2"]);
+  });
+
   it("leaves the first files of two services, although nginx needs both", async () => {
     const { upstream, update, updateFile } = await setUp();
     // nginx takes a missing upstream for a host name. This one is too long for a DNS query.

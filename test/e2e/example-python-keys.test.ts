@@ -129,6 +129,24 @@ describe.skipIf(!hasPython)("register of election.py", () => {
     expect(await kv.get("web/lab-5")).toBeNull();
   });
 
+  it("leaves the key to a newer process, which deletes it", async () => {
+    const { fixture, kv, withToken } = await setUp();
+    const code = 'from election import register\nwith register("a", "b"): input("started\\n")';
+    const older = fixture.start(["-c", code], withToken);
+    await older.waitForLine(/^started$/);
+    const newer = fixture.start(["-c", code], withToken);
+    await newer.waitForLine(/^started$/);
+    const entry = await kv.get("a");
+    for (const [service, expected] of [
+      [older, entry],
+      [newer, null],
+    ] as const) {
+      service.write("\n");
+      expect(await service.exited).toMatchObject({ code: 0 });
+      expect(await kv.get("a")).toEqual(expected);
+    }
+  });
+
   it("raises an error before the block if the first write is refused", async () => {
     const fixture = await setUpFake((_, response) => response.writeHead(401).end());
     const code = 'from election import register\nwith register("a", "b"): print("started")';
@@ -158,7 +176,7 @@ with election.register("a", "b", ttl_seconds=1): input()`;
     service.write("\n");
     await service.waitForLine(/^joining$/);
     events.push("response");
-    pending.end();
+    pending.writeHead(503).end();
     expect(await service.exited).toMatchObject({ code: 0 });
     expect(events).toEqual(["PUT", "PUT", "PUT", "response", "DELETE"]);
   });
