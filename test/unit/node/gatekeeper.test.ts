@@ -1,6 +1,6 @@
 /** Tests which requests a node accepts from which machines. */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Network } from "../../../src/base/hosts.ts";
 import type { BootstrapRecord } from "../../../src/base/types.ts";
 import { clusterIdOf } from "../../../src/formats/cluster-id.ts";
@@ -66,8 +66,9 @@ function setUp(options: Options = {}) {
   const machine = { nowMs: 0, wallMs: 1e12, hosts: ["10.0.0.1", "127.0.0.1", "172.17.0.1"] };
   let cachedHosts = [...machine.hosts];
   const members = [1, 2].map((id) => ({ id, incarnation: `${id}a` }));
+  const core = { configuration: { members } };
   const shared = {
-    core: () => (isMember ? { configuration: { members } } : undefined),
+    core: () => (isMember ? core : undefined),
     endpoint: {
       nodes: () => nodes,
       nodeConnection: (id: number) => nodes.find(({ remote }) => remote.identity.id === id),
@@ -123,7 +124,7 @@ function setUp(options: Options = {}) {
       gatekeeper.tick();
     }
   };
-  return { gatekeeper, peers, machine, served, runFor };
+  return { gatekeeper, machines, core, peers, machine, served, runFor };
 }
 
 describe("Gatekeeper without a cluster key", () => {
@@ -166,6 +167,26 @@ describe("Gatekeeper without a cluster key", () => {
   it("refuses the machine of a removed node, although that node claims to be a member", () => {
     const nodes = [2, 3].map((id) => nodeAt(id, `10.0.0.${id}`, { hasJoined: true }));
     expect(setUp({ nodes }).served("10.0.0.2", "10.0.0.3")).toEqual(["10.0.0.2"]);
+  });
+
+  it("refuses a machine from the moment at which its member is removed", () => {
+    const { core, served } = setUp({ nodes: [nodeAt(2)] });
+    expect(served("10.0.0.2")).toHaveLength(1);
+    core.configuration = { members: core.configuration.members.slice(0, 1) };
+    expect(served("10.0.0.2")).toEqual([]);
+  });
+
+  it.each([
+    ["a member's machine", "10.0.0.2", false],
+    ["another machine", OUTSIDER, false],
+    ["another machine under --insecure", OUTSIDER, true],
+  ])("examines the addresses only once for a series of calls from %s", (_, host, isInsecure) => {
+    const { gatekeeper, machines, machine } = setUp({ nodes: [nodeAt(2)], isInsecure });
+    const examine = vi.spyOn(machines, "includes");
+    const append = requests.find(({ type }) => type === "append")!;
+    for (let count = 0; count < 100; count++, machine.wallMs++)
+      expect(gatekeeper.check(clientAt(host), append)).toBeNull();
+    expect(examine).toHaveBeenCalledOnce();
   });
 
   it("serves every address of a member's machine, also while the member is not connected", () => {
